@@ -13,13 +13,15 @@ from hypothesis import settings
 
 from tests import iris
 from tests.cluster.chaos.nets import may_make_namespaces
+from tests.end_to_end.mix import require_mix
 
 FIRST = tuple(
     enumerate(
         ("tests/end_to_end/browser/", "tests/end_to_end/", "tests/cluster/", "tests/upgrade/", "")
     )
 )
-SHORT = "not long"
+SHORT = "not long and not release"
+RELEASE_S = 900
 LONG_S = 3600
 GRACE_S = 60
 """What a test whose time is over has for clearing up."""
@@ -47,15 +49,21 @@ def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object
         faulthandler.cancel_dump_traceback_later()
 
 
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    if item.get_closest_marker("mix"):
+        require_mix()
+
+
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Files that take long come first, so that none of them is left alone at the end.
 
-    Tests marked `long` may take longer than the `timeout` of all others.
+    Tests marked `long` or `release` get a longer timeout.
     """
     items.sort(key=lambda item: next(at for at, name in FIRST if item.nodeid.startswith(name)))
     for item in items:
-        if item.get_closest_marker("long") and not item.get_closest_marker("timeout"):
-            item.add_marker(pytest.mark.timeout(LONG_S))
+        for tier, seconds in (("long", LONG_S), ("release", RELEASE_S)):
+            if item.get_closest_marker(tier) and not item.get_closest_marker("timeout"):
+                item.add_marker(pytest.mark.timeout(seconds))
     if config.getoption("markexpr") == SHORT:
         for test in {getattr(item, "obj", None) for item in items}:
             _draw_fewer(test)

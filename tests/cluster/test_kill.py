@@ -75,8 +75,11 @@ async def kills(open_node: OpenNode, tmp_path: Path, count: int, seed: int) -> N
     assert sum(acknowledged.values()) > count, "nothing was written between the kills"
 
 
-async def test_nothing_is_lost_or_doubled_by_kills(open_node: OpenNode, tmp_path: Path) -> None:
-    await kills(open_node, tmp_path, 5, SEED)
+@pytest.mark.parametrize("count", [5, pytest.param(15, marks=pytest.mark.release)])
+async def test_nothing_is_lost_or_doubled_by_kills(
+    open_node: OpenNode, tmp_path: Path, count: int
+) -> None:
+    await kills(open_node, tmp_path, count, SEED)
 
 
 @pytest.mark.long

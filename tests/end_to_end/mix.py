@@ -10,8 +10,7 @@ import subprocess
 from collections.abc import Mapping
 from pathlib import Path
 
-import pytest
-
+from tests import programs
 from tests.support.node import Output, run
 from tests.support.processes import Started
 
@@ -41,13 +40,17 @@ def missing_mix() -> str | None:
     return None
 
 
+def require_mix() -> None:
+    """Skip the test without mix and Hex, or fail it in CI. The `mix` marker calls this."""
+    if reason := missing_mix():
+        programs.cannot(reason)
+
+
 class Mix:
     """One developer: a home with Hex's configuration, caches and credentials."""
 
     def __init__(self, home: Path, variables: Mapping[str, str] | None = None) -> None:
-        reason = missing_mix()
-        if reason is not None:
-            pytest.skip(reason)
+        require_mix()
         home.mkdir(parents=True, exist_ok=True)
         self.hex_home = home / "hex"
         self._environment = {

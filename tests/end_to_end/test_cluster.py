@@ -11,7 +11,6 @@ from pathlib import Path
 import pytest
 
 from tests.end_to_end import balancers
-from tests.end_to_end.mix import missing_mix
 from tests.end_to_end.rebar3 import Rebar3Project, Repository
 from tests.end_to_end.rebar3_hex import USER_AGENT
 from tests.end_to_end.traffic import (
@@ -313,7 +312,7 @@ def test_rebar3_publishes_and_fetches_through_nginx_for_five_minutes(
 
 
 @pytest.mark.long
-@pytest.mark.skipif(missing_mix() is not None, reason=missing_mix() or "")
+@pytest.mark.mix
 def test_mix_publishes_and_fetches_through_nginx_for_five_minutes(
     three: Members, mara: str, tmp_path: Path
 ) -> None:

@@ -19,7 +19,7 @@ from tests.ports import free_ports
 from tests.support.members import until
 from tests.support.node import PASSWORD, ROOT
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 NAMES = ("hex_hub1", "hex_hub2", "hex_hub3")
 COMMAND_S = 120.0

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.end_to_end.clean import Machine
-from tests.end_to_end.mix import missing_mix, mix_home
+from tests.end_to_end.mix import mix_home
 from tests.ports import free_ports
 from tests.support.node import ROOT, Output, RunningNode, run
 
@@ -141,7 +141,7 @@ def test_what_is_wrong_on_a_machine_comes_with_the_line_that_mends_it(
 
 
 @needs_curl
-@pytest.mark.skipif(missing_mix() is not None, reason="no mix with Hex here")
+@pytest.mark.mix
 def test_every_set_up_that_the_docs_show_is_a_good_one(node: RunningNode, tmp_path: Path) -> None:
     """By the real mix, with the lines of docs/clients.md and the README."""
     lines = (ROOT / "docs" / "clients.md").read_text() + (ROOT / "README.md").read_text()

@@ -18,11 +18,11 @@ from pathlib import Path
 import pytest
 
 from tests.end_to_end.clean import Checkout, Machine
-from tests.end_to_end.mix import missing_mix, mix_home
+from tests.end_to_end.mix import mix_home, require_mix
 from tests.support.node import ROOT
 from tests.support.own_network import own_network
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 START, PRIVATE, *_ = re.findall(r"^```sh\n(.*?)^```", (ROOT / "README.md").read_text(), re.M | re.S)
 INSTALL = (ROOT / "docs/operations/install.md").read_text()
@@ -31,8 +31,7 @@ SERVED = "for i in $(seq 100); do hexhub health live && break || sleep 0.3; done
 
 @pytest.fixture(scope="module", autouse=True)
 def network() -> Iterator[None]:
-    if reason := missing_mix():
-        pytest.skip(reason)
+    require_mix()
     with own_network():
         yield
 

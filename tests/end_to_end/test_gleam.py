@@ -36,8 +36,7 @@ class NodeWithTls(RunningNode):
 @pytest.fixture
 def machine(tmp_path: Path) -> Iterator[Machine]:
     """A developer's machine with a key of the node, and `gleam` as a copy that trusts the node."""
-    if shutil.which("gleam") is None:
-        pytest.skip("gleam is not installed")
+    programs.require("gleam")
     programs.require("escript")
     certificate, key = certificates.write(tmp_path, HOSTS[0], "hub", HOSTS[1])
     (tmp_path / "hosts").write_text(f"127.0.0.1 localhost {' '.join(HOSTS)}\n")

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from tests.end_to_end.mix import Mix, missing_mix, write_project
+from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.registry import read_names, read_package
 from tests.support.node import Answer, RunningNode
 from tests.support.packages import mix_project, tarball
@@ -154,7 +154,7 @@ def test_an_organization_may_leave_out_what_only_public_packages_need(
     assert refused.json()["errors"] == {"requirements": {"inhouse": text}}
 
 
-@pytest.mark.skipif(missing_mix() is not None, reason=missing_mix() or "")
+@pytest.mark.mix
 def test_mix_fetches_and_unpacks_the_golden_packages(
     node: RunningNode, answers: dict[str, Answer], tmp_path: Path
 ) -> None:

@@ -95,9 +95,10 @@ def doomed(tmp_path: Path) -> RunningNode:
     return RunningNode(tmp_path, {"HEXHUB_LOG_LEVEL": "warning"})
 
 
-def test_what_was_acknowledged_survives_kill_9(doomed: RunningNode) -> None:
+@pytest.mark.parametrize("rounds", [2, pytest.param(5, marks=pytest.mark.release)])
+def test_what_was_acknowledged_survives_kill_9(doomed: RunningNode, rounds: int) -> None:
     try:
-        crash(doomed, rounds=2)
+        crash(doomed, rounds=rounds)
     finally:
         doomed.stop()
 

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.mix import Mix, missing_mix, write_project
+from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.registry import read_package
 from tests.support.node import RunningNode
 from tests.support.packages import Requirement, mix_project, tarball
 
-pytestmark = pytest.mark.skipif(missing_mix() is not None, reason=missing_mix() or "")
+pytestmark = pytest.mark.mix
 
 
 @dataclass(frozen=True)

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.mix import Mix, missing_mix, write_project
+from tests.end_to_end.mix import Mix, write_project
 from tests.support.node import RunningNode
 
-pytestmark = pytest.mark.skipif(missing_mix() is not None, reason=missing_mix() or "")
+pytestmark = pytest.mark.mix
 
 
 def test_a_release_is_resolved_once_it_is_approved(

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.end_to_end.mix import Mix, missing_mix, write_project
+from tests.end_to_end.mix import Mix, write_project
 from tests.support.node import RunningNode
 from tests.support.packages import tarball
 
-pytestmark = pytest.mark.skipif(missing_mix() is not None, reason=missing_mix() or "")
+pytestmark = pytest.mark.mix
 
 
 @pytest.fixture(scope="module")

@@ -14,7 +14,7 @@ from typing import Any
 import pyotp
 import pytest
 
-from tests.end_to_end.mix import Mix, missing_mix, write_project
+from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.person import Person
 from tests.support.node import PASSWORD, Answer, RunningNode
 from tests.support.packages import tarball
@@ -105,7 +105,7 @@ def _shown_address(process: subprocess.Popen[str]) -> str:
     raise AssertionError(f"no address was shown:\n{seen}")
 
 
-@pytest.mark.skipif(missing_mix() is not None, reason=missing_mix() or "")
+@pytest.mark.mix
 class TestMix:
     def test_it_knows_who_is_signed_in(self, signed_in: Mix, tmp_path: Path) -> None:
         assert signed_in.run(tmp_path, "hex.user", "whoami").strip() == "mara"

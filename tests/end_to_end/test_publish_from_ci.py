@@ -9,11 +9,11 @@ import yaml
 
 from hexhub.sites.web import ci_workflows
 from tests.end_to_end.clean import Machine
-from tests.end_to_end.mix import missing_mix, mix_home, write_project
+from tests.end_to_end.mix import mix_home, write_project
 from tests.support.issuer import issuing_beside
 from tests.support.packages import mix_project, tarball
 
-pytestmark = pytest.mark.skipif(missing_mix() is not None, reason=missing_mix() or "")
+pytestmark = pytest.mark.mix
 
 JOB = {
     "repository": "acme/core",

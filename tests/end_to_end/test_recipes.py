@@ -22,7 +22,7 @@ import yaml
 
 from tests.end_to_end.between import Between, between
 from tests.end_to_end.clean import Builds, Checkout, Machine, blocks
-from tests.end_to_end.mix import missing_mix, mix_home
+from tests.end_to_end.mix import mix_home, require_mix
 from tests.end_to_end.rebar3 import Repository, require_rebar3
 from tests.end_to_end.test_mirror import mirroring
 from tests.support.node import ROOT, RunningNode, request
@@ -95,8 +95,7 @@ class Hub:
 @pytest.fixture(scope="module")
 def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Lab]:
     require_rebar3()
-    if reason := missing_mix():
-        pytest.skip(reason)
+    require_mix()
     folder = tmp_path_factory.mktemp("lab")
     hosts = folder / "hosts"
     hosts.write_text("127.0.0.1 localhost hub\n")

@@ -19,13 +19,13 @@ import yaml
 
 from hexhub.mail import text
 from tests.end_to_end.clean import Machine
-from tests.end_to_end.mix import missing_mix, mix_home, write_project
+from tests.end_to_end.mix import mix_home, write_project
 from tests.end_to_end.person import Person
 from tests.end_to_end.rebar3 import require_rebar3
 from tests.support.node import PASSWORD, RunningNode
 from tests.support.packages import mix_project, rebar3_project, tarball
 
-pytestmark = pytest.mark.skipif(missing_mix() is not None, reason=missing_mix() or "")
+pytestmark = pytest.mark.mix
 
 COMMANDS = ("mix ", "curl ", "export ", "HEX_")
 DEPENDENCY = '[{:my_package, "~> 1.0"}]'

@@ -15,7 +15,7 @@ import pytest
 from tests.support.node import RunningNode
 from tests.support.packages import tarball
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.release
 
 WAIT_S = 120.0
 

@@ -53,3 +53,17 @@ def test_a_missing_client_that_cannot_be_installed_does_not_stop_the_tests(
     code, output, errors = checkout.run("test.sh")
     assert (code, output) == (0, f"{RAN}\n")
     assert "need rebar3 (Debian, Ubuntu: apt install rebar3)" in errors
+    assert "some tests need elixir" in errors
+
+
+def test_release_and_coverage_options_combine(checkout):
+    _, output, _ = checkout.run("test.sh", "--cov", "--release", "-x")
+    assert "--cov-branch" in output
+    assert output.endswith(" -m release and not long -x\n")
+
+
+def test_an_installed_hex_is_used(checkout):
+    checkout.put_on_path("mix", "#!/bin/bash\nexit 0\n")
+    code, _, errors = checkout.run("test.sh")
+    assert code == 0
+    assert "elixir" not in errors

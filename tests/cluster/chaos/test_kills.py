@@ -13,6 +13,7 @@ import pytest
 from tests.cluster.chaos.fleet import Clients, Fleet, Refused, Silent, fleet
 
 KILLS = 10
+RELEASE_KILLS = 30
 LONG_KILLS = 200
 
 
@@ -49,8 +50,9 @@ async def kills(root: Path, count: int, members_count: int, seed: int) -> None:
         assert reads
 
 
-async def test_kills_lose_nothing_and_double_nothing(tmp_path: Path) -> None:
-    await kills(tmp_path, KILLS, 3, 1)
+@pytest.mark.parametrize("count", [KILLS, pytest.param(RELEASE_KILLS, marks=pytest.mark.release)])
+async def test_kills_lose_nothing_and_double_nothing(tmp_path: Path, count: int) -> None:
+    await kills(tmp_path, count, 3, 1)
 
 
 @pytest.mark.long

@@ -12,6 +12,7 @@ import pytest
 from tests.cluster.simulator.world import Broken, run
 
 SEEDS = 60
+RELEASE_SEEDS = 300
 LONG_SEEDS = 4000
 CHUNK = 20
 
@@ -32,8 +33,15 @@ def test_no_schedule_breaks_a_promise(first: int) -> None:
     assert happened <= {name for name, count in counts.items() if count}
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("first", range(SEEDS, LONG_SEEDS, CHUNK))
+@pytest.mark.parametrize(
+    "first",
+    [
+        pytest.param(
+            first, marks=pytest.mark.release if first < RELEASE_SEEDS else pytest.mark.long
+        )
+        for first in range(SEEDS, LONG_SEEDS, CHUNK)
+    ],
+)
 def test_no_schedule_of_many_breaks_a_promise(first: int) -> None:
     run_all(first, first + CHUNK)
 
