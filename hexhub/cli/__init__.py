@@ -14,6 +14,7 @@ import click
 from hexhub import __version__
 from hexhub.cli import node
 from hexhub.cli.commands import Commands
+from hexhub.cli.global_options import add_global_options
 from hexhub.cli.progress import Progress
 from hexhub.errors import CannotStart
 
@@ -22,6 +23,12 @@ MEANT = {"start": "serve", "run": "serve", "up": "serve", "status": "health", "i
 
 
 class _Hexhub(click.Group):
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        command = super().get_command(ctx, cmd_name)
+        if command is not None:
+            add_global_options(command)
+        return command
+
     def resolve_command(
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:

@@ -1,0 +1,21 @@
+"""`--data-dir` and `--config` work at any position of the command line."""
+
+from __future__ import annotations
+
+import asyncio
+
+from tests.hexhub.cli.commands import operated, run
+
+
+async def test_global_options_are_accepted_before_between_and_after_subcommands(tmp_path):
+    async with operated(tmp_path) as node:
+        await node.hub.user("mara")
+        config = tmp_path / "hub.toml"
+        config.write_text(f'data_dir = "{node.data_dir}"\n')
+        for option in (["--data-dir", str(node.data_dir)], [f"--config={config}"]):
+            for position in range(3):
+                words = ["user", "list"]
+                words[position:position] = option
+                output = await asyncio.to_thread(run, *words, environ={})
+                assert "mara" in output.out, (words, output.err)
+        assert (await node("user", "list", "--data-dir", str(tmp_path / "none"))).code == 6
