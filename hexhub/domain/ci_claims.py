@@ -98,9 +98,14 @@ def identity(kind: str, claims: Mapping[str, str]) -> str | None:
 def problem(kind: str, expected: Expected, claims: Mapping[str, Any]) -> str | None:
     """Why this job may not publish, for people who may know what is expected; None if it may."""
     event = text(claims, "event_name") or text(claims, "pipeline_source") or ""
-    if event.startswith(("pull_request", "merge_request")):
+    if event.startswith(("pull_request", "merge_request", "external_pull_request")):
         return f"it runs for a {event}, and anybody may open one"
     wanted = dict(expected.claims)
+    if event == "workflow_run" and wanted.get("event_name") != event:
+        return (
+            "a pull request from a fork can trigger a workflow_run job; "
+            "add the claim event_name=workflow_run to the publisher to allow it"
+        )
     if kind == GITLAB:
         wanted.setdefault(PROTECTED, "true")
     for name, value in wanted.items():
@@ -111,7 +116,7 @@ def problem(kind: str, expected: Expected, claims: Mapping[str, Any]) -> str | N
     of = job(kind, claims)
     if expected.workflow and not _is_file(of.workflow, expected.workflow):
         return f"the workflow must be {expected.workflow}, and is {of.workflow or 'not said'}"
-    if expected.environment and of.environment != expected.environment:
+    if expected.environment and not _same_environment(kind, of.environment, expected.environment):
         return (
             f"the environment must be {expected.environment}, and is {of.environment or 'not said'}"
         )
@@ -119,6 +124,13 @@ def problem(kind: str, expected: Expected, claims: Mapping[str, Any]) -> str | N
         if text(claims, name) != value:
             return f"{name} is another than at the first publish: the name was given to another"
     return None
+
+
+def _same_environment(kind: str, actual: str | None, expected: str) -> bool:
+    """Only GitHub ignores case; elsewhere `Release` may be a different, unprotected environment."""
+    if kind == GITHUB and actual is not None:
+        return actual.lower() == expected.lower()
+    return actual == expected
 
 
 def pins(kind: str, claims: Mapping[str, Any]) -> dict[str, str]:

@@ -116,3 +116,21 @@ def test_what_is_known_of_a_job():
     found = ci_claims.job("gitlab", GITLAB)
     assert (found.workflow, found.ref) == (".gitlab-ci.yml", "refs/heads/main")
     assert ci_claims.pins("gitlab", GITLAB) == {"project_id": "22", "namespace_id": "72"}
+
+
+def test_only_github_ignores_the_case_of_an_environment():
+    expected = Expected({}, environment="Release")
+    assert ci_claims.problem("github", expected, GITHUB) is None
+    problem = ci_claims.problem("gitlab", expected, GITLAB | {"environment": "release"})
+    assert "environment must be" in problem
+
+
+def test_external_pull_request_pipelines_are_rejected():
+    claims = GITLAB | {"pipeline_source": "external_pull_request_event"}
+    assert "external_pull_request_event" in ci_claims.problem("gitlab", Expected({}), claims)
+
+
+def test_workflow_run_needs_an_explicit_claim():
+    claims = github(event_name="workflow_run")
+    assert "event_name=workflow_run" in ci_claims.problem("github", Expected({}), claims)
+    assert ci_claims.problem("github", Expected({"event_name": "workflow_run"}), claims) is None
