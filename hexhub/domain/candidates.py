@@ -39,6 +39,8 @@ class Candidate:
     inner_checksum: bytes
     outer_checksum: bytes
     size: int
+    unqualified_requirements: frozenset[str] = frozenset()
+    """Required packages whose repository the tarball omits; see `requirements.resolve`."""
 
 
 def check(tarball: Tarball, repository: str, *, new: bool) -> Candidate:
@@ -73,6 +75,15 @@ def check(tarball: Tarball, repository: str, *, new: bool) -> Candidate:
         inner_checksum=tarball.inner_checksum,
         outer_checksum=tarball.outer_checksum,
         size=tarball.size,
+        unqualified_requirements=_unqualified(metadata.get("requirements")),
+    )
+
+
+def _unqualified(requirements: object) -> frozenset[str]:
+    if not isinstance(requirements, dict):
+        return frozenset()
+    return frozenset(
+        name for name, fields in requirements.items() if not _optional(fields.get("repository"))
     )
 
 

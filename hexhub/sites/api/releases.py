@@ -7,7 +7,15 @@ from datetime import date
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import candidates, downloads, permissions, releases, staging, validation
+from hexhub.domain import (
+    candidates,
+    downloads,
+    permissions,
+    releases,
+    requirements,
+    staging,
+    validation,
+)
 from hexhub.domain.candidates import Candidate
 from hexhub.errors import Invalid
 from hexhub.formats.rate_limits import PUBLISH
@@ -132,6 +140,10 @@ async def _publish(
     rules are checked before both: a refused publish leaves nothing behind.
     """
     hub = call.hub
+    if candidate.unqualified_requirements:
+        # Before the upstream lookup, which must not see the names of private packages.
+        with hub.store.view() as view:
+            candidate = requirements.resolve(view, repository(call), candidate)
     storing = secret_search.Publishing(
         hub, repository(call), candidate, spooled, call.actor.name or "", scanned
     )

@@ -1,0 +1,42 @@
+"""rebar3 and Gleam omit the repository of a requirement: the organization's package wins."""
+
+from __future__ import annotations
+
+from hexhub.schema import Release
+from tests.hexhub.packages import Requirement, package
+from tests.hexhub.registry import registry_package
+
+ANY = Requirement(">= 0.0.0")
+
+
+async def test_only_unqualified_names_of_the_same_organization_become_private(hub, mara):
+    for organization in ("acme", "other"):
+        await hub.organization(organization, mara)
+    for name in ("inner", "explicit", "foreign", "outer"):
+        assert (await mara.publish(package(name))).status == 201
+        organization = "other" if name == "foreign" else "acme"
+        assert (await mara.publish(package(name), repository=organization)).status == 201
+    needs = dict.fromkeys(("inner", "foreign", "outer"), ANY)
+    needs["explicit"] = Requirement(">= 0.0.0", repository="hexpm")
+
+    await mara.publish(package("outer", "2.0.0", requirements=needs), repository="acme")
+
+    signed = await registry_package(hub, "outer", repository="acme", reader=mara)
+    assert {each.package: each.repository for each in signed.releases[-1].dependencies} == {
+        "inner": None,  # the registry omits the package's own repository
+        "explicit": "hexpm",
+        "foreign": "hexpm",
+        "outer": "hexpm",  # a package cannot depend on itself
+    }
+
+
+async def test_a_private_dependency_is_accepted_with_an_upstream(pair):
+    user = await pair.hub.user("writer")
+    await pair.hub.organization("acme", user)
+    assert (await user.publish(package("inner"), repository="acme")).status == 201
+    outer = package("outer", requirements={"inner": ANY})
+
+    assert (await user.publish(outer, repository="acme")).status == 201
+
+    with pair.hub.hub.store.view() as view:
+        assert view.get(Release, "acme", "outer", "1.0.0").requirements[0].repository == "acme"
