@@ -65,6 +65,20 @@ def user_list(options: Options, as_json: bool) -> None:
     show(value, as_json, table(rows, ("NAME", "EMAIL", "ROLE", "STATE")))
 
 
+@user.command("verify-email")
+@click.argument("name")
+@click.option("--email", help="One of the user's email addresses.", show_default="the primary one")
+@as_json
+@click.pass_obj
+def verify_email(options: Options, name: str, email: str | None, as_json: bool) -> None:
+    """Mark a user's email address as verified.
+
+    Users cannot publish until their primary email address is verified.
+    """
+    value = options.ask("POST", f"/users/{segment(name)}/verify-email", body={"email": email})
+    show(value, as_json, f"Verified {value['email']} for {name}")
+
+
 @user.command("disable")
 @click.argument("name")
 @as_json

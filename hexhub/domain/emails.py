@@ -71,16 +71,45 @@ def verify(tx: Transaction, origin: Origin, token_hash: str, now: datetime) -> s
     Raises NotFound for an invalid link, Invalid when another account has verified the address.
     """
     link = users.find_link(tx, token_hash, PURPOSE, now)
-    user = users.find(tx, link.username)
     address = link.address or ""
+    mark_verified(tx, origin, link.username, address, now, proven=True)
+    return address
+
+
+def mark_verified(
+    tx: Transaction,
+    origin: Origin,
+    username: str,
+    address: str | None,
+    now: datetime,
+    *,
+    proven: bool,
+) -> str:
+    """Mark an email address (None: the primary one) as verified, and return it.
+
+    `proven`: a link or an administrator confirmed the owner. Otherwise the user's word is accepted,
+    as on a hub without SMTP, but never for the address of a pending member, which grants roles.
+    Raises NotFound, Invalid.
+    """
+    user = users.find(tx, username)
+    email = user.primary if address is None else _find(user, address.strip().lower())
+    if email is None:
+        raise NotFound(f"{user.username} has no email address")
+    address = email.address
     other = users.find_by_address(tx, address)
     if other is not None and other.username != user.username:
         raise Invalid({"email": IN_USE})
-    tx.delete(link)
-    _change(tx, user, address, now, verified=True)
-    told = audit_params.email(address)
-    audit.record(tx, origin, "email.verify", told, now, user=user.username)
-    expected_members.arrive(tx, origin, users.find(tx, user.username), (address,), now)
+    if not proven:
+        expected_members.require_free(tx, address, "email", ())
+    for link in list(tx.find(Link, "user", user.username, PURPOSE)):
+        if link.address == address:
+            tx.delete(link)
+    if not email.verified:
+        user = _change(tx, user, address, now, verified=True)
+        params = audit_params.email(address)
+        audit.record(tx, origin, "email.verify", params, now, user=user.username)
+    if proven:
+        expected_members.arrive(tx, origin, user, (address,), now)
     return address
 
 

@@ -61,9 +61,14 @@ def _audit(
     audit.record(tx, origin, action, params, now, organization=organization)
 
 
+def is_pending(view: View, who: str) -> bool:
+    """Whether a username or email address is reserved for a pending member."""
+    return next(_of(view, (who,)), None) is not None
+
+
 def require_free(view: View, who: str, field: str, proven: Collection[str]) -> None:
     """Raise Invalid for a name or an address of somebody else who is expected."""
-    if who not in proven and next(_of(view, (who,)), None) is not None:
+    if who not in proven and is_pending(view, who):
         raise Invalid({field: KEPT})
 
 

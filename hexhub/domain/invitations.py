@@ -130,18 +130,22 @@ def join(
     address: str,
     password_hash: str,
     now: datetime,
+    *,
+    confirm_addresses: bool = True,
 ) -> User:
     """Make an account and a member of it. Raises NotFound, Invalid.
 
-    The address counts as verified where the link was mailed to it.
+    The email address is verified if the link was sent to it. A hub without SMTP
+    (`confirm_addresses` is false) accepts it as at sign-up, unless it belongs to a pending member.
     """
     row = find(tx, token_hash, now)
     proven = row.mailed and address.lower() == row.address
     name = username.lower()
     known = [address.lower()] if proven else []
     known += [name] if expected_members.invited(tx, row.organization, row.role, name) else []
+    verified = proven or not (confirm_addresses or expected_members.is_pending(tx, address.lower()))
     user = users.create(
-        tx, origin, username, address, password_hash, now, verified=proven, proven=known
+        tx, origin, username, address, password_hash, now, verified=verified, proven=known
     )
     there = memberships.by_hand(tx, row.organization, user.username)
     if organizations.includes(there, row.role):

@@ -12,6 +12,7 @@ from aiohttp.web import StreamResponse
 from cluster import View
 from hexhub.domain import (
     audit,
+    emails,
     keys,
     organization_keys,
     organizations,
@@ -35,6 +36,7 @@ def _user(user: User) -> dict[str, object]:
     return {
         "username": user.username,
         "email": user.primary.address if user.primary else None,
+        "email_verified": user.verified,
         "admin": user.admin,
         "disabled": user.disabled,
         "password": user.password_hash is not None,
@@ -81,6 +83,21 @@ async def set_password(call: Call) -> StreamResponse:
         return _json({"link": await account_mails.password_link(call, audit.OPERATOR, name)})
     user = await hub.store.revoke(users.set_password, audit.OPERATOR, name, hashed, call.now)
     return _json({"user": _user(user), "link": None})
+
+
+@routes.post("/users/{name}/verify-email", allow=OPERATOR)
+async def verify_email(call: Call) -> StreamResponse:
+    """Mark an email address as verified: `email`, or the primary one."""
+    name, given = call.path["name"], call.body.get("email")
+    address = await call.hub.store.transact(
+        emails.mark_verified,
+        audit.OPERATOR,
+        name,
+        None if given is None else str(given),
+        call.now,
+        proven=True,
+    )
+    return _json({"username": name, "email": address, "verified": True})
 
 
 @routes.post("/users/{name}/disable", allow=OPERATOR)

@@ -72,6 +72,10 @@ async def change(call: Call) -> StreamResponse:
                 await store.transact(emails.choose_public, *arguments, None, call.now)
             case "remove":
                 await store.transact(emails.remove, *arguments, address, call.now)
+            case "resend" if not call.hub.confirm_addresses:
+                await store.transact(
+                    emails.mark_verified, *arguments, address, call.now, proven=False
+                )
             case "resend":
                 await account_mails.verify_address(call, username, address)
                 return pages.redirect(f"/dashboard/emails?{urlencode({'sent': address})}")

@@ -11,7 +11,7 @@ from hexhub.errors import Errors, Invalid, TooManyRequests
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization
-from hexhub.sites.shared import invitations as shared
+from hexhub.sites.shared import account_mails, invitations as shared
 from hexhub.sites.web import organization_head, pages
 from hexhub.sites.web.account import CONFIRMED, PERSON, forms, secret, text
 from hexhub.sites.web.login import signed_in_as
@@ -123,7 +123,10 @@ async def join(call: Call) -> StreamResponse:
             text(call, "email"),
             await call.hub.passwords.hash(password),
             call.now,
+            confirm_addresses=call.hub.confirm_addresses,
         )
     except Invalid as error:
         return _offer(call, error.errors, 422)
+    if call.hub.confirm_addresses and made.primary is not None and not made.verified:
+        await account_mails.verify_address(call, made.username, made.primary.address)
     return await signed_in_as(call, made.username, back=f"/setup?repository={organization}")

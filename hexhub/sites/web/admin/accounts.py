@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain import organizations, suspension, users
+from hexhub.domain import emails, organizations, suspension, users
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -88,7 +88,7 @@ async def create_user(call: Call) -> StreamResponse:
 
 @routes.post("/users/{name}/{act}", allow=gate.CHANGES)
 async def change_user(call: Call) -> StreamResponse:
-    """Disable, enable, suspend, resume, promote, demote, or give a link for a password."""
+    """Disable, enable, suspend, resume, promote, demote, verify an email, or create a reset link."""
     name, act, revoke = call.path["name"], call.path["act"], call.hub.store.revoke
     me = call.actor.user.username if call.actor.user else ""
     if name == me and act in ("disable", "suspend", "demote"):
@@ -104,6 +104,18 @@ async def change_user(call: Call) -> StreamResponse:
             await call.hub.store.transact(users.enable, call.origin, name, call.now)
         case "promote" | "demote":
             await revoke(users.set_admin, call.origin, name, act == "promote", call.now)
+        case "verify-email":
+            try:
+                await call.hub.store.transact(
+                    emails.mark_verified,
+                    call.origin,
+                    name,
+                    text(call, "email"),
+                    call.now,
+                    proven=True,
+                )
+            except Invalid as error:
+                return _users(call, status=422, wrong=form_errors.sentence(error.errors))
         case "link":
             return _users(
                 call,

@@ -60,7 +60,7 @@ async def test_a_stranger_makes_an_account_and_is_a_member(hub: TestHub, mara: P
     with hub.hub.store.view() as view:
         user = view.get(User, "nia")
     assert user is not None
-    assert not user.verified  # the link came from an administrator, and not by mail
+    assert user.verified  # a hub without SMTP accepts the address, as it does at sign-up
     assert (await Browser(hub).get(link)).status == 404
     assert pending(hub) == []
 
