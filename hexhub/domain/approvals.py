@@ -1,0 +1,69 @@
+"""Who may approve releases, and which recorded approvals still count."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+import msgspec
+
+from cluster import Transaction, View
+from hexhub.schema import (
+    PUBLIC,
+    Membership,
+    Organization,
+    Owner,
+    PublishingRules,
+    StagedRelease,
+    User,
+)
+
+
+def approvers(view: View, repository: str, package: str) -> set[str]:
+    """The active users among the package's full owners and its organization's administrators."""
+    owners = {row.username for row in view.scan(Owner, repository, package) if row.level == "full"}
+    organizations = {name for name in (*owners, repository) if view.get(Organization, name)}
+    admins = {
+        member.username
+        for name in organizations
+        for member in view.scan(Membership, name)
+        if member.role == "admin"
+    }
+    return {
+        name
+        for name in owners | admins
+        if (user := view.get(User, name)) is not None
+        and not user.disabled
+        and (repository == PUBLIC or view.get(Membership, repository, name) is not None)
+    }
+
+
+def still_valid(
+    view: View, repository: str, package: str, usernames: Iterable[str]
+) -> tuple[str, ...]:
+    """Filter recorded approvals down to the users who could approve now."""
+    eligible = approvers(view, repository, package)
+    return tuple(name for name in usernames if name in eligible)
+
+
+def cancel(tx: Transaction, username: str, organization: str | None = None) -> list[StagedRelease]:
+    """Cancel a user's pending approvals and votes to lower the requirement.
+
+    With `organization`, only for its private packages and the public packages that it owns.
+    Returns the staged releases that lost an approval.
+    """
+
+    def in_scope(row: StagedRelease | PublishingRules) -> bool:
+        if organization is None or organization == row.repository:
+            return True
+        return tx.get(Owner, row.repository, row.package, organization) is not None
+
+    staged = [row for row in tx.scan(StagedRelease) if username in row.approvals and in_scope(row)]
+    for row in staged:
+        others = tuple(name for name in row.approvals if name != username)
+        tx.put(msgspec.structs.replace(row, approvals=others))
+    for rules in list(tx.scan(PublishingRules)):
+        if username in rules.agreed and in_scope(rules):
+            others = tuple(name for name in rules.agreed if name != username)
+            lower_to = rules.lower_to if others else None
+            tx.put(msgspec.structs.replace(rules, agreed=others, lower_to=lower_to))
+    return staged
