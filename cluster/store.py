@@ -8,10 +8,10 @@ import logging
 import random
 import secrets
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass
-from typing import Concatenate, Final, ParamSpec, Protocol, TypeVar
+from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar
 
 from cluster import log_entries
 from cluster.disk import State
@@ -142,6 +142,9 @@ class Store:
         """Entered around each transaction, with the name of its work."""
         self.on_revoked: Callable[[int], None] = lambda index: None
         """Called by each `revoke` before it returns, in its task, with the index of its entry."""
+        self.revocation_rules: Mapping[type[Record], Callable[[Any, Any], bool]] = {}
+        """Tables that grant access. A transaction waits like `revoke` when it deletes one of their
+        rows, or updates one so that the table's rule returns true for (old row, new row)."""
         self._queue: deque[_Pending] = deque()
         self._queue_bytes = 0
         self._in_flight = 0
@@ -226,6 +229,20 @@ class Store:
         proposed. So what `work` refuses has no effect, and no row refers to something missing. When
         it returns true, what `work` was told has changed meanwhile, and `work` runs again.
         """
+        result, revocation = await self._transact(effect, work, *args, **kwargs)
+        if revocation:
+            await self.revoked()
+        return result
+
+    async def _transact(
+        self,
+        effect: Callable[[], Awaitable[bool | None]],
+        work: Callable[Concatenate[Transaction, P], T],
+        /,
+        *args: P.args,
+        **kwargs: P.kwargs,
+    ) -> tuple[T, bool]:
+        """Commit `work`. Returns its result, and whether it is a revocation."""
         with self.around(f"{work.__module__.rpartition('.')[2]}.{_name(work)}"):
             result, commit = self._run(work, *args, **kwargs)
             if await effect():
@@ -254,8 +271,12 @@ class Store:
         deadline = self._loop.time() + LONG_DEADLINE_SECONDS
         with self.around(f"{work.__module__.rpartition('.')[2]}.{_name(work)}"):
             for lost in range(RUNS_MAX):
-                result, commit = await asyncio.to_thread(self._run, work, *args, **kwargs)
+                (result, revocation), commit = await asyncio.to_thread(
+                    self._run, work, *args, **kwargs
+                )
                 if await self._committed(commit, deadline):
+                    if revocation:
+                        await self.revoked()
                     return result
                 await self._give_way(lost)
         raise Conflict(f"{_name(work)} lost {RUNS_MAX} times in a row")
@@ -327,7 +348,7 @@ class Store:
         after it was last heard; `Node.late` tells which members may still use older rows. Raises
         OutcomeUnknown when that cannot be known within the deadline.
         """
-        result = await self.transact(work, *args, **kwargs)
+        result, _ = await self._transact(_nothing, work, *args, **kwargs)
         await self.revoked()
         return result
 
@@ -383,10 +404,12 @@ class Store:
 
     def _run(
         self, work: Callable[Concatenate[Transaction, P], T], /, *args: P.args, **kwargs: P.kwargs
-    ) -> tuple[T, log_entries.Commit | None]:
-        """The result, and the content to propose; None when nothing was written."""
+    ) -> tuple[tuple[T, bool], log_entries.Commit | None]:
+        """The result and whether it is a revocation; then the proposal, None without writes."""
         with Transaction(self._state.read, self.schema) as transaction:
-            return work(transaction, *args, **kwargs), transaction.commit()
+            result = work(transaction, *args, **kwargs)
+            revocation = transaction.is_revocation(self.revocation_rules)
+            return (result, revocation), transaction.commit()
 
     async def _committed(self, commit: log_entries.Commit | None, deadline: float) -> bool:
         """Whether the transaction could be ordered as it was meant, and so is visible now."""

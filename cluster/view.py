@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bisect import bisect_left, insort
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from types import TracebackType
 from typing import Any, Protocol
 
@@ -167,11 +167,16 @@ class _Watched:
 class _Put:
     """A write of this transaction that is not proposed yet."""
 
-    __slots__ = ("index_keys", "record", "value")
+    __slots__ = ("index_keys", "record", "table", "value")
 
     def __init__(
-        self, record: Any | None, value: bytes | None = None, index_keys: tuple[bytes, ...] = ()
+        self,
+        table: Table[Any],
+        record: Any | None,
+        value: bytes | None = None,
+        index_keys: tuple[bytes, ...] = (),
     ) -> None:
+        self.table = table
         self.record = record
         self.value = value
         self.index_keys = index_keys
@@ -226,7 +231,7 @@ class Transaction(View):
     A scan sees the writes made before it began.
     """
 
-    __slots__ = ("_points", "_ranges", "_seen", "_writes")
+    __slots__ = ("_points", "_ranges", "_revocation", "_seen", "_writes")
 
     def __init__(self, open_reading: Callable[[], Reading], schema: Schema) -> None:
         super().__init__(open_reading, schema)
@@ -234,6 +239,7 @@ class Transaction(View):
         self._seen: dict[bytes, Any] = {}
         self._ranges: list[_Watched] = []
         self._writes = _Written()
+        self._revocation = False
 
     def __enter__(self) -> Transaction:
         super().__enter__()
@@ -244,11 +250,31 @@ class Transaction(View):
         table = self._schema.of(type(record))
         key = table.key_of(record)
         index_keys = table.index_keys_of(record, key)
-        self._writes.put(key, _Put(record, table.encode(record), index_keys))
+        self._writes.put(key, _Put(table, record, table.encode(record), index_keys))
 
     def delete(self, record: Record) -> None:
         """Delete the row with this record's key, if there is one."""
-        self._writes.put(self._schema.of(type(record)).key_of(record), _Put(None))
+        table = self._schema.of(type(record))
+        self._writes.put(table.key_of(record), _Put(table, None))
+
+    def mark_revocation(self) -> None:
+        """Make `Store.transact` wait like `Store.revoke` for this transaction."""
+        self._revocation = True
+
+    def is_revocation(self, rules: Mapping[type[Record], Callable[[Any, Any], bool]]) -> bool:
+        """Whether this transaction is marked, or matches `Store.revocation_rules`."""
+        if self._revocation:
+            return True
+        for key, put in self._writes.by_key.items():
+            rule = rules.get(put.table.record)
+            # Read past `_get`: classifying a write must not add a conflict.
+            if rule is None or (row := self._rows.get(key)) is None:
+                continue
+            if put.record is None or rule(
+                put.table.decode(state_machine.record_of(row)), put.record
+            ):
+                return True
+        return False
 
     def writes(self) -> tuple[log_entries.Write, ...]:
         return tuple(

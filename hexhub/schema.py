@@ -131,6 +131,8 @@ class Key(Record, kw_only=True):
     narrowed: bool = False
     provenance: Provenance | None = None
     """The CI job that got this key (domain/publishers.py); None for all others."""
+    publishers: tuple[str, ...] = ()
+    """For a CI job's key, the publishers that matched, as `repository/package/id`."""
     revoke_at: datetime | None = None
     created_at: datetime
     updated_at: datetime
@@ -1221,6 +1223,10 @@ class Invitation(Record, kw_only=True):
     token_hash: str
     mailed: bool = False
     invited_by: str = ""
+    created_by: str = ""
+    """The accountable user. Differs from `invited_by` when an organization key sent it."""
+    key: str | None = None
+    """The lookup of that organization key. Revoking the key cancels the invitation."""
     created_at: datetime
     expires_at: datetime
 

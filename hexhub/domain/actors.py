@@ -1,23 +1,61 @@
-"""Who a request acts for."""
+"""The principal of a request: its identity, its permissions and the users accountable for it."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from hexhub.schema import Key, Token, User
+from hexhub.schema import Key, Permission, Token, User
+
+
+@dataclass(frozen=True, slots=True)
+class JobGrant:
+    """The access that one trusted publisher currently gives a CI job."""
+
+    repository: str
+    package: str
+    permissions: tuple[Permission, ...]
+    creator: str
+    owner: Actor
+    """The account to which the job's changes are attributed, with that account's key row."""
 
 
 @dataclass(frozen=True, slots=True)
 class Actor:
-    """A user, an organization (by its key), or nobody.
+    """A user, an organization (by its key), a CI job, or nobody. Built by `principals`.
 
-    `key` or `token` is the credential that was sent; a user with neither used a password.
+    `key` or `token` is the credential that was sent; a user with neither used a password or a
+    browser session. A CI job has only the permissions in `job`: its `user` or `organization` is for
+    attribution and grants nothing.
     """
 
     user: User | None = None
     organization: str | None = None
     key: Key | None = None
     token: Token | None = None
+    job: tuple[JobGrant, ...] = ()
+    creators: tuple[str, ...] = ()
+    """The creators (`user:NAME` or `operator`) of the key or publishers behind the credential."""
+
+    @property
+    def is_job(self) -> bool:
+        return bool(self.job)
+
+    @property
+    def accountable(self) -> tuple[str, ...]:
+        """The names of the users accountable for this credential."""
+        names = [self.user.username] if self.user else []
+        creators = (*self.creators, (self.key.made_by if self.key else None) or "")
+        names += [each.removeprefix("user:") for each in creators if each.startswith("user:")]
+        return tuple(dict.fromkeys(names))
+
+    def acting_on(self, repository: str, package: str | None) -> Actor:
+        """Attribute a CI job to the owner of this package. Permissions do not change."""
+        nearby = [grant for grant in self.job if grant.repository == repository]
+        matching = [grant for grant in nearby if grant.package == package] or nearby
+        if not matching or self.token is not None:
+            return self
+        creators = tuple(grant.creator for grant in matching)
+        return replace(matching[0].owner, job=self.job, creators=creators)
 
     @property
     def credential(self) -> Key | Token | None:

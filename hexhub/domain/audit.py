@@ -61,6 +61,13 @@ class Origin:
             return "operator"
         return f"org:{self.actor.organization}" if self.actor.organization else "nobody"
 
+    @property
+    def creator(self) -> str:
+        """The creator to record on a new grant: `by`, or the creator of the organization key used."""
+        if self.operator or self.actor.organization is None:
+            return self.by
+        return next(filter(None, self.actor.creators), self.by)
+
 
 OPERATOR = Origin(operator=True)
 

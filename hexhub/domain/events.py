@@ -82,6 +82,7 @@ CHANGES: Mapping[str, str] = {
     "user.create": "made the account {username}",
     "user.update": "changed the account {username}",
     "user.suspend": "suspended the account {username}",
+    "user.offboard": "offboarded {username}",
     "user.resume": "let the account {username} in again",
     "user.delete": "deleted the account {username}",
     "email.add": "added an e-mail address",

@@ -1,0 +1,122 @@
+"""Offboarding: the one step that follows every removal, suspension and deletion of a user."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+
+import msgspec
+
+from cluster import Transaction, View
+from hexhub.domain import audit, grants, mails
+from hexhub.domain.audit import Origin
+from hexhub.domain.grants import Grant
+from hexhub.schema import PUBLIC, Invitation, Membership, Owner, PublishingRules, StagedRelease
+
+LISTED_MAX = 50
+"""Grants listed in one email or audit record, so that the transaction stays small."""
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """The invitations and approvals that were canceled, and the grants that still work."""
+
+    invitations: tuple[str, ...] = ()
+    approvals: tuple[str, ...] = ()
+    remaining: tuple[Grant, ...] = ()
+
+    @property
+    def key_names(self) -> list[str]:
+        return [grant.name for grant in self.remaining if grant.kind == "key"]
+
+
+def offboard(
+    tx: Transaction, origin: Origin, username: str, now: datetime, organization: str | None = None
+) -> Report:
+    """Cancel a user's pending invitations and approvals, in one organization or everywhere.
+
+    Organization-owned grants keep working, because builds depend on them. They are returned and
+    emailed to the organization's administrators. Call this after the user has lost access, so that
+    the user is not among the recipients. Without `organization`, the memberships must still exist.
+    """
+    tx.mark_revocation()
+    if organization is not None:
+        return _offboard_from(tx, origin, username, organization, now)
+    names = [row.organization for row in tx.find(Membership, "user", username)]
+    reports = [_offboard_from(tx, origin, username, name, now) for name in (*names, grants.HUB)]
+    return Report(
+        tuple(each for report in reports for each in report.invitations),
+        tuple(each for report in reports for each in report.approvals),
+        tuple(each for report in reports for each in report.remaining),
+    )
+
+
+def _offboard_from(
+    tx: Transaction, origin: Origin, username: str, organization: str, now: datetime
+) -> Report:
+    owned = grants.of_organization(tx, organization, now)
+    report = Report(
+        _cancel_invitations(tx, username, organization),
+        _cancel_approvals(tx, username, organization),
+        tuple(
+            grant
+            for grant in owned
+            # A publisher outside an organization acts for a user, and stops with that user.
+            if grant.created_by == f"user:{username}" and (organization or grant.kind == "webhook")
+        ),
+    )
+    if report == Report():
+        return report
+    listed = [f'{grant.kind} "{grant.name}"' for grant in report.remaining[:LISTED_MAX]]
+    if len(report.remaining) > LISTED_MAX:
+        listed.append(f"and {len(report.remaining) - LISTED_MAX} more")
+    params = {
+        "username": username,
+        "canceled_invitations": len(report.invitations),
+        "canceled_approvals": len(report.approvals),
+        "remaining": listed,
+    }
+    audit.record(tx, origin, "user.offboard", params, now, organization=organization or None)
+    if listed and organization:
+        values = {"organization": organization, "username": username, "name": ", ".join(listed)}
+        mails.queue_for_users(tx, [organization], "member_keys_left", values, now)
+    return report
+
+
+def _cancel_invitations(tx: Transaction, username: str, organization: str) -> tuple[str, ...]:
+    rows = tx.scan(Invitation, organization) if organization else tx.scan(Invitation)
+    sent = [row for row in rows if grants.from_invitation(tx, row).created_by == f"user:{username}"]
+    for row in sent:
+        tx.delete(row)
+    return tuple(row.address for row in sent)
+
+
+def _cancel_approvals(tx: Transaction, username: str, organization: str) -> tuple[str, ...]:
+    """Withdraw approvals of staged releases, and votes to lower the required number."""
+    canceled = []
+    for prefix in [(organization,), (PUBLIC,)] if organization else [()]:
+        for staged in list(tx.scan(StagedRelease, *prefix)):
+            if username in staged.approvals and _depends_on(tx, staged, username, organization):
+                others = tuple(name for name in staged.approvals if name != username)
+                tx.put(msgspec.structs.replace(staged, approvals=others))
+                canceled.append(f"{staged.repository}/{staged.package} {staged.version}")
+        for rules in list(tx.scan(PublishingRules, *prefix)):
+            if username in rules.agreed and _depends_on(tx, rules, username, organization):
+                others = tuple(name for name in rules.agreed if name != username)
+                lower_to = rules.lower_to if others else None
+                tx.put(msgspec.structs.replace(rules, agreed=others, lower_to=lower_to))
+                subject = f"{rules.repository}/{rules.package}".rstrip("/")
+                canceled.append(f"fewer required approvals for {subject}")
+    return tuple(canceled)
+
+
+def _depends_on(
+    view: View, row: StagedRelease | PublishingRules, username: str, organization: str
+) -> bool:
+    """Whether the user's permission to approve came from this organization."""
+    if organization in (grants.HUB, row.repository):
+        return True
+    personal = view.get(Owner, PUBLIC, row.package, username)
+    if personal is not None and personal.level == "full":
+        return False
+    return view.get(Owner, PUBLIC, row.package, organization) is not None
