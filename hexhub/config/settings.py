@@ -470,6 +470,13 @@ class Config:
         bare=False,
         live=True,
     )
+    oidc_offline_access: bool = _setting(
+        v.boolean,
+        True,
+        "Request the `offline_access` scope for re-checks if the provider offers it",
+        bare=False,
+        live=True,
+    )
     oidc_grace: int = _setting(
         v.duration(365 * 86400),
         3 * 86400,
@@ -636,7 +643,7 @@ class Config:
     upstream_ca_file: Path | None = _setting(
         v.path,
         None,
-        "Further certificate authorities (PEM) for the upstream or its proxy",
+        "Additional certificate authorities (PEM) for all outbound HTTPS connections",
         shown="the system's",
         bare=False,
     )
