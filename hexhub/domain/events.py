@@ -37,6 +37,7 @@ CHANGES: Mapping[str, str] = {
     "release.scan": "began to search releases for secrets",
     "release.remove": "removed {package} {version}",
     "docs.publish": "published the documentation of {package} {version}",
+    "docs.stage": "submitted the documentation of {package} {version} for approval",
     "docs.revert": "removed the documentation of {package} {version}",
     "package.move": "moved {package} from {from} to {to}",
     "package.remove": "removed {package}",
@@ -188,7 +189,8 @@ def matching(pattern: str) -> list[str]:
 def delivery(hook: Hook, record: AuditRecord, announcement: Announcement | None = None) -> Delivery:
     """A record on its way to a hook. Its id says when, so that deliveries are in order."""
     digits = "".join(filter(str.isdigit, record.moment))
-    unique = hashlib.sha256(f"{record.by}\0{record.n}".encode()).hexdigest()[:12]
+    # `n` comes first, so that the events of one transaction are delivered in their order.
+    unique = record.n[:6] + hashlib.sha256(f"{record.by}\0{record.n}".encode()).hexdigest()[:6]
     return Delivery(
         organization=hook.organization,
         hook=hook.id,

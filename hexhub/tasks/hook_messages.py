@@ -69,7 +69,7 @@ def path_of(record: AuditRecord) -> str:
         name = found["project"].partition("/")[2]
         ref = quote(found.get("ref", ""), safe="")
         return f"/orgs/{quote(record.organization)}/projects/{quote(name)}?ref={ref}"
-    if package and version and record.action == "release.stage":
+    if package and version and record.action in ("release.stage", "docs.stage"):
         repository, _, name = package.rpartition("/")
         return f"/staged/{quote(repository or PUBLIC)}/{quote(name)}/{quote(version)}"
     if package and not removed:

@@ -5226,7 +5226,10 @@ paths:
               properties:
                 checksum:
                   type: string
-                  description: The SHA-256 of the tarball that was looked at; another one is 409.
+                  description: The SHA-256 of the tarball that was reviewed. A mismatch returns 409.
+                docs_checksum:
+                  type: string
+                  description: The SHA-256 of the reviewed docs, or `none`. A mismatch returns 409.
           application/vnd.hex+erlang: {}
       responses:
         '200':
@@ -5419,7 +5422,10 @@ paths:
               properties:
                 checksum:
                   type: string
-                  description: The SHA-256 of the tarball that was looked at; another one is 409.
+                  description: The SHA-256 of the tarball that was reviewed. A mismatch returns 409.
+                docs_checksum:
+                  type: string
+                  description: The SHA-256 of the reviewed docs, or `none`. A mismatch returns 409.
           application/vnd.hex+erlang: {}
       responses:
         '200':
@@ -6343,6 +6349,12 @@ components:
           type: string
         has_docs:
           type: boolean
+        docs_checksum:
+          type: string
+          description: The SHA-256 of the docs archive, or `none`.
+        docs_only:
+          type: boolean
+          description: The release is published, and only its new docs wait for approval.
         publisher:
           type:
           - string

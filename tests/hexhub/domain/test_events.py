@@ -169,7 +169,8 @@ NOT_CHANGES = {
     "users.use_link": "a step of signing in",
     "retention.forget_old": "old rows",
     "retention.ran": "the outcome of a job",
-    "staging.set_docs": "a part of a release that is not published",
+    "publishing_rules.set_trusted_only": "a part of a change",
+    "releases.notify_owners": "follows from a change",
     "secret_scans.forget": "goes with its release",
     "secret_scans.keep": "found by the hub",
 }
