@@ -61,6 +61,7 @@ class Node:
         self.settings = settings
         self.schema = schema
         self.store = Store(rows, schema, room=Room(settings))
+        self.store.members = self.members
         self.closed = False
         self.removed = False
         self.waits_for = ""
@@ -206,11 +207,19 @@ class Node:
 
     def members(self) -> tuple[Member, ...]:
         """The members as this node sees them, itself first; only itself before it has joined."""
-        raft, name = self._raft, self.settings.name
+        raft = self._raft
+        own = Member(
+            name=self.settings.name,
+            role=self._role(),
+            reachable=True,
+            applied=0 if raft is None else raft.applied,
+            lag=0,
+            address=text_of(self._at),
+            version=self.settings.version,
+            schema=self.schema.number,
+        )
         if raft is None:
-            return (Member(name, "joining", True, 0, 0, text_of(self._at), self.settings.version),)
-        applied = raft.applied
-        own = Member(name, self._role(), True, applied, 0, text_of(self._at), self.settings.version)
+            return (own,)
         reachable = raft.peers.reachable()
         others = []
         for member in sorted(raft.others, key=name_of):
@@ -218,10 +227,10 @@ class Node:
             at = raft.peers.applied.get(member, 0)
             hello = self._hellos.get(member)
             where = text_of(self._book.addresses.get(member, ("", 0)))
-            version = hello.version if hello is not None else ""
+            version, schema = ("", 0) if hello is None else (hello.version, hello.schema)
             lag = max(0, raft.commit - at)
             others.append(
-                Member(name_of(member), role, member in reachable, at, lag, where, version)
+                Member(name_of(member), role, member in reachable, at, lag, where, version, schema)
             )
         return (own, *others)
 

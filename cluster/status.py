@@ -18,6 +18,8 @@ class Member:
     lag: int
     address: str = ""
     version: str = ""
+    schema: int = 0
+    """The schema number of the member's program; 0 until this node has connected to it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -26,6 +26,7 @@ from cluster.errors import (
     TooLarge,
 )
 from cluster.state_machine import Applied, Outcome
+from cluster.status import Member
 from cluster.table import Record, Schema, unpack
 from cluster.view import Transaction, View
 
@@ -145,6 +146,7 @@ class Store:
         self.revocation_rules: Mapping[type[Record], Callable[[Any, Any], bool]] = {}
         """Tables that grant access. A transaction waits like `revoke` when it deletes one of their
         rows, or updates one so that the table's rule returns true for (old row, new row)."""
+        self.members: Callable[[], tuple[Member, ...]] = tuple
         self._queue: deque[_Pending] = deque()
         self._queue_bytes = 0
         self._in_flight = 0
@@ -179,7 +181,7 @@ class Store:
 
     def view(self) -> View:
         """The tables as this node knows them now, for a `with` block without an await."""
-        return View(self._state.read, self.schema)
+        return View(self._state.read, self.schema, self.members)
 
     def subscribe(
         self, callback: Callable[[Change], None], *, at_once: bool = False
@@ -406,7 +408,7 @@ class Store:
         self, work: Callable[Concatenate[Transaction, P], T], /, *args: P.args, **kwargs: P.kwargs
     ) -> tuple[tuple[T, bool], log_entries.Commit | None]:
         """The result and whether it is a revocation; then the proposal, None without writes."""
-        with Transaction(self._state.read, self.schema) as transaction:
+        with Transaction(self._state.read, self.schema, self.members) as transaction:
             result = work(transaction, *args, **kwargs)
             revocation = transaction.is_revocation(self.revocation_rules)
             return (result, revocation), transaction.commit()

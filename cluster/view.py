@@ -9,6 +9,7 @@ from typing import Any, Protocol
 
 from cluster import log_entries, state_machine
 from cluster.errors import KeyInvalid
+from cluster.status import Member
 from cluster.table import KEY_BYTES_MAX, R, Record, Schema, Table, after as behind, pack
 
 
@@ -33,11 +34,18 @@ class View:
     An invalid key (with a NUL, or too long) counts as a row that does not exist.
     """
 
-    __slots__ = ("_open", "_rows", "_schema")
+    __slots__ = ("_open", "_rows", "_schema", "members")
 
-    def __init__(self, open_reading: Callable[[], Reading], schema: Schema) -> None:
+    def __init__(
+        self,
+        open_reading: Callable[[], Reading],
+        schema: Schema,
+        members: Callable[[], tuple[Member, ...]] = tuple,
+    ) -> None:
         self._open = open_reading
         self._schema = schema
+        self.members = members
+        """Lists the members, for error messages. Not replicated: never base a write on it."""
         self._rows: Reading
 
     def __enter__(self) -> View:
@@ -233,8 +241,13 @@ class Transaction(View):
 
     __slots__ = ("_points", "_ranges", "_revocation", "_seen", "_writes")
 
-    def __init__(self, open_reading: Callable[[], Reading], schema: Schema) -> None:
-        super().__init__(open_reading, schema)
+    def __init__(
+        self,
+        open_reading: Callable[[], Reading],
+        schema: Schema,
+        members: Callable[[], tuple[Member, ...]] = tuple,
+    ) -> None:
+        super().__init__(open_reading, schema, members)
         self._points: dict[bytes, int] = {}
         self._seen: dict[bytes, Any] = {}
         self._ranges: list[_Watched] = []

@@ -62,6 +62,10 @@ class StateConflict(HubError):
     """The request contradicts the current state (409)."""
 
 
+class MemberTooOld(StateConflict):
+    """A control cannot be enabled, because a cluster member would not enforce it (409)."""
+
+
 class Outdated(HubError):
     """What the request is about has changed since the client looked at it (412)."""
 

@@ -14,7 +14,7 @@ import msgspec
 
 from cluster import Record, Schema
 
-schema = Schema(number=1)
+schema = Schema(number=2)
 
 PUBLIC = "hexpm"
 """The name of the public repository. Every other repository is an organization's."""

@@ -1,0 +1,223 @@
+"""Supervises background tasks: schedules them, logs failures, retries, and records their status."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
+from contextlib import (
+    AbstractAsyncContextManager,
+    asynccontextmanager,
+    contextmanager,
+    nullcontext,
+    suppress,
+)
+from dataclasses import KW_ONLY, dataclass
+
+import structlog
+
+from cluster import ClusterError, NoLeader
+from hexhub.errors import HubError
+
+RETRY_S = 5.0
+RETRY_MAX_S = 900.0
+LEADER_POLL_S = 5.0
+ERROR_LENGTH_MAX = 300
+
+_URL = re.compile(r"(://)(?:[^/\s'\"]*@)?([^/?\s'\"]*)[^\s'\"]*")
+
+
+@dataclass(frozen=True, slots=True)
+class Task:
+    """A background task. `step` performs one run, and raises if that run failed."""
+
+    name: str
+    step: Callable[[], Awaitable[object]]
+    interval_s: float | None
+    """The pause between runs. None: the task ends after its first successful run."""
+    _: KW_ONLY
+    initial_delay_s: float | None = None
+    """The pause before the first run. The default is one interval."""
+    leader_only: bool = False
+    wake: asyncio.Event | None = None
+    """Setting this event starts the next run early."""
+    debounce_s: float = 0.0
+    """The pause after `wake`, so that one run handles a burst of changes."""
+    retry_s: float | None = None
+    """The first retry delay, for a task that is too expensive to retry after `RETRY_S`."""
+    resources: Callable[[], AbstractAsyncContextManager[object]] = nullcontext
+    """Entered before the first run and exited when the task stops."""
+
+    def retry_delay_s(self, failures: int) -> float:
+        """The exponential backoff after this many consecutive failures."""
+        interval = RETRY_MAX_S if self.interval_s is None else self.interval_s
+        first = self.retry_s or min(interval, RETRY_S)
+        longest = min(max(interval, 4 * first), RETRY_MAX_S)
+        return min(first * 2.0 ** min(failures - 1, 20), longest)
+
+
+@dataclass(slots=True)
+class TaskStatus:
+    """The state of a task on this node. Times are Unix timestamps."""
+
+    name: str
+    standby: bool = False
+    """The task runs only on the leader, and this node is not the leader."""
+    running_since: float | None = None
+    last_success: float | None = None
+    failures: int = 0
+    consecutive_failures: int = 0
+    last_error: str | None = None
+
+
+class TaskRunner:
+    """Runs the background tasks of one node. An exception never ends a task."""
+
+    def __init__(self, is_leader: Callable[[], bool] = lambda: True) -> None:
+        self._is_leader = is_leader
+        self.statuses: dict[str, TaskStatus] = {}
+
+    @asynccontextmanager
+    async def running(self, tasks: Iterable[Task]) -> AsyncIterator[None]:
+        """Run the tasks until the block exits."""
+        started = [asyncio.create_task(self.run(task), name=task.name) for task in list(tasks)]
+        try:
+            yield
+        finally:
+            for each in started:
+                each.cancel()
+            await asyncio.gather(*started, return_exceptions=True)
+
+    async def run(self, task: Task) -> None:
+        """Run one task on its schedule until canceled."""
+        status = self._status(task)
+        while True:
+            try:
+                async with task.resources():
+                    return await self._schedule(task, status)
+            except Exception as error:
+                _record_failure(status, error)
+            _raise_if_canceled()
+            await asyncio.sleep(task.retry_delay_s(status.consecutive_failures))
+
+    async def run_once(self, task: Task) -> bool:
+        """Run one step now and record the result. Returns whether it succeeded."""
+        status = self._status(task)
+        status.running_since = time.time()
+        try:
+            await task.step()
+        except (Exception, asyncio.CancelledError) as error:
+            # A step also receives CancelledError when a future that it awaits is canceled.
+            _raise_if_canceled()
+            _record_failure(status, error)
+            return False
+        finally:
+            status.running_since = None
+        if status.consecutive_failures:
+            structlog.get_logger().info("background task recovered", task=task.name)
+        status.last_success, status.consecutive_failures = time.time(), 0
+        return True
+
+    def _status(self, task: Task) -> TaskStatus:
+        return self.statuses.setdefault(task.name, TaskStatus(task.name))
+
+    async def _schedule(self, task: Task, status: TaskStatus) -> None:
+        delay = (task.interval_s or 0.0) if task.initial_delay_s is None else task.initial_delay_s
+        while True:
+            await _pause(task, delay)
+            status.standby = task.leader_only and not self._is_leader()
+            if status.standby:
+                # The run stays due, so that frequent elections cannot postpone it indefinitely.
+                status.consecutive_failures = 0
+                delay = min(task.interval_s or LEADER_POLL_S, LEADER_POLL_S)
+            elif not await self.run_once(task):
+                # `wake` may shorten the backoff, but must not turn a failure into a busy loop.
+                shortest = task.retry_delay_s(1)
+                await asyncio.sleep(shortest)
+                delay = task.retry_delay_s(status.consecutive_failures) - shortest
+            elif task.interval_s is None:
+                return
+            else:
+                delay = task.interval_s
+
+
+class BatchFailed(HubError):
+    """Some items of a batch failed. The other items were processed."""
+
+
+class Batch:
+    """Isolates the items of a batch from each other, and raises BatchFailed at the end.
+
+    with Batch() as batch:
+        for row in rows:
+            with batch.item(row.name):
+                await process(row)
+    """
+
+    def __init__(self) -> None:
+        self._failures = 0
+        self._first = ""
+
+    def __enter__(self) -> Batch:
+        return self
+
+    def __exit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        if kind is None and self._failures:
+            others = f" (and {self._failures - 1} more)" if self._failures > 1 else ""
+            raise BatchFailed(self._first + others)
+
+    @contextmanager
+    def item(self, name: str) -> Iterator[None]:
+        """Log an exception of this item and continue with the next one."""
+        try:
+            yield
+        except NoLeader:
+            raise  # every remaining item would wait for the same timeout
+        except Exception as error:
+            _log_failure("batch item failed", error, item=name)
+            self._failures += 1
+            self._first = self._first or f"{name}: {describe(error)}"
+
+
+def describe(error: BaseException) -> str:
+    """A short description of an error. URLs are reduced to their host: they can hold secrets."""
+    text = _URL.sub(r"\1\2", str(error))
+    if not (text and isinstance(error, HubError | ClusterError)):
+        text = f"{type(error).__name__}: {text}".removesuffix(": ")
+    return text[:ERROR_LENGTH_MAX]
+
+
+def _record_failure(status: TaskStatus, error: BaseException) -> None:
+    status.failures += 1
+    status.consecutive_failures += 1
+    status.last_error = describe(error)
+    _log_failure("background task failed; will retry", error, task=status.name)
+
+
+def _log_failure(event: str, error: BaseException, **fields: str) -> None:
+    """An outage is a warning. Any other exception is a bug, and is logged with its traceback."""
+    log = structlog.get_logger()
+    if isinstance(error, HubError | ClusterError | OSError):
+        log.warning(event, error=describe(error), **fields)
+    else:
+        log.error(event, error=describe(error), exc_info=error, **fields)
+
+
+async def _pause(task: Task, seconds: float) -> None:
+    _raise_if_canceled()
+    if task.wake is None:
+        await asyncio.sleep(seconds)
+        return
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            await task.wake.wait()
+        await asyncio.sleep(task.debounce_s)
+    task.wake.clear()
+
+
+def _raise_if_canceled() -> None:
+    """`asyncio.wait_for` in Python 3.11 can swallow a cancellation, which would block shutdown."""
+    task = asyncio.current_task()
+    if task is not None and task.cancelling():
+        raise asyncio.CancelledError
