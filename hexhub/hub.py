@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, fields
 from datetime import UTC, datetime
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -39,6 +40,7 @@ from hexhub.secret_scan import SecretSearch
 from hexhub.storage import Storage
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.spool import Spool
+from hexhub.task_runner import TaskRunner
 from hexhub.tasks.clock_skew import ClockSkew
 from hexhub.tasks.jobs import Jobs
 from hexhub.tasks.usage_counters import UsageCounters
@@ -115,10 +117,12 @@ class SetUpFile:
     """`ok`, `note` while somebody else has to do something, `bad`."""
     look: asyncio.Event = field(default_factory=asyncio.Event)
     """Set when the file is to be read again now."""
+    reloads: int = 0
 
     def take(self, path: Path | None, *, prune: bool) -> None:
         """Go on with these settings."""
         self.path, self.prune = path, prune
+        self.reloads += 1
         self.look.set()
 
 
@@ -163,8 +167,8 @@ class Hub:
     unpacked: Unpacked
     rendering: Rendering
     secrets: SecretSearch
-    inspection: Inspection
     """Finds credentials in packages."""
+    inspection: Inspection
     pictures: Pictures
     """Pictures from other hosts, in READMEs."""
     issuers: Issuers
@@ -204,6 +208,11 @@ class Hub:
 
     reload: Callable[[], Awaitable[Reloaded]] | None = None
     """Read the settings again. Raises errors.CannotStart; None: this hub was not started with any."""
+
+    @cached_property
+    def tasks(self) -> TaskRunner:
+        """The supervisor of this node's background tasks."""
+        return TaskRunner(lambda: self.node.leading)
 
     @property
     def anonymous_read(self) -> str:

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import structlog
 
-from cluster import ClusterError
 from hexhub.backup import write
 from hexhub.domain.backups import Outcome
-from hexhub.errors import HubError, NotFound
+from hexhub.errors import NotFound
+from hexhub.task_runner import Task, describe
 
 LOOK_EVERY_S = 60.0
 STAMP = "%Y%m%dT%H%M%SZ"
@@ -64,27 +64,23 @@ class Schedule:
             old.unlink(missing_ok=True)
         return path
 
-    async def run(
-        self, source: write.Source, leads: Callable[[], bool], note: Note | None = None
-    ) -> None:
-        """Make one whenever it is due, for ever; in a cluster only on the leader.
+    def task(self, source: write.Source, note: Note) -> Task:
+        """Create a backup on the leader whenever one is due. `note` receives each result."""
 
-        `note` gets each result.
-        """
-        log = structlog.get_logger()
-        while True:
-            if leads() and self.due(source.now()):
-                try:
-                    path = await self.once(source)
-                    outcome = Outcome(at=source.now(), file=path.name, size=path.stat().st_size)
-                    log.info("backup made", path=str(path))
-                except (OSError, HubError, ClusterError) as error:
-                    self.failures += 1
-                    outcome = Outcome(at=source.now(), error=str(error) or type(error).__name__)
-                    log.error("backup failed", reason=str(error))
-                if note is not None:
-                    await note(outcome)
-            await asyncio.sleep(LOOK_EVERY_S)
+        async def step() -> None:
+            try:
+                if not await asyncio.to_thread(self.due, source.now()):
+                    return
+                path = await self.once(source)
+                outcome = Outcome(at=source.now(), file=path.name, size=path.stat().st_size)
+            except Exception as error:
+                self.failures += 1
+                await note(Outcome(at=source.now(), error=describe(error)))
+                raise
+            structlog.get_logger().info("backup made", path=str(path))
+            await note(outcome)
+
+        return Task("backup", step, LOOK_EVERY_S, initial_delay_s=0, leader_only=True)
 
     def find(self, name: str) -> Path:
         """The backup with this file name. Raises NotFound for every other name."""

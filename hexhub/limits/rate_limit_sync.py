@@ -7,14 +7,15 @@ gets at most what it can send in the second that a count takes to arrive.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable, Sequence
+from contextlib import asynccontextmanager, suppress
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from cluster import ClusterError
 from hexhub.limits.rate_limits import Limits, MemberCounts
+from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Member
@@ -39,23 +40,29 @@ class LimitExchange:
         self._telling: dict[str, asyncio.Task[None]] = {}
         streams.serve(SERVICE, self._listen)
 
-    async def run(self) -> None:
-        """Keep one stream to every reachable member."""
-        loop = asyncio.get_running_loop()
+    def task(self) -> Task:
+        """Maintain one stream to every reachable member."""
+        return Task(
+            "rate_limit_sync",
+            self._connect,
+            TELL_EVERY_S,
+            initial_delay_s=0,
+            resources=self._closing_streams,
+        )
+
+    async def _connect(self) -> None:
+        others = {member.name for member in self._members() if member.reachable} - {self._me}
+        for name in self._telling.keys() - others:
+            self._telling.pop(name).cancel()
+        for name in others:
+            task = self._telling.get(name)
+            if task is None or task.done():
+                self._telling[name] = asyncio.create_task(self._tell(name))
+
+    @asynccontextmanager
+    async def _closing_streams(self) -> AsyncIterator[None]:
         try:
-            while True:
-                others = {
-                    member.name
-                    for member in self._members()
-                    if member.reachable and member.name != self._me
-                }
-                for name in self._telling.keys() - others:
-                    self._telling.pop(name).cancel()
-                for name in others:
-                    task = self._telling.get(name)
-                    if task is None or task.done():
-                        self._telling[name] = loop.create_task(self._tell(name))
-                await asyncio.sleep(TELL_EVERY_S)
+            yield
         finally:
             tasks = list(self._telling.values())
             for task in tasks:

@@ -6,7 +6,6 @@ node shows all of it, and a failed sign-in costs no write of its own.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
@@ -16,6 +15,7 @@ import structlog
 
 from cluster import ClusterError, Transaction, View
 from hexhub.schema import SignInFailure, SignInFailures
+from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Node
@@ -48,11 +48,9 @@ class Failures:
         known = (each for row in view.scan(SignInFailures) for each in row.failures)
         return [each for each in merged([*known, *self._new]) if now - each.at < KEPT_FOR]
 
-    async def run(self, node: Node) -> None:
-        """Write them for ever."""
-        while True:
-            await asyncio.sleep(WRITTEN_EVERY_S)
-            await self.write(node)
+    def task(self, node: Node) -> Task:
+        """Replicate new failures every few seconds."""
+        return Task("sso_failure_log", lambda: self.write(node), WRITTEN_EVERY_S)
 
     async def write(self, node: Node) -> None:
         """Let the other nodes know; what cannot be written now is written later."""
@@ -62,6 +60,7 @@ class Failures:
                 await node.store.transact(_add, node.settings.name, new)
         except ClusterError:
             self._new = merged([*new, *self._new])
+            raise
 
 
 def merged(failures: Iterable[SignInFailure]) -> list[SignInFailure]:

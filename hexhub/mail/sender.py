@@ -19,12 +19,13 @@ from urllib.parse import urlencode, urlsplit
 
 import structlog
 
-from cluster import Change, ClusterError
+from cluster import Change
 from hexhub.domain import mails
 from hexhub.formats import mail_server
 from hexhub.mail.delivery import Connection
 from hexhub.mail.text import write
 from hexhub.schema import Mail
+from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Node
@@ -79,26 +80,26 @@ class Sender:
         if change.keys is None or any(record is Mail for record, _ in change.keys):
             self._wake.set()
 
-    async def run(self) -> None:
-        """Send for ever, and delete mails that are a month old."""
-        forgot = asyncio.get_running_loop().time() - FORGET_EVERY_S
-        while True:
-            _pass_on_cancelling()
-            self._wake.clear()
-            if self._node.leading:
-                try:
-                    await self.send_due()
-                    if asyncio.get_running_loop().time() - forgot >= FORGET_EVERY_S:
-                        forgot = asyncio.get_running_loop().time()
-                        while await self._store.transact(mails.forget_old, self._now()):
-                            pass
-                except ClusterError as error:
-                    _log().warning("mails are sent later", error=str(error))
-            try:
-                async with asyncio.timeout(LOOK_EVERY_S):
-                    await self._wake.wait()
-            except TimeoutError:
-                continue
+    def task(self) -> Task:
+        """Send queued email."""
+        return Task(
+            "email",
+            self.send_due,
+            LOOK_EVERY_S,
+            initial_delay_s=0,
+            leader_only=True,
+            wake=self._wake,
+        )
+
+    def cleanup_task(self) -> Task:
+        """Delete email that is a month old."""
+        return Task(
+            "email_cleanup", self._delete_old, FORGET_EVERY_S, initial_delay_s=0, leader_only=True
+        )
+
+    async def _delete_old(self) -> None:
+        while await self._store.transact(mails.forget_old, self._now()):
+            pass
 
     async def send_due(self) -> int:
         """Send what is due now. Returns how many mails the server accepted."""
@@ -194,15 +195,6 @@ def compose(
     message.set_content(written.text)
     message.add_alternative(written.html, subtype="html")
     return message
-
-
-def _pass_on_cancelling() -> None:
-    """`asyncio.wait_for` of Python 3.11, which aiosmtplib uses, loses a cancellation that comes
-    together with what it waits for; a node that stops would then wait for ever.
-    """
-    task = asyncio.current_task()
-    if task is not None and task.cancelling():
-        raise asyncio.CancelledError
 
 
 def _log() -> structlog.typing.FilteringBoundLogger:

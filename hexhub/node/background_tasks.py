@@ -1,8 +1,7 @@
-"""What a node does beside answering, for as long as it serves."""
+"""The background tasks of a serving node. `hexhub.task_runner` supervises them."""
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Coroutine, Iterator
 from contextlib import suppress
 from functools import partial
@@ -19,6 +18,7 @@ from hexhub.hub import Hub
 from hexhub.limits.rate_limit_sync import LimitExchange
 from hexhub.node import set_up_file, startup_message
 from hexhub.sites.shared import hub_setup
+from hexhub.task_runner import Task
 from hexhub.tasks import (
     audit_chain,
     expired_rows,
@@ -38,39 +38,44 @@ SWEEP_EVERY_S = 3600.0
 SWEEP_GRACE_S = 24 * 3600.0
 
 
-def all_of(
-    hub: Hub, config: Config, log: structlog.typing.FilteringBoundLogger
-) -> Iterator[Coroutine[Any, Any, None]]:
-    """Each goes on until it is cancelled, but for what is done once after the start."""
-    yield _read_ahead(hub)
-    yield _look_at_older_keys(hub)
-    yield hub.counters.run()
-    yield audit_chain.run(hub.node)
-    yield Eraser(hub.store, hub.storage).run()
-    yield expired_rows.run(hub.node, hub.now)
-    yield expiring_keys.run(hub.node, hub.now)
-    yield retention.run(hub.node, hub.now)
-    yield hub.sender.run()
-    yield rechecks.run(hub.node, hub.provider, hub.root, hub.now)
-    yield group_roles.run(hub.node, hub.now)
-    yield hub.provider.failures.run(hub.node)
-    yield ProjectChecks(hub.node, lambda: hub.lock_check, hub.now).run()
-    yield unattended.run(hub.node, config.admin_email, hub.now)
-    yield _hook_sender(hub, config).run()
-    yield set_up_file.run(hub)
-    yield hub_setup.run(hub)
-    yield _sweep(hub, log)
+def all_of(hub: Hub, config: Config, log: object) -> Iterator[Coroutine[Any, Any, None]]:
+    """Each configured task, under supervision."""
+    return map(hub.tasks.run, configured(hub, config))
+
+
+def configured(hub: Hub, config: Config) -> Iterator[Task]:
+    """Every task that this node's configuration requires."""
+    store, now = hub.store, hub.now
+    yield Task("cache_warmup", partial(_warm_caches, hub), None)
+    yield Task("key_upgrade", partial(_upgrade_keys, hub), None)
+    yield hub.counters.task()
+    yield audit_chain.task(store)
+    yield Eraser(store, hub.storage).task()
+    yield expired_rows.task(store, now)
+    yield expiring_keys.task(store, now)
+    yield retention.task(store, now)
+    yield hub.sender.task()
+    yield hub.sender.cleanup_task()
+    yield Task("sso_rechecks", partial(rechecks.run, hub.node, hub.provider, hub.root, now), None)
+    yield group_roles.task(store, now)
+    yield hub.provider.failures.task(hub.node)
+    yield from ProjectChecks(hub.node, lambda: hub.lock_check, now).tasks()
+    yield unattended.task(store, config.admin_email, now)
+    webhooks = _hook_sender(hub, config)
+    yield webhooks.task()
+    yield webhooks.cleanup_task()
+    yield set_up_file.task(hub)
+    yield hub_setup.task(hub)
+    yield Task("storage_sweep", partial(_sweep, hub), SWEEP_EVERY_S)
     if config.advisories_url is not None and not config.offline:
-        feed = AdvisoryFeed(hub.node, config.advisories_url, hub.now, config.upstream_ca_file)
-        yield feed.run()
+        yield AdvisoryFeed(hub.node, config.advisories_url, now, config.upstream_ca_file).task()
     if hub.node.clustered:
         streams, members = hub.node.streams, hub.node.members
-        yield LimitExchange(streams, config.node_name, members, hub.limits).run()
+        yield LimitExchange(streams, config.node_name, members, hub.limits).task()
     if hub.backups is not None:
-        leads, note = partial(_leads, hub), partial(_note_backup, hub)
-        yield hub.backups.run(hub.backup_source(), leads, note)
+        yield hub.backups.task(hub.backup_source(), partial(_record_backup, hub))
     if hub.mirror is not None:
-        yield hub.mirror.run()
+        yield from hub.mirror.tasks()
 
 
 def _hook_sender(hub: Hub, config: Config) -> HookSender:
@@ -86,42 +91,27 @@ def _hook_sender(hub: Hub, config: Config) -> HookSender:
     )
 
 
-async def _read_ahead(hub: Hub) -> None:
-    """Make the public lists and the catalogue before somebody asks, between other work."""
+async def _warm_caches(hub: Hub) -> None:
+    """Build the public registry lists and the catalog before the first request needs them."""
     await hub.own.warm()
     await hub.catalogue.ready(hub.now().date())
 
 
-async def _look_at_older_keys(hub: Hub) -> None:
-    """After an upgrade: say which keys of organizations may do less than they did."""
-    try:
-        startup_message.tell_narrowed(await older_keys.settle(hub.store, hub.now))
-    except ClusterError as error:
-        structlog.get_logger().warning(
-            "older keys are looked at after the next start", error=str(error)
-        )
+async def _upgrade_keys(hub: Hub) -> None:
+    """After an upgrade, report the organization keys that lost permissions."""
+    startup_message.tell_narrowed(await older_keys.settle(hub.store, hub.now))
 
 
-def _leads(hub: Hub) -> bool:
-    return hub.node.leading
-
-
-async def _note_backup(hub: Hub, outcome: backups.Outcome) -> None:
-    """Let all nodes know what came of a backup; that it is made matters more."""
+async def _record_backup(hub: Hub, outcome: backups.Outcome) -> None:
+    """Replicate the result of a backup. A backup is valid even if this fails."""
     with suppress(ClusterError):
         await hub.store.transact(backups.note, hub.node.settings.name, outcome)
 
 
-async def _sweep(hub: Hub, log: structlog.typing.FilteringBoundLogger) -> None:
-    """Delete objects that nothing points to, once they are a day old."""
-    while True:
-        await asyncio.sleep(SWEEP_EVERY_S)
-        try:
-            await hub.store.barrier()  # a node that is cut off does not know what is pointed to
-        except ClusterError:
-            continue
-        keep = await table_scans.pointed_to(hub.store)
-        applied = hub.store.applied
-        deleted = await hub.storage.sweep(keep, older_than_s=SWEEP_GRACE_S, applied=applied)
-        if deleted:
-            log.info("swept objects that nothing points to", deleted=deleted)
+async def _sweep(hub: Hub) -> None:
+    """Delete unreferenced objects that are at least a day old."""
+    await hub.store.barrier()  # a partitioned node does not know every reference
+    keep = await table_scans.pointed_to(hub.store)
+    deleted = await hub.storage.sweep(keep, older_than_s=SWEEP_GRACE_S, applied=hub.store.applied)
+    if deleted:
+        structlog.get_logger().info("deleted unreferenced objects", deleted=deleted)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -17,6 +16,7 @@ from hexhub.errors import Errors, HubError, Invalid, Malformed, StateConflict
 from hexhub.formats.hub_file import HubFile
 from hexhub.hub import Hub
 from hexhub.sites.shared.hub_setup import apply
+from hexhub.task_runner import Task
 
 LOOK_EVERY_S = 5.0
 """Whether this node leads now, and what another one has applied."""
@@ -27,25 +27,40 @@ REPLACED = (
 )
 
 
-async def run(hub: Hub) -> None:
-    """See to it that the file is applied, now and after each change of it."""
-    of = hub.set_up_file
-    while True:
-        of.look.clear()
-        if of.path is None:
-            await of.look.wait()
-            continue
-        read = before = await asyncio.to_thread(hub_files.stamp, of.path)
-        files, digest = await _read(hub, of.path)
-        while not of.look.is_set():
-            if digest:
-                await settle(hub, files, digest)
-            with suppress(TimeoutError):
-                await asyncio.wait_for(of.look.wait(), LOOK_EVERY_S)
-            now = await asyncio.to_thread(hub_files.stamp, of.path)
-            if now == before != read:
-                break  # it has changed, and nobody is still writing it
-            before = now
+def task(hub: Hub) -> Task:
+    """Apply the file at startup, after it changes, and after a settings reload."""
+    return Task(
+        "hub_config_file",
+        _Watcher(hub).poll,
+        LOOK_EVERY_S,
+        initial_delay_s=0,
+        wake=hub.set_up_file.look,
+    )
+
+
+class _Watcher:
+    """Holds the parsed file between polls."""
+
+    def __init__(self, hub: Hub) -> None:
+        self._hub = hub
+        self._reloads: int | None = None
+        self._stamp_when_read: object = None
+        self._previous_stamp: object = None
+        self._files: list[HubFile] = []
+        self._digest = ""
+
+    async def poll(self) -> None:
+        path, reloads = self._hub.set_up_file.path, self._hub.set_up_file.reloads
+        if path is None:
+            return
+        stamp = await asyncio.to_thread(hub_files.stamp, path)
+        # A changed file is read once it is the same in two polls: a writer may still be active.
+        if reloads != self._reloads or stamp == self._previous_stamp != self._stamp_when_read:
+            self._files, self._digest = await _read(self._hub, path)
+            self._stamp_when_read, self._reloads = stamp, reloads
+        self._previous_stamp = stamp
+        if self._digest:
+            await settle(self._hub, self._files, self._digest)
 
 
 async def _read(hub: Hub, path: Path) -> tuple[list[HubFile], str]:

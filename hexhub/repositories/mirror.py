@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, TypeVar
 import msgspec
 import structlog
 
-from cluster import Change, ClusterError, Record
+from cluster import Change, Record
 from hexhub.domain import cached_files, upstream_names
 from hexhub.domain.release_rules import RuleSet
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
@@ -31,6 +31,7 @@ from hexhub.repositories.upstream import Fetched, Upstream
 from hexhub.repositories.upstream_licenses import UpstreamLicenses
 from hexhub.repositories.verified_files import DOCUMENT_SIZE_MAX, VerifiedFiles, checksum_of
 from hexhub.schema import PUBLIC, AllowedName, CachedFile, Organization, Package, ReservedName
+from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
@@ -381,17 +382,16 @@ class Mirror:
         for row in rows:
             self.mirrored.forget(row.path)
 
-    async def run(self) -> None:
-        """Check names and the quota for ever."""
-        while True:
-            await self.copies.survey()
-            await asyncio.sleep(UPKEEP_EVERY_S * random.uniform(0.8, 1.2))
-            try:
-                await self.check_names()
-            except ClusterError as error:
-                structlog.get_logger().warning("names are not noted", error=str(error))
-            if self.quota:
-                self.evict(await self.over_quota(self.quota))
+    def tasks(self) -> Iterable[Task]:
+        """Measure the cache, check for name collisions, and enforce the cache quota."""
+        interval_s = UPKEEP_EVERY_S * random.uniform(0.8, 1.2)  # members do not run in step
+        yield Task("mirror_survey", self.copies.survey, interval_s, initial_delay_s=0)
+        yield Task("mirror_names", self.check_names, interval_s)
+        yield Task("mirror_quota", self._enforce_quota, interval_s)
+
+    async def _enforce_quota(self) -> None:
+        if self.quota:
+            self.evict(await self.over_quota(self.quota))
 
     async def close(self) -> None:
         await self.mirrored.close()

@@ -14,17 +14,17 @@ import aiohttp
 import structlog
 from yarl import URL
 
-from cluster import ClusterError
 from hexhub import __version__, outbound
 from hexhub.domain import advisories, audit
-from hexhub.errors import Malformed
+from hexhub.errors import Malformed, Unavailable
 from hexhub.formats import osv
+from hexhub.task_runner import Task, describe
 
 if TYPE_CHECKING:
     from cluster import Node
 
 FETCH_EVERY_S = 24 * 3600.0
-TRY_AGAIN_S = 900.0
+RETRY_S = 300.0
 FETCH_S = 300.0
 SIZE_MAX = 64 * 1024 * 1024
 BATCH = 20
@@ -46,21 +46,23 @@ class AdvisoryFeed:
         self._now = now
         self._ca_file = ca_file
 
-    async def run(self) -> None:
-        """Fetch once a day, for ever; after an error again in a quarter of an hour."""
-        log = structlog.get_logger()
-        while True:
-            pause = TRY_AGAIN_S
-            if self._node.leading:
-                try:
-                    changed = await self.fetch()
-                    log.info("advisories fetched", changed=changed)
-                    pause = FETCH_EVERY_S
-                except (aiohttp.ClientError, OSError, TimeoutError, Malformed) as error:
-                    log.warning("advisories are fetched later", error=str(error)[:300])
-                except ClusterError as error:
-                    log.warning("advisories are stored later", error=str(error))
-            await asyncio.sleep(pause)
+    def task(self) -> Task:
+        """Fetch the feed at startup and then daily."""
+        return Task(
+            "advisory_feed",
+            self._refresh,
+            FETCH_EVERY_S,
+            initial_delay_s=0,
+            leader_only=True,
+            retry_s=RETRY_S,
+        )
+
+    async def _refresh(self) -> None:
+        try:
+            changed = await self.fetch()
+        except aiohttp.ClientError as error:
+            raise Unavailable(f"cannot download advisories: {describe(error)}") from None
+        structlog.get_logger().info("advisories fetched", changed=changed)
 
     async def fetch(self) -> int:
         """Fetch now. Returns how many advisories are new or changed.

@@ -5,16 +5,13 @@ domain/audit.py explains why the transactions that write them do not do this.
 
 from __future__ import annotations
 
-import asyncio
 from typing import TYPE_CHECKING
 
-import structlog
-
-from cluster import ClusterError
 from hexhub.domain import audit
+from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
-    from cluster import Node, Store
+    from cluster import Store
 
 SEAL_EVERY_S = 1.0
 
@@ -30,13 +27,6 @@ async def seal_waiting(store: Store) -> int:
         sealed += await store.transact(audit.seal, keys)
 
 
-async def run(node: Node) -> None:
-    """Do so for ever, on the leader: other nodes would only interfere."""
-    while True:
-        await asyncio.sleep(SEAL_EVERY_S)
-        if not node.leading:
-            continue
-        try:
-            await seal_waiting(node.store)
-        except ClusterError as error:
-            structlog.get_logger().warning("audit records are sealed later", error=str(error))
+def task(store: Store) -> Task:
+    """Extend the chain on the leader only: concurrent writers would conflict."""
+    return Task("audit_chain", lambda: seal_waiting(store), SEAL_EVERY_S, leader_only=True)

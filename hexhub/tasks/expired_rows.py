@@ -10,13 +10,11 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-import structlog
-
-from cluster import ClusterError
 from hexhub.domain import expiry, retention, staging
+from hexhub.task_runner import Batch, Task
 
 if TYPE_CHECKING:
-    from cluster import Node, Store
+    from cluster import Store
 
 EVERY_S = 600.0
 CHUNK = 500
@@ -40,15 +38,18 @@ async def forget_ended(store: Store, now: datetime) -> int:
     return gone
 
 
-async def run(node: Node, now: Callable[[], datetime]) -> None:
-    """Do so for ever, on the leader: the others would only do the same."""
-    while True:
-        await asyncio.sleep(EVERY_S)
-        if not node.leading:
-            continue
-        try:
-            await forget_ended(node.store, now())
-            await node.store.transact(staging.forget_old, now())
-            await node.store.transact(retention.forget_old, now())
-        except ClusterError as error:
-            structlog.get_logger().warning("what has ended is forgotten later", error=str(error))
+def task(store: Store, now: Callable[[], datetime]) -> Task:
+    """Delete expired credentials, staged releases and expired releases."""
+
+    async def step() -> None:
+        with Batch() as batch:
+            with batch.item("credentials"):
+                await forget_ended(store, now())
+            with batch.item("staged releases"):
+                while await store.transact(staging.forget_old, now()):
+                    pass
+            with batch.item("expired releases"):
+                while await store.transact(retention.forget_old, now()):
+                    pass
+
+    return Task("expired_rows", step, EVERY_S, leader_only=True)

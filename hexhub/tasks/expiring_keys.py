@@ -7,13 +7,11 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-import structlog
-
-from cluster import ClusterError
 from hexhub.domain import expiring_keys
+from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
-    from cluster import Node, Store
+    from cluster import Store
 
 FIRST_AFTER_S = 60.0
 EVERY_S = 3600.0
@@ -41,13 +39,12 @@ async def tell_due(store: Store, now: datetime) -> int:
     return count
 
 
-async def run(node: Node, now: Callable[[], datetime]) -> None:
-    """Do so every hour."""
-    await asyncio.sleep(FIRST_AFTER_S)
-    while True:
-        if node.leading:
-            try:
-                await tell_due(node.store, now())
-            except ClusterError as error:
-                structlog.get_logger().warning("expiring keys are told later", error=str(error))
-        await asyncio.sleep(EVERY_S)
+def task(store: Store, now: Callable[[], datetime]) -> Task:
+    """Send expiry reminders every hour."""
+    return Task(
+        "key_expiry_reminders",
+        lambda: tell_due(store, now()),
+        EVERY_S,
+        initial_delay_s=FIRST_AFTER_S,
+        leader_only=True,
+    )

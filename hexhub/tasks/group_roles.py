@@ -7,18 +7,16 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-import structlog
-
-from cluster import ClusterError
 from hexhub.derived import table_scans
 from hexhub.domain import group_roles
 from hexhub.domain.group_roles import OIDC
 from hexhub.domain.groups_claim import Groups
 from hexhub.limits.sign_in_failures import Failures
 from hexhub.schema import UserGroups
+from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
-    from cluster import Node, Store
+    from cluster import Store
 
 EVERY_S = 600.0
 AT_ONCE = 50
@@ -105,16 +103,12 @@ def _parts(names: Iterable[str], length: Callable[[str], int] = len) -> Iterator
         yield some
 
 
-async def run(node: Node, now: Callable[[], datetime]) -> None:
-    """Do so for ever, on the leader: whoever mapped a group may have been cut off, or a seat be free."""
-    while True:
-        await asyncio.sleep(EVERY_S)
-        if not node.leading:
-            continue
-        try:
-            await apply_to_all(node.store, now())
-            forgotten = 1
-            while forgotten:
-                forgotten = await node.store.transact(group_roles.forget_former, now())
-        except ClusterError as error:
-            structlog.get_logger().warning("groups are looked at later", error=str(error))
+def task(store: Store, now: Callable[[], datetime]) -> Task:
+    """Reconcile roles periodically: an update may have been interrupted, or a seat become free."""
+
+    async def step() -> None:
+        await apply_to_all(store, now())
+        while await store.transact(group_roles.forget_former, now()):
+            pass
+
+    return Task("group_roles", step, EVERY_S, leader_only=True)

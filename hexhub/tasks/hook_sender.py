@@ -10,7 +10,8 @@ from __future__ import annotations
 
 import asyncio
 import random
-from collections.abc import Callable, Collection
+from collections.abc import AsyncIterator, Callable, Collection
+from contextlib import asynccontextmanager
 from datetime import datetime, timedelta
 from email.utils import parsedate_to_datetime
 from pathlib import Path
@@ -27,6 +28,7 @@ from hexhub.errors import Malformed
 from hexhub.formats import sealed, webhook
 from hexhub.outbound import Client, NotAllowed, is_public
 from hexhub.schema import Delivery, Hook
+from hexhub.task_runner import Task
 from hexhub.tasks import hook_messages
 
 if TYPE_CHECKING:
@@ -92,29 +94,39 @@ class HookSender:
             proxied=False,
         )
         self._wake = asyncio.Event()
+        self._delivery_error: Exception | None = None
         self._turns = asyncio.Lock()
         self._work: dict[HookKey, asyncio.Task[None]] = {}
         self._rests: dict[HookKey, tuple[float, float]] = {}
 
-    async def run(self) -> None:
-        """Send for ever, while this node leads, and forget what is old."""
-        clock = asyncio.get_running_loop().time
+    def task(self) -> Task:
+        """Deliver queued events."""
+        return Task(
+            "webhooks",
+            self._dispatch,
+            LOOK_EVERY_S,
+            initial_delay_s=0,
+            leader_only=True,
+            wake=self._wake,
+            debounce_s=TOGETHER_S,
+            resources=self._resources,
+        )
+
+    def cleanup_task(self) -> Task:
+        """Delete old deliveries."""
+        return Task("webhook_cleanup", self._delete_old, FORGET_EVERY_S, leader_only=True)
+
+    async def _dispatch(self) -> None:
+        self._begin(asyncio.get_running_loop().time())
+        error, self._delivery_error = self._delivery_error, None
+        if error is not None:
+            raise error
+
+    @asynccontextmanager
+    async def _resources(self) -> AsyncIterator[None]:
         unsubscribe = self._store.subscribe(self._changed)
-        forgot = clock()
         try:
-            while True:
-                self._wake.clear()
-                if self._node.leading:
-                    self._begin(clock())
-                    if clock() - forgot >= FORGET_EVERY_S:
-                        forgot = clock()
-                        await self._forget()
-                try:
-                    async with asyncio.timeout(LOOK_EVERY_S):
-                        await self._wake.wait()
-                except TimeoutError:
-                    continue
-                await asyncio.sleep(TOGETHER_S)
+            yield
         finally:
             unsubscribe()
             tasks = list(self._work.values())
@@ -131,12 +143,9 @@ class HookSender:
             if record is Hook:  # somebody has looked after it
                 self._rests.pop((key[0], key[1]), None)
 
-    async def _forget(self) -> None:
-        try:
-            while await self._store.transact(deliveries.forget_old, self._now()):
-                pass
-        except ClusterError as error:
-            _log().warning("old deliveries are forgotten later", error=str(error))
+    async def _delete_old(self) -> None:
+        while await self._store.transact(deliveries.forget_old, self._now()):
+            pass
 
     def _begin(self, at: float) -> None:
         """Set to work on the hooks that something waits for, as many as fit; those left come next."""
@@ -176,6 +185,8 @@ class HookSender:
             noted = True
         except ClusterError as error:
             _log().warning("events are sent again later", hook=hook.id, error=str(error))
+        except Exception as error:
+            self._delivery_error = error  # nothing awaits this task; `_dispatch` reports it
         finally:
             if not noted:  # whatever it was, it is not tried again at once
                 self._rests[key] = (clock() + REST_S, REST_S)

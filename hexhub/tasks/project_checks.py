@@ -7,13 +7,12 @@ the next leader tells what the last one did not come to.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from contextlib import asynccontextmanager
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
-import structlog
-
-from cluster import Change, ClusterError, Record, View
+from cluster import Change, Record, View
 from hexhub.domain import advisories, project_alerts, projects
 from hexhub.schema import (
     PUBLIC,
@@ -24,6 +23,7 @@ from hexhub.schema import (
     Release,
     Rule,
 )
+from hexhub.task_runner import Batch, Task
 
 if TYPE_CHECKING:
     from cluster import Node
@@ -34,6 +34,7 @@ SETTLE_S = 2.0
 """How long changes are gathered, so that an import is told in one mail."""
 REMEMBER_S = 600.0
 HOURLY_S = 3600.0
+BATCH_SIZE = 20
 CONCERN = frozenset({Advisory, Release, Rule, CachedFile})
 ENTRY = "packages/"
 """How the paths of registry entries begin, among the cached files of the upstream."""
@@ -52,37 +53,38 @@ class ProjectChecks:
         self._now = now
         self._changes: dict[tuple[type[Record], tuple[str, ...]], float] = {}
         """Rows that have changed, and when."""
+        self._pending: dict[LockKey, None] = {}
+        """Branches that are affected by a change and not yet checked successfully."""
+        self._checking = asyncio.Lock()
         self._wake = asyncio.Event()
 
-    async def run(self) -> None:
-        """Do so for ever."""
-        clock = asyncio.get_running_loop().time
+    def tasks(self) -> Iterator[Task]:
+        """Recheck projects after relevant changes and daily, and delete stale branches."""
+        # Followers run this task too: they collect changes in case they become the leader.
+        yield Task(
+            "project_checks",
+            self._process_changes,
+            LOOK_EVERY_S,
+            wake=self._wake,
+            debounce_s=SETTLE_S,
+            resources=self._subscribed,
+        )
+        yield Task("project_daily_checks", self.check_old, HOURLY_S, leader_only=True)
+        yield Task("project_cleanup", self.tidy, HOURLY_S, leader_only=True)
+
+    @asynccontextmanager
+    async def _subscribed(self) -> AsyncIterator[None]:
         unsubscribe = self._store.subscribe(self.changed)
-        hourly = clock()
         try:
-            while True:
-                try:
-                    async with asyncio.timeout(LOOK_EVERY_S):
-                        await self._wake.wait()
-                    await asyncio.sleep(SETTLE_S)
-                except TimeoutError:
-                    pass
-                self._wake.clear()
-                if not self._node.leading:
-                    self._forget(clock() - REMEMBER_S)
-                    continue
-                try:
-                    await self.check_changed()
-                    if clock() - hourly >= HOURLY_S:
-                        hourly = clock()
-                        await self.check_old()
-                        await self.tidy()
-                except ClusterError as error:
-                    structlog.get_logger().warning(
-                        "projects are checked again later", error=str(error)
-                    )
+            yield
         finally:
             unsubscribe()
+
+    async def _process_changes(self) -> None:
+        if self._node.leading:
+            await self.check_changed()
+        else:
+            self._forget(asyncio.get_running_loop().time() - REMEMBER_S)
 
     def changed(self, change: Change) -> None:
         """Gather what a change may concern."""
@@ -98,12 +100,9 @@ class ProjectChecks:
 
     async def check_changed(self) -> None:
         """Check the projects that changes are about, then send what is due."""
-        done = dict(self._changes)
-        await self._check_each(self.concerned())
-        await self._send()
-        for name, at in done.items():
-            if self._changes.get(name) == at:
-                del self._changes[name]
+        self._pending |= dict.fromkeys(self.concerned())
+        self._changes.clear()
+        await self._check_each(list(self._pending))
 
     def concerned(self) -> list[LockKey]:
         """The branches that the gathered changes are about."""
@@ -124,37 +123,48 @@ class ProjectChecks:
                 if row.checked_at + CHECK_EVERY <= now
             ]
         await self._check_each(old)
-        await self._send()
 
     async def _check_each(self, keys: Iterable[LockKey]) -> None:
+        """Check the branches, then queue the digest emails that are due."""
         check = self._check()
-        for key in keys:
-            with self._store.view() as view:
-                lock = view.get(ProjectLock, *key)
-                if lock is None:
-                    continue
-                releases = projects.releases(view, lock)
-            seen = {PUBLIC, lock.organization, *lock.sees}
-            judged = await check.judge(releases, seen.__contains__)
-            await self._store.transact(project_alerts.checked, lock, judged, self._now())
+        async with self._checking:
+            with Batch() as batch:
+                for key in keys:
+                    with batch.item("/".join(key)):
+                        await self._check_branch(check, key)
+                        self._pending.pop(key, None)
+                await self._send()
+
+    async def _check_branch(self, check: LockCheck, key: LockKey) -> None:
+        with self._store.view() as view:
+            lock = view.get(ProjectLock, *key)
+            if lock is None:
+                return
+            releases = projects.releases(view, lock)
+        seen = {PUBLIC, lock.organization, *lock.sees}
+        judged = await check.judge(releases, seen.__contains__)
+        await self._store.transact(project_alerts.checked, lock, judged, self._now())
 
     async def _send(self) -> None:
         now = self._now()
         with self._store.view() as view:
             due = project_alerts.due(view, now)
-        if due:
-            await self._store.transact(project_alerts.send, due, now)
+        for start in range(0, len(due), BATCH_SIZE):
+            await self._store.transact(project_alerts.send, due[start : start + BATCH_SIZE], now)
 
     async def tidy(self) -> None:
         """Forget branches that nobody builds, and delete the rows of old uploads."""
         now = self._now()
         with self._store.view() as view:
             old, left = projects.old(view, now), projects.leftovers(view, now)
-        if old:
-            await self._store.transact(projects.forget_old, old, now)
-        for each in left:
-            while await self._store.transact(projects.clear, each):
-                pass
+        with Batch() as batch:
+            for key in old:
+                with batch.item("/".join(key)):
+                    await self._store.transact(projects.forget_old, [key], now)
+            for each in left:
+                with batch.item("superseded upload"):
+                    while await self._store.transact(projects.clear, each):
+                        pass
 
 
 def _concerned(view: View, record: type[Record], key: tuple[str, ...]) -> Iterator[ProjectLock]:

@@ -9,12 +9,11 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
-import structlog
-
-from cluster import Change, ClusterError
+from cluster import Change
 from hexhub.domain import objects
-from hexhub.errors import CannotStart, HubError
+from hexhub.errors import CannotStart
 from hexhub.schema import Removed
+from hexhub.task_runner import Batch, Task
 
 if TYPE_CHECKING:
     from cluster import Store
@@ -46,27 +45,21 @@ class Eraser:
             if wanted:
                 wanted -= set(objects.pointed_to(view))
         refused = None
-        for checksum in wanted:
-            try:
-                await self._storage.erase(checksum)
-            except CannotStart as error:
-                refused = error
-            else:
-                self._done.add(checksum)
+        with Batch() as batch:
+            for checksum in wanted:
+                with batch.item(checksum.hex()):
+                    try:
+                        await self._storage.erase(checksum)
+                    except CannotStart as error:
+                        refused = error
+                    else:
+                        self._done.add(checksum)
         if refused is not None:
             raise refused
         return len(wanted)
 
-    async def run(self) -> None:
-        """Do so for ever. What cannot be deleted now is tried again later."""
-        while True:
-            self._wake.clear()
-            try:
-                await self.erase_removed()
-            except (HubError, ClusterError, OSError) as error:
-                structlog.get_logger().warning("objects are erased later", error=str(error))
-            try:
-                async with asyncio.timeout(LOOK_EVERY_S):
-                    await self._wake.wait()
-            except TimeoutError:
-                continue
+    def task(self) -> Task:
+        """Erase objects at startup and after each removal."""
+        return Task(
+            "removed_objects", self.erase_removed, LOOK_EVERY_S, initial_delay_s=0, wake=self._wake
+        )

@@ -10,13 +10,13 @@ from typing import TYPE_CHECKING, TypeAlias
 
 import structlog
 
-from cluster import ClusterError
 from hexhub.derived import table_scans
 from hexhub.domain import retention
 from hexhub.schema import Package, Release, Retention
+from hexhub.task_runner import Batch, Task
 
 if TYPE_CHECKING:
-    from cluster import Node, Store
+    from cluster import Store
 
 LOOK_EVERY_S = 3600.0
 
@@ -71,22 +71,20 @@ async def apply(store: Store, row: Retention, now: datetime) -> Gone:
     return gone
 
 
-async def run(node: Node, now: Callable[[], datetime]) -> None:
-    """Do so for ever, on the leader."""
-    while True:
-        await asyncio.sleep(LOOK_EVERY_S)
-        if not node.leading:
-            continue
-        with node.store.view() as view:
+def task(store: Store, now: Callable[[], datetime]) -> Task:
+    """Apply the retention policies that are due."""
+
+    async def step() -> None:
+        with store.view() as view:
             due = [row for row in view.scan(Retention) if retention.due(row, now())]
-        for row in due:
-            try:
-                gone = await apply(node.store, row, now())
-            except ClusterError as error:
-                structlog.get_logger().warning("old releases go later", error=str(error))
-                continue
-            structlog.get_logger().info(
-                "old releases went",
-                repository=row.repository,
-                releases=sum(map(len, gone.values())),
-            )
+        with Batch() as batch:
+            for row in due:
+                with batch.item(f"{row.repository}/{row.package}"):
+                    expired = await apply(store, row, now())
+                    structlog.get_logger().info(
+                        "retention policy applied",
+                        repository=row.repository,
+                        releases=sum(map(len, expired.values())),
+                    )
+
+    return Task("retention", step, LOOK_EVERY_S, leader_only=True)

@@ -5,20 +5,19 @@ The company's directory suspends the last administrator like everybody else.
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable
 from datetime import datetime
 from typing import TYPE_CHECKING
 
 import structlog
 
-from cluster import ClusterError
 from hexhub.derived import table_scans
 from hexhub.domain import unattended
 from hexhub.schema import ExpectedMember, Membership, Organization, User
+from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
-    from cluster import Node, Store
+    from cluster import Store
 
 EVERY_S = 300.0
 
@@ -57,13 +56,8 @@ async def tell(store: Store, operator: str | None, now: datetime) -> None:
         structlog.get_logger().warning("nobody who can sign in administers these", names=new)
 
 
-async def run(node: Node, operator: str | None, now: Callable[[], datetime]) -> None:
-    """Do so for ever, on the leader."""
-    while True:
-        await asyncio.sleep(EVERY_S)
-        if not node.leading:
-            continue
-        try:
-            await tell(node.store, operator, now())
-        except ClusterError as error:
-            structlog.get_logger().warning("administrators are looked for later", error=str(error))
+def task(store: Store, operator: str | None, now: Callable[[], datetime]) -> Task:
+    """Check for missing administrators every five minutes."""
+    return Task(
+        "missing_administrators", lambda: tell(store, operator, now()), EVERY_S, leader_only=True
+    )

@@ -17,6 +17,7 @@ import structlog
 from cluster import ClusterError
 from hexhub.domain import downloads, keys, sessions
 from hexhub.schema import Key, KeyUse, Release, SessionUse
+from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Store
@@ -82,23 +83,21 @@ class UsageCounters:
                 user_agent=user_agent[:USER_AGENT_LENGTH_MAX],
             )
 
-    async def run(self) -> None:
-        """Flush for ever. A flush that has begun is completed even when
-        this is cancelled, or it would count twice.
-        """
-        while True:
-            await asyncio.sleep(FLUSH_EVERY_S)
-            await asyncio.shield(self.flush())
+    def task(self) -> Task:
+        """Flush periodically. A flush is shielded: canceling it would count its batch twice."""
+        return Task("usage_counters", lambda: asyncio.shield(self._flush()), FLUSH_EVERY_S)
 
     async def flush(self) -> None:
-        """Write the sums. If that fails they are kept for the next time."""
-        async with self._flushing:
-            for tell in self.sources:
-                tell()
+        """Write the counts now. If that fails, they are retained for the next flush."""
+        try:
             await self._flush()
+        except ClusterError as error:
+            structlog.get_logger().warning("usage counters were not written", error=str(error))
 
     async def _flush(self) -> None:
-        try:
+        async with self._flushing:
+            for collect in self.sources:
+                collect()
             while self._downloads:
                 batch = dict(list(self._downloads.items())[:BATCH_MAX])
                 await self._store.transact(downloads.add, batch)
@@ -114,5 +113,3 @@ class UsageCounters:
                 await self._store.transact(sessions.record_uses, seen)
                 for session_use in seen:
                     del self._session_uses[session_use.session]
-        except ClusterError as error:
-            structlog.get_logger().warning("counters kept for later", error=str(error))

@@ -18,6 +18,7 @@ from hexhub.formats.hub_file import HubFile
 from hexhub.hub import Hub
 from hexhub.schema import SetUpChange
 from hexhub.sites.shared.webhooks import Box
+from hexhub.task_runner import Task
 from hexhub.tasks import group_roles
 
 First = Callable[[Transaction], object]
@@ -146,12 +147,11 @@ async def finish(hub: Hub, *, at_start: bool = False) -> None:
     try:
         await _make(hub, row, origin, wanted)
     except (HubError, ClusterError) as error:
+        if not at_start:
+            raise
         structlog.get_logger().warning("a set-up is not whole", reason=str(error))
 
 
-async def run(hub: Hub) -> None:
-    """Do so for ever, on the leader."""
-    while True:
-        await asyncio.sleep(LOOK_EVERY_S)
-        if hub.node.leading:
-            await finish(hub)
+def task(hub: Hub) -> Task:
+    """Resume a large configuration change that was interrupted."""
+    return Task("hub_config_resume", lambda: finish(hub), LOOK_EVERY_S, leader_only=True)

@@ -16,6 +16,7 @@ from hexhub.domain.audit import OPERATOR
 from hexhub.formats.rate_limits import RateLimits
 from hexhub.limits.rate_limit_sync import LimitExchange
 from hexhub.limits.rate_limits import Limits, MemberCounts
+from hexhub.task_runner import TaskRunner
 from tests.hexhub.hubs import TestHub
 
 
@@ -111,7 +112,9 @@ async def test_members_keep_telling(hub: TestHub, limits: list[Limits]) -> None:
         LimitExchange(Streams(name, both), name, lambda: members, counted)  # type: ignore[arg-type, return-value]
         for name, counted in (("one", one), ("two", two))
     ]
-    running = [asyncio.get_running_loop().create_task(each.run()) for each in exchanges]
+    running = [
+        asyncio.get_running_loop().create_task(TaskRunner().run(each.task())) for each in exchanges
+    ]
     try:
         async with asyncio.timeout(120):
             await heard.wait()

@@ -13,6 +13,7 @@ import pytest
 
 from hexhub.domain import mails, users
 from hexhub.schema import Mail
+from hexhub.task_runner import TaskRunner
 from tests.hexhub import hubs
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.mail.servers import Mailbox, mail_server
@@ -185,7 +186,7 @@ async def test_mails_older_than_a_month_are_forgotten(hub: TestHub, mailbox: Mai
 
 
 async def test_a_running_sender_sends_what_comes_in(hub: TestHub, mailbox: Mailbox) -> None:
-    running = asyncio.get_running_loop().create_task(hub.hub.sender.run())
+    running = asyncio.get_running_loop().create_task(TaskRunner().run(hub.hub.sender.task()))
     try:
         await queue(hub, "mara@example.org")
         async with asyncio.timeout(120):

@@ -12,6 +12,7 @@ from hexhub.config import load
 from hexhub.domain import hub_parts, hub_setup
 from hexhub.node import set_up_file
 from hexhub.node.reloading import apply
+from hexhub.task_runner import TaskRunner
 from tests.hexhub.hubs import TestHub
 
 OLD = "rules: [deny oak]\n"
@@ -28,7 +29,7 @@ async def file(
     path.write_text(OLD)
     settings = {"HEXHUB_APPLY": str(path), "HEXHUB_APPLY_PRUNE": "true"}
     apply(load(settings, checkout=tmp_path), hub.hub)
-    task = asyncio.create_task(set_up_file.run(hub.hub))
+    task = asyncio.create_task(TaskRunner().run(set_up_file.task(hub.hub)))
     yield path
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)

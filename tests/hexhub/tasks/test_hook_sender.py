@@ -16,6 +16,7 @@ from hexhub.domain import deliveries, events, hooks
 from hexhub.domain.audit import OPERATOR
 from hexhub.formats import sealed
 from hexhub.schema import Delivery, Hook, Mail
+from hexhub.task_runner import TaskRunner
 from hexhub.tasks import hook_sender
 from hexhub.tasks.hook_sender import HookSender
 from tests.hexhub.hubs import Person, TestHub
@@ -32,7 +33,7 @@ async def sending(hub: TestHub, *hosts: str, offline: bool = False) -> AsyncIter
     sender = HookSender(
         of.node, of.url, of.sealing_key, of.now, "HexHub test", hosts=hosts, offline=offline
     )
-    task = asyncio.create_task(sender.run())
+    task = asyncio.create_task(TaskRunner().run(sender.task()))
     try:
         yield sender
     finally:

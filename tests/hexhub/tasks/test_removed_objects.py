@@ -11,6 +11,7 @@ from hexhub.domain import removals
 from hexhub.domain.audit import OPERATOR
 from hexhub.errors import CannotStart, NotFound
 from hexhub.schema import Release
+from hexhub.task_runner import TaskRunner
 from hexhub.tasks.removed_objects import Eraser
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import tarball
@@ -90,7 +91,7 @@ async def test_a_running_eraser_hears_of_a_removal(hub: TestHub, mara: Person) -
             erased.set()
 
     eraser = Eraser(hub.hub.store, Storage())  # type: ignore[arg-type]
-    running = asyncio.get_running_loop().create_task(eraser.run())
+    running = asyncio.get_running_loop().create_task(TaskRunner().run(eraser.task()))
     try:
         await remove(hub)
         async with asyncio.timeout(120):

@@ -11,6 +11,7 @@ import pytest
 
 from cluster import NoLeader
 from hexhub.schema import PUBLIC, Downloads, Key, KeyUse, Release
+from hexhub.task_runner import TaskRunner
 from hexhub.tasks import usage_counters as counters_module
 from hexhub.tasks.usage_counters import UsageCounters
 from tests.hexhub.hubs import Person, TestHub
@@ -115,7 +116,7 @@ async def test_nothing_counts_twice_when_a_node_stops_while_it_writes(
     store.go_on.clear()
     counters = UsageCounters(store)  # type: ignore[arg-type]
     counters.download(release, hub.hub.now())
-    running = asyncio.create_task(counters.run())
+    running = asyncio.create_task(TaskRunner().run(counters.task()))
     await store.began.wait()
     running.cancel()
     with pytest.raises(asyncio.CancelledError):
