@@ -53,16 +53,20 @@ def set_role(options: Options, organization: str, username: str, role: str, as_j
 @as_json
 @click.pass_obj
 def remove(options: Options, organization: str, username: str, as_json: bool) -> None:
-    """Remove a member. Lists the keys of the organization that they made, which stay valid."""
+    """Remove a member. Cancels their invitations and approvals, and lists their remaining grants."""
     path = f"/orgs/{segment(organization)}/members/{segment(username)}"
     value = options.ask("DELETE", path)
     text = f"{username} is not a member of {organization}"
-    if left := value.get("keys_left"):
-        lines = [
-            f"  hexhub key revoke {for_terminal(word(name))} --org {organization}" for name in left
-        ]
-        text += f"; keys of {organization} that {username} made still work. To revoke them:\n"
-        text += "\n".join(lines)
+    commands = [grant["command"] for grant in value.get("remaining_grants", ())] or [
+        f"hexhub key revoke {word(name)} --org {organization}"
+        for name in value.get("keys_left", ())  # all that a node of an earlier release reports
+    ]
+    if commands:
+        text += f"; grants that {username} created still work. To remove them:"
+        text += "".join(f"\n  {for_terminal(command)}" for command in commands)
+    for kind in ("invitations", "approvals"):
+        if canceled := value.get(f"canceled_{kind}"):
+            text += f"\nCanceled {kind}: {for_terminal(', '.join(canceled))}"
     show(value, as_json, text)
 
 

@@ -14,7 +14,7 @@ from hexhub.domain import (
     audit_params,
     mails,
     memberships,
-    organization_keys,
+    offboarding,
     organizations,
     owners,
     users,
@@ -132,6 +132,8 @@ def delete(tx: Transaction, origin: Origin, username: str, now: datetime) -> Non
         raise Invalid({"username": f"{who} the last {last}"})
     mails.queue_for_users(tx, [user.username], "account_deleted", {"username": user.username}, now)
     users.end_credentials(tx, user.username, now)
+    tx.put(msgspec.structs.replace(user, disabled=True))  # excludes the user from the report emails
+    offboarding.offboard(tx, origin, user.username, now)
     for key in list(tx.find(Key, "owner", f"user:{user.username}")):
         use = tx.get(KeyUse, key.lookup)
         if use is not None:
@@ -139,7 +141,6 @@ def delete(tx: Transaction, origin: Origin, username: str, now: datetime) -> Non
         tx.delete(key)
     for member in list(tx.find(Membership, "user", user.username)):
         tx.delete(member)
-        organization_keys.tell_left(tx, member.organization, user.username, now)
     memberships.forget_user(tx, user.username)
     for owner in list(tx.find(Owner, "user", user.username)):
         tx.delete(owner)

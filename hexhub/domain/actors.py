@@ -65,6 +65,11 @@ class Actor:
         return self.key or self.token
 
     @property
+    def key_lookup(self) -> str | None:
+        """The lookup of the key that was sent, or that was exchanged for the token."""
+        return self.key.lookup if self.key else self.token.key if self.token else None
+
+    @property
     def anonymous(self) -> bool:
         return self.user is None and self.organization is None
 

@@ -26,6 +26,10 @@ class Grant:
     created_at: datetime
     command: str
 
+    @property
+    def label(self) -> str:
+        return f'{self.kind} "{self.name}"'
+
 
 def of_organization(view: View, organization: str, now: datetime) -> Iterator[Grant]:
     """The active grants that an organization (or `HUB`) owns."""
@@ -77,7 +81,7 @@ def from_invitation(view: View, row: Invitation) -> Grant:
         f"{row.address} as {row.role}",
         row.created_by or creator(view, row.invited_by, row.created_at),
         row.created_at,
-        f"hexhub org uninvite {row.organization} {word(row.address)}",
+        f"hexhub org invitation withdraw {row.organization} {word(row.address)}",
     )
 
 

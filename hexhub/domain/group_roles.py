@@ -15,7 +15,7 @@ from hexhub.domain import (
     audit,
     audit_params,
     memberships,
-    organization_keys,
+    offboarding,
     organizations,
     users,
     validation,
@@ -141,7 +141,7 @@ def apply(
     """Note the groups in which a source knows somebody, and give what comes from them.
 
     `groups` are all names by which a mapping may know a group: SCIM has a name and an id. Returns the
-    organizations that have no seat left. May take rights away, so it belongs into `store.revoke`.
+    organizations that have no seat left.
     """
     user = users.find(tx, username)
     named = _names(groups)
@@ -311,7 +311,7 @@ def _belongs(
     )
     if counts is None:
         tx.put(FormerMember(organization=name, username=user.username, ended_at=now))
-        organization_keys.tell_left(tx, name, user.username, now)
+        offboarding.offboard(tx, OPERATOR, user.username, now, name)
     return True
 
 

@@ -89,7 +89,9 @@ def keep(tx: Transaction, origin: Origin, row: Hook, now: datetime) -> Hook:
     if new:
         if len(all_of(tx, row.organization)) >= HOOKS_MAX:
             raise Invalid({"url": f"there are {HOOKS_MAX} webhooks already: remove one first"})
-        row = msgspec.structs.replace(row, id=now.strftime("%Y%m%d%H%M%S%f"), made_by=origin.by)
+        row = msgspec.structs.replace(
+            row, id=now.strftime("%Y%m%d%H%M%S%f"), made_by=origin.creator
+        )
     row = msgspec.structs.replace(row, updated_at=now)
     tx.put(row)
     _audit(tx, origin, "hook.add" if new else "hook.change", row, now)

@@ -15,9 +15,11 @@ from hexhub.domain import (
     users,
     validation,
 )
+from hexhub.domain.actors import Actor
 from hexhub.domain.audit import Origin
+from hexhub.domain.organization_keys import ADMINISTERS
 from hexhub.errors import Invalid, NotFound
-from hexhub.schema import Invitation, Membership, User
+from hexhub.schema import Invitation, Key, Membership, User
 
 GOOD_FOR = timedelta(days=7)
 INVITATIONS_MAX = 500
@@ -28,7 +30,30 @@ OVER = "This invitation is no longer good. Ask for another one."
 
 def pending(view: View, organization: str, now: datetime) -> list[Invitation]:
     """Those that are still valid, by address."""
-    return [row for row in view.scan(Invitation, organization) if row.expires_at > now]
+    return [row for row in view.scan(Invitation, organization) if is_valid(view, row, now)]
+
+
+def is_valid(view: View, row: Invitation, now: datetime) -> bool:
+    """Whether an invitation has not expired, and its sender could still send it.
+
+    Offboarding deletes invitations. This check also covers a demoted sender, a revoked key, and a
+    sender who was removed by an earlier release.
+    """
+    if row.expires_at <= now:
+        return False
+    if row.key is not None:
+        key = view.get(Key, row.key)
+        # Only revocation counts: a short-lived key may expire before the recipient responds.
+        if key is None or key.revoked(key.updated_at):
+            return False
+        return permissions.allows(Actor(key=key), ADMINISTERS, row.organization)
+    kind, _, name = row.invited_by.partition(":")
+    if kind != "user":
+        return True
+    user = view.get(User, name)
+    if user is None or user.disabled:
+        return False
+    return organizations.role_of(view, row.organization, name) == "admin"
 
 
 def invite(
@@ -61,7 +86,7 @@ def invite(
         raise Invalid({"email": "belongs to a member already"})
     there = list(tx.scan(Invitation, found.name))
     for row in there:
-        if row.expires_at <= now:
+        if not is_valid(tx, row, now):
             tx.delete(row)
     if len(there) >= INVITATIONS_MAX and all(row.address != address for row in there):
         raise Invalid({"email": f"there are {INVITATIONS_MAX} invitations already"})
@@ -72,6 +97,8 @@ def invite(
         token_hash=token_hash,
         mailed=link is not None,
         invited_by=origin.by,
+        created_by=origin.creator,
+        key=origin.actor.key_lookup if origin.actor.organization else None,
         created_at=now,
         expires_at=now + GOOD_FOR,
     )
@@ -100,7 +127,7 @@ def withdraw(
 def find(view: View, token_hash: str, now: datetime) -> Invitation:
     """The invitation of a link. Raises NotFound for one that is void."""
     row = next(view.find(Invitation, "token", token_hash), None)
-    if row is None or row.expires_at <= now:
+    if row is None or not is_valid(view, row, now):
         raise NotFound(OVER)
     return row
 

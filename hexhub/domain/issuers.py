@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 from urllib.parse import urlsplit
 
 from cluster import Transaction, View
-from hexhub.domain import audit, ci_claims
+from hexhub.domain import audit, ci_claims, job_keys
 from hexhub.domain.audit import Origin
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import Issuer, Publisher
@@ -74,7 +74,7 @@ def remove(tx: Transaction, origin: Origin, name: str, now: datetime) -> int:
     row = find(tx, name)
     publishers = [each for each in tx.scan(Publisher) if each.issuer == name]
     for each in publishers:
-        tx.delete(each)
+        job_keys.delete_publisher(tx, each, now)
     if name == GITHUB.name:
         tx.put(Issuer(name=name, url="", kind=row.kind, created_at=now))
     else:

@@ -85,7 +85,7 @@ def add(
         owner=owner,
         name=_free_name(tx, owner, name, now),
         permissions=given,
-        made_by=organization_keys.maker(tx, origin),
+        made_by=organization_keys.maker(origin),
         revoke_at=revoke_at,
         created_at=now,
         updated_at=now,

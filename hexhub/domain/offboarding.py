@@ -67,7 +67,7 @@ def _offboard_from(
     )
     if report == Report():
         return report
-    listed = [f'{grant.kind} "{grant.name}"' for grant in report.remaining[:LISTED_MAX]]
+    listed = [grant.label for grant in report.remaining[:LISTED_MAX]]
     if len(report.remaining) > LISTED_MAX:
         listed.append(f"and {len(report.remaining) - LISTED_MAX} more")
     params = {

@@ -13,7 +13,7 @@ from datetime import UTC, datetime, timedelta
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain import audit, audit_params, mails
+from hexhub.domain import audit, audit_params
 from hexhub.domain.audit import Origin
 from hexhub.formats.shell import word
 from hexhub.schema import AuditRecord, Key, Organization
@@ -31,35 +31,15 @@ UNKNOWN = ""
 """The maker of a key of which the audit log says nothing."""
 
 
-def maker(view: View, origin: Origin) -> str | None:
-    """Who makes a key, as `made_by` has it: behind a key that makes another stands its own maker."""
-    actor = origin.actor
-    if origin.operator or actor.organization is None:
-        return origin.by
-    lookup = actor.key.lookup if actor.key else actor.token.key if actor.token else None
-    shown = view.get(Key, lookup) if lookup else None
-    return shown.made_by if shown else UNKNOWN
+def maker(origin: Origin) -> str:
+    """The `made_by` of a new key."""
+    return UNKNOWN if origin.creator.startswith("org:") else origin.creator
 
 
 def live(view: View, organization: str, now: datetime) -> Iterator[Key]:
     """The keys of an organization that are not revoked, by name."""
     found = view.find(Key, "owner", f"org:{organization}")
     return (key for key in found if not key.revoked(now))
-
-
-def made_by(view: View, organization: str, username: str, now: datetime) -> list[Key]:
-    """The live keys of an organization that this user made."""
-    return [key for key in live(view, organization, now) if key.made_by == f"user:{username}"]
-
-
-def tell_left(tx: Transaction, organization: str, username: str, now: datetime) -> list[Key]:
-    """The live keys that somebody who just left had made; the administrators get them by mail."""
-    left = made_by(tx, organization, username, now)
-    if left:
-        names = ", ".join(f'"{key.name}"' for key in left)
-        values = {"organization": organization, "username": username, "name": names}
-        mails.queue_for_users(tx, [organization], "member_keys_left", values, now)
-    return left
 
 
 def narrowed(view: View, now: datetime) -> list[Key]:

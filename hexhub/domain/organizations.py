@@ -13,7 +13,7 @@ from hexhub.domain import (
     credentials,
     mails,
     memberships,
-    organization_keys,
+    offboarding,
     users,
     validation,
 )
@@ -23,7 +23,6 @@ from hexhub.schema import (
     FormerMember,
     FormerUser,
     GroupRole,
-    Key,
     Membership,
     Organization,
     Owner,
@@ -209,11 +208,13 @@ def _only_administrator(view: View, name: str) -> str | None:
     return admins[0] if len(admins) == 1 else None
 
 
-def remove_member(tx: Transaction, origin: Origin, name: str, who: str, now: datetime) -> list[Key]:
+def remove_member(
+    tx: Transaction, origin: Origin, name: str, who: str, now: datetime
+) -> offboarding.Report:
     """Remove a member, and what they own in the private repository.
 
     Their keys and tokens grant nothing here from then on, also when they become a member again.
-    Keys of the organization that they made go on: these are returned, and told to administrators.
+    The member is offboarded; the report lists the grants they created that still work.
     Whoever is a member by a group, too, stays one by that. Somebody who is no member is no error.
     Raises Invalid for a membership by a group alone, for the last member, and for the last
     administrator, without whom nobody could manage the rest.
@@ -222,25 +223,25 @@ def remove_member(tx: Transaction, origin: Origin, name: str, who: str, now: dat
     try:
         user = users.find_public(tx, who)
     except NotFound:
-        return []
+        return offboarding.Report()
     member, by_group = (tx.get(row, name, user.username) for row in (Membership, GroupRole))
     if member is not None and by_group is not None:
         _remove_by_hand(tx, origin, organization, user, now)
-        return []
+        return offboarding.Report()
     if (former := tx.get(FormerMember, name, user.username)) is not None:
         tx.delete(former)
         forget(tx, origin, user.username, name, now)
-        return []
+        return offboarding.Report()
     if tx.count(Membership, name) == 1:
         raise InvalidAsText("cannot remove last member")
     if member is None:
-        return []
+        return offboarding.Report()
     if _only_administrator(tx, name) == user.username:
         raise InvalidAsText("cannot remove last admin member")
     memberships.set_by_hand(tx, name, user.username, None)
     forget(tx, origin, user.username, name, now)
     record(tx, origin, "organization.member.remove", organization, user, None, now)
-    return organization_keys.tell_left(tx, name, user.username, now)
+    return offboarding.offboard(tx, origin, user.username, now, name)
 
 
 def _remove_by_hand(

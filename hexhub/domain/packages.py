@@ -71,7 +71,9 @@ def latest_stable(releases_: Iterable[Release]) -> Release | None:
 
 def repositories(view: View, actor: Actor) -> list[str]:
     """The repositories that this actor can see: the public one, then others by name."""
-    if actor.organization is not None:
+    if actor.is_job:
+        others = sorted(permissions.job_repositories(actor) - {PUBLIC})
+    elif actor.organization is not None:
         others = [actor.organization]
     elif actor.user is not None:
         members = view.find(Membership, "user", actor.user.username)

@@ -10,7 +10,7 @@ from hexhub.domain import organization_keys, organizations, scopes
 from hexhub.domain.actors import Actor
 from hexhub.domain.organization_keys import ADMINISTERS
 from hexhub.errors import Forbidden, NotFound, Unauthenticated
-from hexhub.schema import PUBLIC, Key, Organization, Owner, Package, Token
+from hexhub.schema import PUBLIC, Key, Organization, Owner, Package, Permission, Token
 
 ASSISTANT = "mcp"
 """The permission to read packages and their documentation by the tools for assistants, and no other way."""
@@ -41,8 +41,38 @@ def allows(actor: Actor, domain: str, resource: str | None = None) -> bool:
 
     Keys and tokens are asked here and nowhere else. What their owner may do is another question.
     """
-    shown = actor.credential
-    return shown is None or _carries(shown, domain, resource)
+    if actor.is_job:
+        granted = any(
+            _grants(given.domain, given.resource, domain, resource) for given in of_job(actor)
+        )
+        return granted and (actor.token is None or _carries(actor.token, domain, resource))
+    credential = actor.credential
+    return credential is None or _carries(credential, domain, resource)
+
+
+def of_job(actor: Actor) -> tuple[Permission, ...]:
+    """The permissions of a CI job, from all its publishers."""
+    return tuple(given for grant in actor.job for given in grant.permissions)
+
+
+def job_repositories(actor: Actor) -> set[str]:
+    """The repositories that a CI job publishes to or fetches from."""
+    return {(given.resource or "").partition("/")[0] for given in of_job(actor)}
+
+
+def is_publishing_job(actor: Actor) -> bool:
+    """Whether the credential is the key of a CI job that publishes a package."""
+    return actor.token is None and any(given.domain == PUBLISH for given in of_job(actor))
+
+
+def may_delegate_fetch(actor: Actor, repository: str) -> bool:
+    """Whether the credential fetches from a repository, or can create a key that does."""
+    return (
+        allows(actor, "repository", repository)
+        or allows(actor, "api", "write")
+        or allows(actor, ADMINISTERS, repository)
+        or allows(actor, SET_UP)
+    )
 
 
 def in_address(key: Key) -> bool:
@@ -67,7 +97,7 @@ def _grants(given: str, given_resource: str | None, domain: str, resource: str |
         case "api" if resource == "write":
             return given == "api" and given_resource in (None, "write")
         case "api":
-            return given in ("api", "package", PUBLISH, ADMINISTERS)
+            return given in ("api", "package", ADMINISTERS)
         case "package":
             return given == "package" and given_resource in (None, resource)
         case "repositories" | "mcp" | "hub":
@@ -146,8 +176,13 @@ def _is_let_in(view: View, actor: Actor, organization: str, role: str) -> bool:
 def has_role(view: View, actor: Actor, organization: str, role: str) -> bool:
     """Whether the actor is the organization or a member of it with at least this role.
 
-    A key of the organization reads and writes. It is no administrator unless one said so.
+    A key of the organization reads and writes. It is no administrator unless one said so. A CI
+    job has no membership: its publishers name its repositories.
     """
+    if actor.is_job:
+        if role == "read":
+            return organization in job_repositories(actor)
+        return role == "write" and any(grant.repository == organization for grant in actor.job)
     if actor.organization is not None:
         return actor.organization == organization and (
             role != "admin" or allows(actor, ADMINISTERS, organization)
@@ -182,6 +217,8 @@ def may_fetch(view: View, actor: Actor, repository: str) -> bool:
 
 def is_owner(view: View, actor: Actor, repository: str, package: str, level: str) -> bool:
     """Whether the actor has this level on an existing package (rule *package-owner*)."""
+    if actor.is_job:
+        return level == "maintainer" and allows(actor, PUBLISH, f"{repository}/{package}")
     if repository != PUBLIC and not has_role(view, actor, repository, "read"):
         return False
     role = ROLE_OF_LEVEL[level]
@@ -203,7 +240,7 @@ def require_owner(view: View, actor: Actor, repository: str, package: str, level
     """The rule *package-owner*; an unknown package asks for the right to create it."""
     if repository != PUBLIC:
         require_access(view, actor, repository)
-    if view.get(Package, repository, package) is not None:
+    if actor.is_job or view.get(Package, repository, package) is not None:
         if not is_owner(view, actor, repository, package, level):
             if actor.organization and is_owner(view, actor, repository, package, "maintainer"):
                 raise Forbidden(organization_keys.NO_ADMINISTRATOR)

@@ -1,16 +1,15 @@
 """Trusted publishers: CI jobs that publish a package without a stored secret.
 
-A job shows the token that its CI system signed for it, and gets a key of half an hour for the
-packages that name this job. It publishes them and their docs, and fetches what it compiles with.
+A job exchanges the token signed by its CI system for a 30-minute key. The key publishes the packages
+whose publishers match the job, and fetches from the repositories that those publishers name.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from functools import partial
 from typing import Any
 
 import msgspec
@@ -21,16 +20,17 @@ from hexhub.domain import (
     audit_params,
     ci_claims,
     issuers,
+    job_keys,
     owners,
     permissions,
     projects,
     validation,
 )
-from hexhub.domain.actors import Actor
+from hexhub.domain.actors import NOBODY, Actor
 from hexhub.domain.audit import Origin
 from hexhub.domain.ci_claims import Expected
-from hexhub.domain.permissions import PUBLISH
-from hexhub.errors import Invalid, NotFound, Unauthenticated
+from hexhub.domain.job_keys import PROJECT
+from hexhub.errors import Forbidden, Invalid, NotFound, Unauthenticated
 from hexhub.schema import (
     PUBLIC,
     Issuer,
@@ -38,15 +38,15 @@ from hexhub.schema import (
     Organization,
     Owner,
     Package,
-    Permission,
     Provenance,
     Publisher,
     SpentToken,
+    User,
 )
 
 GOOD_FOR = timedelta(minutes=30)
-PROJECT = "project:"
-"""How the name of a project begins where it stands for a package: its jobs send its lock file."""
+OWNERS_MAX, MATCHES_MAX, REFUSALS_MAX = 20, 500, 5
+"""Bounds of one exchange. The oldest publishers count, so a later one cannot displace them."""
 PUBLISHERS_MAX = 50
 """For one package."""
 CLAIMS_MAX = 10
@@ -136,7 +136,7 @@ def add(
         acts_for=_acts_for(tx, origin, repository, package)
         if exists or repository != PUBLIC
         else "",
-        created_by=origin.by,
+        created_by=origin.creator,
         created_at=now,
     )
     tx.put(row)
@@ -153,20 +153,20 @@ def remove(
     row = tx.get(Publisher, repository, package, id)
     if row is None:
         raise NotFound(f"no publisher {id} of {package}")
-    _delete(tx, row, now)
+    job_keys.delete_publisher(tx, row, now)
     _audit(tx, origin, "publisher.remove", row, now)
 
 
 def forget(tx: Transaction, repository: str, package: str, now: datetime) -> None:
     """Remove the publishers of a package that is removed: its name may be somebody else's later."""
     for row in of_package(tx, repository, package):
-        _delete(tx, row, now)
+        job_keys.delete_publisher(tx, row, now)
 
 
 def move(tx: Transaction, repository: str, package: str, target: str, now: datetime) -> None:
     """Let the same jobs publish a package that is in another repository now."""
     for row in of_package(tx, repository, package):
-        _delete(tx, row, now)
+        job_keys.delete_publisher(tx, row, now)
         fetches = (target if each == repository else each for each in row.fetches)
         moved = msgspec.structs.replace(
             row,
@@ -177,17 +177,6 @@ def move(tx: Transaction, repository: str, package: str, target: str, now: datet
         tx.put(moved)
 
 
-def _delete(tx: Transaction, row: Publisher, now: datetime) -> None:
-    """Delete a publisher, and end the keys that its jobs hold."""
-    tx.delete(row)
-    given = _permission(row)
-    for key in list(tx.find(Key, "owner", row.acts_for)):
-        if not key.revoked(now) and permissions.allows(
-            Actor(key=key), given.domain, given.resource
-        ):
-            tx.put(msgspec.structs.replace(key, revoke_at=now, updated_at=now))
-
-
 def exchange(
     tx: Transaction,
     origin: Origin,
@@ -196,50 +185,73 @@ def exchange(
     token: SpentToken,
     secret_hash: str,
     now: datetime,
+    repository: str | None = None,
 ) -> Granted | NotGranted:
-    """A key for the packages that this job may publish. Raises AlreadyUsed.
+    """Issue a key for all publishers that match a job, or those of one `repository`.
 
-    The claims are those of a token that `issuer` signed for this hub. When packages of several
-    owners name the same job, it gets those of the first: a key has one owner.
+    `claims` come from a token that `issuer` signed for this hub. Raises AlreadyUsed.
     """
     if tx.get(SpentToken, token.id) is not None:
         raise AlreadyUsed("this token was used before: a job asks for a new one each time")
-    fitting, problems = [], []
-    for row in map(partial(_with_owner, tx), _about(tx, issuer, claims)):
+    named = (row for row in _about(tx, issuer, claims) if repository in (None, row.repository))
+    matches: list[Publisher] = []
+    problems: list[str] = []
+    for stored in sorted(named, key=lambda row: row.created_at):
+        row = with_current_owner(tx, stored)
         expected = Expected(row.claims, row.workflow, row.environment, row.pinned)
-        why = ci_claims.problem(issuer.kind, expected, claims) or _owner_problem(tx, row)
+        why = ci_claims.problem(issuer.kind, expected, claims) or job_keys.owner_problem(tx, row)
         if why is None:
-            fitting.append(row)
-            continue
-        problems.append(f"{row.repository}/{row.package}: {why}")
-        _audit(tx, origin, "publisher.refuse", row, now, why=why)
-    if not fitting:
-        return NotGranted("; ".join(problems[:5]) or _nobody(issuer, claims))
+            matches.append(row)
+        elif len(problems) < REFUSALS_MAX:
+            problems.append(f"{row.repository}/{row.package}: {why}")
+            _audit(tx, origin, "publisher.refuse", row, now, why=why)
+    if not matches:
+        return NotGranted("; ".join(problems) or _nobody(issuer, claims))
     tx.put(token)
-    fitting = [row for row in fitting if row.acts_for == fitting[0].acts_for]
-    key = _key(fitting, issuer, claims, secret_hash, now)
+    by_owner: dict[str, list[Publisher]] = {}
+    for row in matches[:MATCHES_MAX]:
+        if row.acts_for in by_owner or len(by_owner) < OWNERS_MAX:
+            by_owner.setdefault(row.acts_for, []).append(row)
+            _pin(tx, row, ci_claims.pins(issuer.kind, claims))
+    issued = [
+        _key(tx, rows, issuer, claims, secret_hash, position, now)
+        for position, rows in enumerate(by_owner.values())
+    ]
+    for key in issued:
+        _write_key(tx, origin, "key.generate", key, now)
+    names = (f"{row.repository}/{row.package}" for rows in by_owner.values() for row in rows)
+    return Granted(issued[0], tuple(sorted(set(names))))
+
+
+def _pin(tx: Transaction, row: Publisher, pins: dict[str, str]) -> None:
+    """Store the IDs of the source repository at a publisher's first use."""
+    pinned = msgspec.structs.replace(row, pinned=row.pinned or pins)
+    if pinned != tx.get(Publisher, row.repository, row.package, row.id):
+        tx.put(pinned)
+
+
+def _write_key(tx: Transaction, origin: Origin, action: str, key: Key, now: datetime) -> None:
     tx.put(key)
-    for row in fitting:
-        pinned = row.pinned or ci_claims.pins(issuer.kind, claims)
-        if pinned != row.pinned:
-            tx.put(msgspec.structs.replace(row, pinned=pinned))
     kind, _, name = key.owner.partition(":")
     audit.record(
         tx,
         origin,
-        "key.generate",
+        action,
         audit_params.key(key),
         now,
         user=name if kind == "user" else None,
         organization=name if kind == "org" else None,
     )
-    return Granted(key, tuple(f"{row.repository}/{row.package}" for row in fitting))
 
 
 def end(tx: Transaction, origin: Origin, key: Key, now: datetime) -> None:
-    """End a key that a job no longer needs."""
-    tx.put(msgspec.structs.replace(key, revoke_at=now, updated_at=now))
-    audit.record(tx, origin, "key.remove", audit_params.key(key), now)
+    """Revoke the key of a finished job, in the name of each row's owner."""
+    by_lookup = {each.owner.key.lookup: each.owner for each in origin.actor.job if each.owner.key}
+    for row in job_keys.rows_of_secret(tx, key.lookup):
+        if not row.revoked(now):
+            owner = replace(origin, actor=by_lookup.get(row.lookup, NOBODY))
+            revoked = msgspec.structs.replace(row, revoke_at=now, updated_at=now)
+            _write_key(tx, owner, "key.remove", revoked, now)
 
 
 def restrict(
@@ -290,34 +302,28 @@ def _nobody(issuer: Issuer, claims: Mapping[str, Any]) -> str:
     return f"no publisher for {about or 'this job'}"
 
 
-def _permission(row: Publisher) -> Permission:
-    """What the key of a job may do: publish a package, or send the lock file of a project."""
-    if row.package.startswith(PROJECT):
-        name = row.package.removeprefix(PROJECT)
-        return Permission(domain="project", resource=f"{row.repository}/{name}")
-    return Permission(domain=PUBLISH, resource=f"{row.repository}/{row.package}")
-
-
 def _key(
+    view: View,
     rows: list[Publisher],
     issuer: Issuer,
     claims: Mapping[str, Any],
     secret_hash: str,
+    position: int,
     now: datetime,
 ) -> Key:
-    fetches = dict.fromkeys(each for row in rows for each in row.fetches)
+    """The key row for the matching publishers of one owner."""
+    granted = (each for row in rows for each in job_keys.permissions_of(view, row))
     made = provenance(issuer, claims)
     return Key(
-        lookup=secret_hash[:32],
+        lookup=job_keys.row_lookup(secret_hash[:32], position),
         verifier=secret_hash[32:],
         owner=rows[0].acts_for,
         name=f"{made.repository or issuer.name} job {made.run or secret_hash[:6]}"[
             :TEXT_LENGTH_MAX
         ],
-        permissions=(
-            *map(_permission, rows),
-            *(Permission(domain="repository", resource=each) for each in fetches),
-        ),
+        permissions=tuple(dict.fromkeys(granted)),
+        made_by=rows[0].created_by,
+        publishers=tuple(map(job_keys.reference, rows)),
         provenance=made,
         revoke_at=now + GOOD_FOR,
         created_at=now,
@@ -350,23 +356,41 @@ def _text(field: str, value: object) -> str | None:
 
 
 def _fetches(view: View, origin: Origin, repository: str, given: object) -> tuple[str, ...]:
-    """Repositories that a job may fetch from: only such as whoever adds the publisher reads."""
+    """The repositories that jobs may fetch from: no more than the caller's credential can grant."""
+
+    def may_grant(name: str) -> bool:
+        return origin.operator or permissions.may_delegate_fetch(origin.actor, name)
+
     if given in (None, []):
-        return () if repository == PUBLIC else (repository,)
+        return (repository,) if repository != PUBLIC and may_grant(repository) else ()
     if not isinstance(given, list) or not all(isinstance(each, str) for each in given):
         raise Invalid({"repositories": "must be names of organizations"})
     for each in given:
         readable = origin.operator or permissions.may_see(view, origin.actor, each)
         if each == PUBLIC or view.get(Organization, each) is None or not readable:
             raise Invalid({"repositories": f"no organization {each} that you can see"})
+        if not may_grant(each):
+            raise Forbidden(
+                f"This key cannot fetch from {each}, so it cannot grant that to a publisher. "
+                f"Use a key that also has the permission repository:{each}."
+            )
     return tuple(dict.fromkeys(given))
 
 
 def _acts_for(view: View, origin: Origin, repository: str, package: str) -> str:
     """Whose keys the jobs get: the organization's, or those of a full owner of a public package."""
-    if repository == PUBLIC and origin.actor.user is not None and not origin.operator:
-        return f"user:{origin.actor.user.username}"
+    if repository == PUBLIC and not origin.operator:
+        return _owner_behind(view, origin.actor, package) or _owner(view, repository, package)
     return _owner(view, repository, package)
+
+
+def _owner_behind(view: View, actor: Actor, package: str) -> str | None:
+    """The owner through which an actor manages a public package: the user, or an organization."""
+    rows = list(view.scan(Owner, PUBLIC, package))
+    if actor.user and any(row.username == actor.name and row.level == owners.FULL for row in rows):
+        return f"user:{actor.name}"
+    administered = (row for row in rows if permissions.has_role(view, actor, row.username, "admin"))
+    return next((f"org:{row.username}" for row in administered), None)
 
 
 def _owner(view: View, repository: str, package: str) -> str:
@@ -382,26 +406,16 @@ def _owner(view: View, repository: str, package: str) -> str:
     return f"user:{full[0].username}"
 
 
-def _with_owner(tx: Transaction, row: Publisher) -> Publisher:
-    """Have the jobs act for an owner of a package that was not there when they were let in."""
-    if not row.acts_for and tx.get(Package, row.repository, row.package) is not None:
-        with suppress(Invalid):  # nobody owns it in full
-            row = msgspec.structs.replace(row, acts_for=_owner(tx, row.repository, row.package))
-            tx.put(row)
-    return row
-
-
-def _owner_problem(view: View, row: Publisher) -> str | None:
-    """Whether whom the jobs act for still owns the package."""
-    name = row.acts_for.partition(":")[2]
-    if row.repository != PUBLIC:
-        return None
-    if not name:
-        return "there is no such package yet: publish it once, then its jobs can"
-    owner = view.get(Owner, row.repository, row.package, name)
-    if owner is None or owner.level != owners.FULL:
-        return f"{name}, who set this publisher up, is no full owner any more: set it up again"
-    return None
+def with_current_owner(view: View, row: Publisher) -> Publisher:
+    """A publisher whose public package has since been created, or moved to its user's organization."""
+    kind, _, name = row.acts_for.partition(":")
+    owner = None
+    if kind == "user" and (user := view.get(User, name)) and not user.disabled:
+        owner = _owner_behind(view, Actor(user=user), row.package)
+    elif not kind and view.get(Package, row.repository, row.package) is not None:
+        with suppress(Invalid):  # the package has no full owner
+            owner = _owner(view, row.repository, row.package)
+    return msgspec.structs.replace(row, acts_for=owner) if owner else row
 
 
 def _audit(

@@ -13,6 +13,7 @@ SCOPES_MAX = 200
 LENGTH_MAX = 8192
 ASSISTANT = "mcp"
 """The scope of a token that is good for `/mcp` alone."""
+EXCEEDED = "Requested scopes exceed API key permissions"
 WRITING = frozenset({"api", "api:write"})
 MEANINGS = {
     "api": "Read and change everything you can by the API",
@@ -93,10 +94,18 @@ def of_key(view: View, key: Key, wanted: tuple[str, ...]) -> tuple[str, ...]:
         elif scope in allowed or (every and scope.startswith("repository:") and len(scope) > 11):
             found.append(scope)
         else:
-            raise OauthRefused("invalid_scope", "Requested scopes exceed API key permissions")
+            raise OauthRefused("invalid_scope", EXCEEDED)
     if writes(found):  # as the key itself, which administers without being asked to
         found += sorted(text for text in allowed if text.startswith("organization:"))
     return tuple(dict.fromkeys(found))
+
+
+def of_job(granted: Iterable[Permission], wanted: tuple[str, ...]) -> tuple[str, ...]:
+    """The scopes that a CI job's key is exchanged for: repositories only. Raises OauthRefused."""
+    allowed = tuple(dict.fromkeys(scope for given in granted for scope in _allowed(given)))
+    if not set(wanted) <= {"repositories", *allowed}:
+        raise OauthRefused("invalid_scope", EXCEEDED)
+    return allowed if "repositories" in wanted else wanted
 
 
 def _allowed(given: Permission) -> tuple[str, ...]:

@@ -12,12 +12,12 @@ from itertools import islice
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain import audit, scopes, sessions
+from hexhub.domain import audit, job_keys, permissions, principals, scopes, sessions
 from hexhub.domain.actors import Actor
 from hexhub.domain.audit import Origin, Params
 from hexhub.errors import Malformed, NotFound, OauthRefused
 from hexhub.formats.access_token import Claims, TokenKey
-from hexhub.schema import Key, OauthClient, Organization, Session, Token, User
+from hexhub.schema import Key, OauthClient, Session, Token
 
 ACCESS_FOR = timedelta(seconds=1800)
 """Must be above 300 s: with less left, clients refresh before every command."""
@@ -108,12 +108,16 @@ def exchange(
 
     As sessions, six parallel jobs of a CI would end one another's.
     """
-    key = tx.get(Key, lookup)
-    if key is None or key.revoked(now):
+    source = principals.of_key(tx, job_keys.rows_of_secret(tx, lookup), now)
+    if source is None or source.key is None:
         raise OauthRefused("invalid_client", "Invalid API key")
-    found = scopes.of_key(tx, key, wanted)
-    if not scopes.within(tx, key.owner, found):
-        raise OauthRefused("invalid_scope", "Requested scopes exceed API key permissions")
+    key = source.key
+    if source.is_job:
+        found = scopes.of_job(permissions.of_job(source), wanted)
+    else:
+        found = scopes.of_key(tx, key, wanted)
+        if not scopes.within(tx, key.owner, found):
+            raise OauthRefused("invalid_scope", scopes.EXCEEDED)
     row = Token(
         jti=mint.access_id,
         owner=key.owner,
@@ -132,23 +136,9 @@ def exchange(
 def actor(view: View, claims: Claims, now: datetime) -> Actor | None:
     """The actor of an access token; None when it is no longer valid."""
     row = view.get(Token, claims.jti)
-    if row is None or row.owner != claims.subject or row.revoked_at is not None:
+    if row is None or row.owner != claims.subject:
         return None
-    if row.expires_at <= now or not _source_lives(view, row, now):
-        return None
-    kind, _, name = row.owner.partition(":")
-    if kind == "org":
-        return Actor(organization=name, token=row) if view.get(Organization, name) else None
-    user = view.get(User, name)
-    return Actor(user=user, token=row) if user and not user.disabled else None
-
-
-def _source_lives(view: View, row: Token, now: datetime) -> bool:
-    if row.key is not None:
-        key = view.get(Key, row.key)
-        return key is not None and not key.revoked(now)
-    session = view.get(Session, row.session) if row.session else None
-    return session is not None and session.expires_at > now
+    return principals.of_token(view, row, now)
 
 
 def revoke(tx: Transaction, row: Token, now: datetime) -> None:

@@ -27,10 +27,10 @@ def check_write(call: Call) -> None:
 
     Raises Forbidden, Unauthenticated or TooManyRequests.
     """
-    user, key = call.actor.user, call.actor.key
+    user = call.actor.user
     if user is None or (call.actor.token is None and not call.hub.require_two_factor):
         return
-    if key is not None and key.provenance is not None:
+    if call.actor.is_job:
         return  # of a CI job, which proved itself otherwise
     with call.hub.store.view() as view:
         factor = two_factor.enabled(view, user.username)
@@ -50,7 +50,7 @@ def require(call: Call) -> None:
 
     Raises Forbidden, Unauthenticated or TooManyRequests.
     """
-    if call.actor.user is None:
+    if call.actor.user is None or call.actor.is_job:
         raise Forbidden("only a person may do this")
     with call.hub.store.view() as view:
         factor = two_factor.enabled(view, call.actor.user.username)

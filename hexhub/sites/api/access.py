@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 from hexhub.http.routes import Access
@@ -44,4 +45,11 @@ PROJECT_WRITER = Access(
     permission="write",
     project=True,
 )
+PROJECT_REMOVER = replace(PROJECT_WRITER, project=False)
 SET_UP = Access("administrators of the hub, with a key for its set-up", credentials=True)
+
+JOB_READS = re.compile(
+    r"(/api)?(/users/me|/check|/repos/\{repository}/staged|(/repos/\{repository})?/packages"
+    r"(/\{name}(/releases/\{version}(/provenance|/download|/docs|/docs/download)?)?)?)"
+)
+"""The route patterns that a CI job may read, which a build or a publishing client needs."""

@@ -8,10 +8,11 @@ from cluster import Transaction, View
 from hexhub.derived import table_scans, turns
 from hexhub.domain import organizations, permissions
 from hexhub.domain.audit import Origin
+from hexhub.domain.offboarding import Report
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Key, Membership, Organization
+from hexhub.schema import Membership, Organization
 from hexhub.sites.api import access, people, render
 from hexhub.sites.api.pipeline import api
 
@@ -118,16 +119,17 @@ async def set_role(call: Call) -> StreamResponse:
 
 @routes.delete("/orgs/{organization}/members/{who}", allow=access.ORGANIZATION_ADMIN)
 async def remove(call: Call) -> StreamResponse:
-    """Remove a member; the client prints which keys of the organization they made. Everybody may leave."""
+    """Remove a member; the client prints their remaining grants. Everybody may leave."""
     name, who = call.path["organization"], call.path["who"]
 
-    def change(tx: Transaction, origin: Origin) -> list[Key]:
+    def change(tx: Transaction, origin: Origin) -> Report:
         leaves = origin.actor.user is not None and origin.actor.user.username == who
         permissions.require_access(tx, origin.actor, name, "read" if leaves else "admin")
         return organizations.remove_member(tx, origin, name, who, call.now)
 
-    left = await call.hub.store.revoke(change, call.origin)
-    if left:
-        names = ", ".join(key.name for key in left)[:HINT_LENGTH_MAX]
-        call.message = responses.quoted_message(f"made by {who} and still good: {names}")
+    report = await call.hub.store.revoke(change, call.origin)
+    if report.remaining:
+        names = ", ".join(f"{grant.kind} {grant.name}" for grant in report.remaining)
+        hint = f"Created by {who} and still active: {names[:HINT_LENGTH_MAX]}"
+        call.message = responses.quoted_message(hint)
     return responses.empty()

@@ -14,6 +14,8 @@ async def with_packages(call: Call, user: User) -> Object:
     """A user with the packages that the caller may see, public ones first."""
     hub, actor = call.hub, call.actor
     owned = await table_scans.listed(hub.store, Owner, user.username, index="user")
+    if not permissions.allows(actor, "api", "read"):
+        owned = [owner for owner in owned if owner.repository == PUBLIC]
     repositories = list(dict.fromkeys(owner.repository for owner in owned))
     seen = await turns.read(
         hub.store, repositories, lambda view, name: permissions.may_see(view, actor, name)
@@ -33,6 +35,8 @@ async def with_packages(call: Call, user: User) -> Object:
 async def organizations(call: Call) -> list[tuple[Organization, str]]:
     """The organizations of the caller by name, with the role there; an organization is its own, without one."""
     store, actor = call.hub.store, call.actor
+    if actor.is_job:
+        return []
     if actor.user is None:
         with store.view() as view:
             found = view.get(Organization, actor.organization) if actor.organization else None

@@ -61,7 +61,7 @@ async def show(call: Call) -> StreamResponse:
     )
 
 
-@routes.delete(PATH + "/{project}", allow=access.PROJECT_WRITER)
+@routes.delete(PATH + "/{project}", allow=access.PROJECT_REMOVER)
 async def remove(call: Call) -> StreamResponse:
     """Forget a project, or with `ref` one branch of it."""
     _require(call, "write")

@@ -112,8 +112,9 @@ async def publish(call: Call) -> StreamResponse:
         reading = PackageReading(call, spooled)
         first = await reading.metadata()
         permissions.require_credentials(call.actor)
-        permissions.require_verified(call.actor)
         name = str(first.metadata.get("name"))
+        call.actor = call.actor.acting_on(repository(call), name)
+        permissions.require_verified(call.actor)
         if validation.package_name(name) not in (None, validation.RESERVED):
             permissions.require_write(call.actor)
             raise Invalid(

@@ -90,7 +90,9 @@ async def by_token_exchange(call: Call) -> Response:
 
 async def _exchanged(call: Call, presented: str) -> tuple[str, Granted]:
     """The secret of a new key. Raises BadRequest, Forbidden, Unavailable."""
-    hub = call.hub
+    hub, repository = call.hub, call.parameter("repository")
+    if repository is not None and not isinstance(repository, str):
+        raise BadRequest("repository must be the name of an organization, or hexpm")
     try:
         name = openid.issuer_of(presented)
         with hub.store.view() as view:
@@ -113,6 +115,7 @@ async def _exchanged(call: Call, presented: str) -> tuple[str, Granted]:
             _spent(issuer.url, presented, claims),
             hub.secret_hash(secret),
             call.now,
+            repository,
         )
     except publishers.AlreadyUsed as error:
         raise BadRequest(str(error)) from None

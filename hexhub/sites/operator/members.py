@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
+
 from aiohttp.web import StreamResponse
 
 from hexhub.domain import audit, expected_members, organizations
@@ -71,12 +73,20 @@ async def set_role(call: Call) -> StreamResponse:
 
 @routes.delete(MEMBERS + "/{who}", allow=OPERATOR)
 async def remove(call: Call) -> StreamResponse:
-    """Remove a member; lists the keys of the organization that they made."""
-    left = await call.hub.store.revoke(
+    """Remove a member; returns the offboarding report."""
+    report = await call.hub.store.revoke(
         organizations.remove_member,
         audit.OPERATOR,
         call.path["organization"],
         call.path["who"],
         call.now,
     )
-    return answer({"username": call.path["who"], "keys_left": [key.name for key in left]})
+    return answer(
+        {
+            "username": call.path["who"],
+            "keys_left": report.key_names,
+            "canceled_invitations": report.invitations,
+            "canceled_approvals": report.approvals,
+            "remaining_grants": [asdict(grant) for grant in report.remaining],
+        }
+    )

@@ -245,12 +245,15 @@ async def change_member(call: Call) -> StreamResponse:
     who, role = call.path["who"], text(call, "role")
     found = _found(call) if who == call.actor.name and not role else _administered(call)
     revoke = call.hub.store.revoke
-    left: list[Key] = []
+    left: list[str] = []
     try:
         if role:
             await revoke(organizations.set_role, call.origin, found.name, who, role, call.now)
         else:
-            left = await revoke(organizations.remove_member, call.origin, found.name, who, call.now)
+            report = await revoke(
+                organizations.remove_member, call.origin, found.name, who, call.now
+            )
+            left = report.key_names
     except Invalid as error:
         wrong = form_errors.sentence(error.errors)
         return await _page(call, tab="members", wrong=wrong, status=422)

@@ -147,7 +147,7 @@ async def test_whoever_goes_leaves_a_list_of_the_keys_they_made(node: Node) -> N
     ]
     with hub.hub.store.view() as view:
         (mail,) = [mail for mail in view.scan(Mail) if mail.template == "member_keys_left"]
-    assert (mail.to, mail.values["name"]) == ("mara@example.org", '"vera\'s ci"')
+    assert (mail.to, mail.values["name"]) == ("mara@example.org", 'key "vera\'s ci"')
 
     await node("org", "member", "add", "forest", "vera", "--role", "write")
     removed = await mara.delete("/api/orgs/forest/members/vera")

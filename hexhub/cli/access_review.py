@@ -1,0 +1,34 @@
+"""Formats access reviews for the terminal."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from hexhub.cli.node import table
+
+SECTIONS = {
+    "organizations": ("Organizations", ("name", "role", "groups")),
+    "packages": ("Owned packages", ("name", "level", "through")),
+    "keys": ("Personal API keys", ("name", "permissions", "last_used_at", "expires_at")),
+    "sessions": ("Sessions", ("kind", "name", "expires_at")),
+    "approvals": ("Approvals of staged releases", ("package", "version")),
+    "grants": ("Grants created", ("kind", "organization", "name", "command")),
+}
+HEADINGS = {"command": "REMOVE WITH", "last_used_at": "LAST USED", "expires_at": "EXPIRES"}
+
+
+def format_report(report: dict[str, Any]) -> str:
+    """The output of `hexhub user access`."""
+    role = ", hub administrator" if report["admin"] else ""
+    parts = [f"{report['username']}: {report['state']}{role}"]
+    if report["state"] != "active":
+        parts.append("Roles and personal keys give no access. Organization-owned grants still work.")
+    for section, (title, fields) in SECTIONS.items():
+        rows = [tuple(_cell(row[field]) for field in fields) for row in report[section]]
+        headings = tuple(HEADINGS.get(field, field.upper()) for field in fields)
+        parts.append(f"{title}\n{table(rows, headings)}" if rows else f"{title}: none")
+    return "\n\n".join(parts)
+
+
+def _cell(value: str | list[str] | None) -> str:
+    return (", ".join(value) if isinstance(value, list) else value) or "-"

@@ -1,0 +1,31 @@
+"""Builds access reviews off the event loop, for the CLI and the administration pages."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from typing import Any, TypeVar
+
+from cluster import View
+from hexhub.domain import access_review
+from hexhub.http.call import Call
+
+T = TypeVar("T")
+
+
+async def of_user(call: Call, username: str) -> dict[str, Any]:
+    """Everything that a user can reach or has granted. Raises NotFound."""
+    return await _read(call, lambda view: access_review.of_user(view, username, call.now))
+
+
+async def concerns(call: Call) -> list[access_review.Concern]:
+    """The grants that need review."""
+    return await _read(call, lambda view: access_review.concerns(view, call.now))
+
+
+async def _read(call: Call, report: Callable[[View], T]) -> T:
+    def build() -> T:
+        with call.hub.store.view() as view:
+            return report(view)
+
+    return await asyncio.to_thread(build)

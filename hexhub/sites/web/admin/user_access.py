@@ -1,0 +1,18 @@
+"""The access review of one user."""
+
+from __future__ import annotations
+
+from aiohttp.web import StreamResponse
+
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.sites.shared import access_review
+from hexhub.sites.web.admin import gate
+
+routes = Routes(gate.administration)
+
+
+@routes.get("/users/{who}/access", allow=gate.LOOKS)
+async def show(call: Call) -> StreamResponse:
+    """Everything that a user can reach or has granted."""
+    return gate.page("user_access.html", report=await access_review.of_user(call, call.path["who"]))
