@@ -11,7 +11,16 @@ from datetime import datetime
 from typing import Any
 
 from cluster import View
-from hexhub.domain import grants, invitations, job_keys, key_permissions, keys, organizations, publishers, users
+from hexhub.domain import (
+    grants,
+    invitations,
+    job_keys,
+    key_permissions,
+    keys,
+    organizations,
+    publishers,
+    users,
+)
 from hexhub.domain.grants import Grant
 from hexhub.schema import (
     PUBLIC,
@@ -125,8 +134,8 @@ def concerns(view: View, now: datetime) -> list[Concern]:
         grant = grants.from_publisher(view, current)
         found.append((grant, _publisher_problem(view, current, grant)))
     webhooks = (grants.from_webhook(view, hook) for hook in view.scan(Hook))
-    for grant in (*webhooks, *_invitations(view, now)):
-        found.append((grant, _creator_problem(view, grant, "admin")))
+    others = (*webhooks, *_invitations(view, now))
+    found += [(grant, _creator_problem(view, grant, "admin")) for grant in others]
     return [Concern(grant, reason) for grant, reason in found if reason]
 
 

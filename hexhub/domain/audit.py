@@ -66,7 +66,8 @@ class Origin:
         """The creator to record on a new grant: `by`, or the creator of the organization key used."""
         if self.operator or self.actor.organization is None:
             return self.by
-        return next(filter(None, self.actor.creators), self.by)
+        key = self.actor.key
+        return (key.made_by if key else next(iter(self.actor.creators), None)) or self.by
 
 
 OPERATOR = Origin(operator=True)

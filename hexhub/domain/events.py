@@ -173,7 +173,8 @@ def queue(tx: Transaction, record: AuditRecord, announcement: Announcement | Non
     for owner in dict.fromkeys(("", record.organization or "")):
         for hook in list(tx.scan(Hook, owner)):
             if hook.off is None and wanted(hook, record.action):
-                tx.put(delivery(hook, record, announcement))
+                position = tx.count(AuditRecord, record.moment)
+                tx.put(delivery(hook, record, announcement, position))
 
 
 def wanted(hook: Hook, kind: str) -> bool:
@@ -186,15 +187,17 @@ def matching(pattern: str) -> list[str]:
     return [kind for kind in KINDS if fnmatchcase(kind, pattern)]
 
 
-def delivery(hook: Hook, record: AuditRecord, announcement: Announcement | None = None) -> Delivery:
-    """A record on its way to a hook. Its id says when, so that deliveries are in order."""
+def delivery(
+    hook: Hook, record: AuditRecord, announcement: Announcement | None = None, position: int = 0
+) -> Delivery:
+    """A delivery of a record. IDs sort by time, then by `position` within one transaction."""
     digits = "".join(filter(str.isdigit, record.moment))
     # `n` comes first, so that the events of one transaction are delivered in their order.
     unique = record.n[:6] + hashlib.sha256(f"{record.by}\0{record.n}".encode()).hexdigest()[:6]
     return Delivery(
         organization=hook.organization,
         hook=hook.id,
-        id=f"msg_{digits}_{unique}",
+        id=f"msg_{digits}_{position:04x}{unique}",
         event=record.action,
         moment=record.moment,
         by=record.by,

@@ -51,8 +51,13 @@ def require_giver(view: View, origin: Origin, owner: str, given: Iterable[Permis
         return
     if permissions.has_role(view, origin.actor, organization, "admin"):
         return
-    if not all(_within_repository(each, organization) for each in given):
+    if role_to_grant(organization, given) == "admin":
         raise Forbidden(ONLY_ADMINISTRATORS.format(organization))
+
+
+def role_to_grant(organization: str, given: Iterable[Permission]) -> str:
+    """The role that a member needs to create an organization key with these permissions."""
+    return "write" if all(_within_repository(each, organization) for each in given) else "admin"
 
 
 def _within_repository(given: Permission, organization: str) -> bool:

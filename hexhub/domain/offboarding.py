@@ -5,13 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-import msgspec
-
-from cluster import Transaction, View
-from hexhub.domain import audit, grants, mails
+from cluster import Transaction
+from hexhub.domain import approvals, audit, grants, mails
 from hexhub.domain.audit import Origin
 from hexhub.domain.grants import Grant
-from hexhub.schema import PUBLIC, Invitation, Membership, Owner, PublishingRules, StagedRelease
+from hexhub.schema import Invitation, Membership
 
 LISTED_MAX = 50
 """Grants listed in one email or audit record, so that the transaction stays small."""
@@ -92,31 +90,5 @@ def _cancel_invitations(tx: Transaction, username: str, organization: str) -> tu
 
 
 def _cancel_approvals(tx: Transaction, username: str, organization: str) -> tuple[str, ...]:
-    """Withdraw approvals of staged releases, and votes to lower the required number."""
-    canceled = []
-    for prefix in [(organization,), (PUBLIC,)] if organization else [()]:
-        for staged in list(tx.scan(StagedRelease, *prefix)):
-            if username in staged.approvals and _depends_on(tx, staged, username, organization):
-                others = tuple(name for name in staged.approvals if name != username)
-                tx.put(msgspec.structs.replace(staged, approvals=others))
-                canceled.append(f"{staged.repository}/{staged.package} {staged.version}")
-        for rules in list(tx.scan(PublishingRules, *prefix)):
-            if username in rules.agreed and _depends_on(tx, rules, username, organization):
-                others = tuple(name for name in rules.agreed if name != username)
-                lower_to = rules.lower_to if others else None
-                tx.put(msgspec.structs.replace(rules, agreed=others, lower_to=lower_to))
-                subject = f"{rules.repository}/{rules.package}".rstrip("/")
-                canceled.append(f"fewer required approvals for {subject}")
-    return tuple(canceled)
-
-
-def _depends_on(
-    view: View, row: StagedRelease | PublishingRules, username: str, organization: str
-) -> bool:
-    """Whether the user's permission to approve came from this organization."""
-    if organization in (grants.HUB, row.repository):
-        return True
-    personal = view.get(Owner, PUBLIC, row.package, username)
-    if personal is not None and personal.level == "full":
-        return False
-    return view.get(Owner, PUBLIC, row.package, organization) is not None
+    staged = approvals.cancel(tx, username, organization or None)
+    return tuple(f"{row.repository}/{row.package} {row.version}" for row in staged)

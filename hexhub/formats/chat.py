@@ -8,6 +8,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 
+from hexhub.formats.defang import defang
+
 LENGTH_MAX = 1500
 """Below what each of them takes."""
 MARKDOWN = re.compile(r"([\\`*_{}\[\]()<>#+!|~])")
@@ -64,5 +66,6 @@ FORMATS: Mapping[str, Callable[[str, str], dict[str, object]]] = {
 
 def message(format: str, text: str, link: str) -> dict[str, object]:
     """The message for one of `FORMATS`."""
+    text = defang(text[: LENGTH_MAX + 1])
     shortened = text if len(text) <= LENGTH_MAX else text[: LENGTH_MAX - 1] + "…"
     return FORMATS[format](shortened, link)

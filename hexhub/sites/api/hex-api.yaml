@@ -4833,6 +4833,9 @@ paths:
               properties:
                 jwt:
                   type: string
+                repository:
+                  type: string
+                  description: Use only the publishers of this organization, or of `hexpm`.
       responses:
         '200':
           description: A key that is valid for 30 minutes.
@@ -6443,6 +6446,9 @@ components:
       type: object
       description: A CI job that may publish a package.
       properties:
+        created_by:
+          type: string
+          description: "`user:NAME`, `operator`, or `org:NAME` if the accountable user is unknown."
         id:
           type: string
         repository:
@@ -7110,6 +7116,9 @@ components:
     Invitation:
       type: object
       properties:
+        created_by:
+          type: string
+          description: "`user:NAME`, `operator`, or `org:NAME` if the accountable user is unknown."
         email:
           type: string
         role:
@@ -7427,6 +7436,9 @@ components:
     Webhook:
       type: object
       properties:
+        created_by:
+          type: string
+          description: "`user:NAME`, `operator`, or `org:NAME` if the accountable user is unknown."
         id:
           type: string
         address:

@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from hexhub.http.routes import Route
 from hexhub.sites.operator import (
+    access_review,
     accounts,
     advisories,
     audit,
@@ -36,6 +37,7 @@ from hexhub.sites.operator import (
 )
 
 SUBJECTS = (
+    access_review,
     accounts,
     advisories,
     audit,

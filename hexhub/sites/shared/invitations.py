@@ -46,6 +46,7 @@ def shown(row: Invitation, link: str | None = None) -> dict[str, object]:
         "email": row.address,
         "role": row.role,
         "mailed": row.mailed,
+        "created_by": row.created_by or row.invited_by,
         "inserted_at": row.created_at,
         "expires_at": row.expires_at,
     }

@@ -16,4 +16,5 @@ def shown(row: Publisher) -> dict[str, object]:
         "workflow": row.workflow,
         "environment": row.environment,
         "repositories": list(row.fetches),
+        "created_by": row.created_by,
     }

@@ -20,6 +20,7 @@ ELSEWHERE = {
     "domain/credentials.py": "takes from them when a membership ends",
     "domain/job_keys.py": "reduces them when a publisher is deleted",
     "domain/principals.py": "limits a job to those it was issued",
+    "domain/access_review.py": "reports them",
     "domain/keys.py": "changes them",
     "domain/organization_keys.py": "notes what older keys lack",
     "domain/scopes.py": "makes a token's from a key's",

@@ -619,6 +619,7 @@ ADMINISTRATION = {
     "POST /backups/verify": ask(OPERATOR, found=False),
     "POST /backups/download": ask(OPERATOR, found=False),
     "GET /users": ask(OPERATOR),
+    "GET /users/{who}/access": ask(OPERATOR),
     "POST /users/new": ask(OPERATOR),
     "POST /users/{name}/{act}": ask(OPERATOR, path={"act": "nothing"}),
     "GET /organizations": ask(OPERATOR),

@@ -23,6 +23,7 @@ from hexhub.sites.web.admin import (
     storage,
     upstream,
     usage,
+    user_access,
 )
 
 
@@ -44,5 +45,6 @@ def routes(metrics: Metrics) -> Iterator[Route]:
         rules,
         secrets,
         upstream,
+        user_access,
     ):
         yield from subject.routes.under("/admin")
