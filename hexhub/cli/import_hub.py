@@ -267,6 +267,12 @@ class Transfer:
             self._importer.report.skipped[file] = problem
             return False
         more = said_of(name, release)
+        if (source := self._source.place.repository) != "hexpm":
+            # A rebar3 tarball does not state which dependencies are private; the registry does.
+            private = [
+                each.package for each in release.dependencies if each.repository in (None, source)
+            ]
+            more["private_dependencies"] = " ".join(private)
         if owner is not None:
             more["user"] = owner
         return await asyncio.to_thread(self._importer.file, "release", file, body, **more)

@@ -9,7 +9,7 @@ from functools import partial
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import candidates, docs, owners, releases, upstream_names
+from hexhub.domain import candidates, docs, owners, releases, requirements, upstream_names
 from hexhub.domain.actors import Actor
 from hexhub.domain.audit import Origin
 from hexhub.errors import BadRequest, HubError, Invalid, Malformed, NotFound
@@ -68,8 +68,12 @@ async def release(call: Call) -> StreamResponse:
         with hub.store.view() as view:
             new = view.get(Package, repository, name) is None
         candidate = candidates.check(read, repository, new=new)
+        # These may be imported after this release.
+        private = call.query.get("private_dependencies", "").split()
+        candidate = requirements.assign(repository, candidate, private)
         value = {"package": candidate.name, "version": candidate.version}
         with hub.store.view() as view:
+            candidate = requirements.resolve(view, repository, candidate)
             found = view.get(Release, repository, candidate.name, candidate.version)
         if found is not None:
             if found.outer_checksum != spooled.checksum:
