@@ -9,6 +9,7 @@ from string import Template
 
 import click
 
+from hexhub import snippets
 from hexhub.cli import checks_around as around, checks_here as here
 from hexhub.cli.checks_here import Finding, now
 from hexhub.cli.node import Failed, Options, as_json, show
@@ -111,7 +112,10 @@ def client(options: Options, url: str | None) -> None:
     if "'" in given:
         raise Failed("the address must not contain a quote", 2)
     mirrors = "yes" if options.config.upstream_enabled else "no"
-    filled = Template(text).substitute(url=given, fingerprint=fingerprint, mirrors=mirrors)
+    add = snippets.render("mix-repository", snippets.Target("$URL", "ORG", "$FINGERPRINT"))
+    filled = Template(text).substitute(
+        url=given, fingerprint=fingerprint, mirrors=mirrors, add_repository=add
+    )
     click.echo(filled, nl=False)
 
 

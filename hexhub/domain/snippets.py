@@ -51,6 +51,11 @@ def gleam(name: str, version: str) -> str:
     return f'{name} = ">= {plain} and < {above}"'
 
 
+def gleam_path(name: str) -> str:
+    """A path dependency in gleam.toml, for a package that hex.pm did not sign."""
+    return f'{name} = {{ path = "../{name}" }}'
+
+
 def _mix_atom(name: str) -> str:
     return f":{name}" if PLAIN_ATOM.fullmatch(name) else f':"{name}"'
 

@@ -7,13 +7,15 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, partial
 from html import escape
 
 from jinja2 import Environment, PackageLoader, StrictUndefined, TemplateError
 
+from hexhub import snippets
 from hexhub.domain import mails
 from hexhub.formats.control_characters import without_controls
+from hexhub.schema import PUBLIC
 
 SUBJECT_PREFIX = "HexHub - "
 VALUE_LENGTH_MAX = 2_000
@@ -62,7 +64,7 @@ def write(template: str, values: Mapping[str, str], url: str) -> Written:
         rendered = (
             _templates()
             .get_template(f"{template}.txt")
-            .render(clean | {"url": url, "lines": lines})
+            .render(clean | {"url": url, "lines": lines, "snippet": partial(_snippet, url)})
         )
     except TemplateError as error:
         raise ValueError(f"template {template}: {error}") from error
@@ -71,6 +73,11 @@ def write(template: str, values: Mapping[str, str], url: str) -> Written:
     if template in mails.OPTIONAL:
         text += f"Choose which mails you get:\n{url}/dashboard/mails\n"
     return Written(SUBJECT_PREFIX + subject.strip(), text, _html(text, subject, url))
+
+
+def _snippet(url: str, name: str, organization: str, package: str, version: str) -> str:
+    target = snippets.Target(url, organization or PUBLIC, package=package, version=version)
+    return snippets.render(name, target)
 
 
 def _one_line(value: object) -> str:

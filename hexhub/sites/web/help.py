@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from functools import partial
-
 from aiohttp.web import StreamResponse
 
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.schema import PUBLIC
 from hexhub.sites.web import pages, reference, setup, setup_lines
 
 routes = Routes(pages.web)
@@ -20,7 +19,7 @@ GUIDES = {
         "From your machine, GitHub Actions or GitLab CI; retire and revert.",
     ),
     "private": ("Private packages", "Organizations, their members, and keys that read."),
-    "mirror": ("The mirror", "Fetch hex.pm’s packages through this hub, with it there or not."),
+    "mirror": ("The mirror", "Fetch hex.pm’s packages through this hub, even when hex.pm is down."),
     "docs": ("Documentation", "Publish, read and search docs; private ones too."),
     "api": ("API", "What there is to call, and with which key."),
 }
@@ -39,6 +38,8 @@ async def show(call: Call) -> StreamResponse:
     if guide not in GUIDES:
         raise NotFound
     hub = call.hub
+    organization = setup.default_organization(call) or setup.ORGANIZATION_PLACEHOLDER
+    repository = setup.selected_repository(call) or organization
     return pages.page(
         f"help_{guide}.html",
         guides=GUIDES,
@@ -47,12 +48,8 @@ async def show(call: Call) -> StreamResponse:
         url=hub.url,
         closed=setup.is_closed(hub),
         mirror=setup.is_mirror_open(hub),
-        public_repository=setup_lines.public_repository(
-            hub.url, "KEY" if setup.is_closed(hub) else ""
-        ),
-        add=setup_lines.add(hub.url, hub.fingerprint, "acme"),
-        api=partial(setup_lines.api, hub.url),
-        transparent=setup_lines.transparent(hub.url),
-        without_exchange=setup_lines.WITHOUT_EXCHANGE,
+        repository=repository,
+        organization=organization if repository == PUBLIC else repository,
+        without_exchange=setup_lines.OLD_HEX_NOTE,
         sections=await reference.sections() if guide == "api" else [],
     )

@@ -15,7 +15,6 @@ from hexhub.sites.web import (
     cached_packages,
     pages,
     setup,
-    setup_lines,
     visibility,
 )
 
@@ -50,12 +49,14 @@ async def front(call: Call) -> StreamResponse:
     with hub.store.view() as view:
         # Asked only where the page says it: the accounts are many.
         needs_administrator = not packages and not users.has_administrator(view)
+    organization = setup.default_organization(call)
     return pages.page(
         "front.html",
         mark=_mark(recent),
         url=hub.url,
         fingerprint=hub.fingerprint,
-        use=setup_lines.public_repository(hub.url, "KEY" if setup.is_closed(hub) else ""),
+        use_repository=organization or PUBLIC,
+        publish_repository=organization or setup.ORGANIZATION_PLACEHOLDER,
         recent=[
             (first, others, hub.catalogue.get(first.repository, first.package))
             for first, *others in recent[:RECENT]

@@ -137,21 +137,26 @@ def _frame(view: View, call: Call, found: visibility.Shown, release: Release) ->
         "ours": found.ours,
         "may_manage": found.ours
         and permissions.is_owner(view, call.actor, repository, name, "maintainer"),
-        "install": install(release),
+        "install": install(release, local=found.ours),
         "public": PUBLIC,
         "url": call.hub.url,
     }
 
 
-def install(release: Release) -> list[tuple[str, str]]:
+def install(release: Release, *, local: bool) -> list[tuple[str, str]]:
     """The dependency line for each build tool; the package's own tools come first."""
     name, app, version = release.package, release.app, release.version
     lines = [
         ("mix.exs", snippets.mix(release.repository, name, app, version)),
         ("rebar.config", snippets.rebar(name, app, version)),
-        ("gleam.toml", snippets.gleam(name, version)),
-        ("erlang.mk", snippets.erlang_mk(name, version)),
     ]
+    # Gleam accepts only hex.pm's signature, and the erlang.mk line cannot name an organization.
+    if not local:
+        lines.append(("gleam.toml", snippets.gleam(name, version)))
+    elif "gleam" in release.build_tools:
+        lines.append(("gleam.toml", snippets.gleam_path(name)))
+    if release.repository == PUBLIC:
+        lines.append(("erlang.mk", snippets.erlang_mk(name, version)))
     first = {"rebar3": "rebar.config", "gleam": "gleam.toml", "make": "erlang.mk"}
     wanted = "mix.exs"
     if "mix" not in release.build_tools:

@@ -79,7 +79,7 @@ _CALL: ContextVar[Call | None] = ContextVar("call", default=None)
 @cache
 def templates() -> Environment:
     """The templates of this folder, with what all of them may use."""
-    from hexhub.sites.web import assets, form_errors, formatting, history, visibility
+    from hexhub.sites.web import assets, form_errors, formatting, history, setup_lines, visibility
 
     made = Environment(
         loader=PackageLoader("hexhub.sites.web"),
@@ -91,7 +91,7 @@ def templates() -> Environment:
     )
     for each in (formatting, visibility, form_errors, history):
         made.filters.update(each.FILTERS)
-    made.globals.update(asset=assets.address, version=__version__)
+    made.globals.update(asset=assets.address, snippet=setup_lines.snippet, version=__version__)
     return made
 
 

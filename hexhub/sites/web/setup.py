@@ -1,4 +1,4 @@
-"""The set-up page: lines to paste for each tool; signed-in users can have a key created for them."""
+"""The setup page: snippets for each tool, optionally with a newly generated API key."""
 
 from __future__ import annotations
 
@@ -15,11 +15,13 @@ from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Membership
 from hexhub.sites.web import key_facts, pages, setup_lines, visibility
 from hexhub.sites.web.account import CONFIRMED, forms, signed_in
+from hexhub.snippets import KEY_PLACEHOLDER
 
 routes = Routes(forms)
 
-SECRET = "KEY"
 GOOD_FOR = timedelta(days=365)
+ORGANIZATION_PLACEHOLDER = "ORGANIZATION"
+"""Shown to users without an organization, so that a pasted command never publishes publicly."""
 CHOICES_MAX = 30
 """Organizations to choose from; the list of organizations leads to the lines of all others."""
 
@@ -27,7 +29,7 @@ CHOICES_MAX = 30
 @routes.get("/setup", allow=pages.READER)
 async def show(call: Call) -> StreamResponse:
     """The lines, with KEY in place of a key."""
-    return _page(call, _repository(call), SECRET)
+    return _page(call, _repository(call), KEY_PLACEHOLDER)
 
 
 @routes.get("/setup/key", allow=CONFIRMED)
@@ -39,31 +41,52 @@ async def back(call: Call) -> StreamResponse:
 @routes.post("/setup/key", allow=CONFIRMED)
 async def with_key(call: Call) -> StreamResponse:
     """The same lines with a new key, which is shown only once."""
-    hub = call.hub
+    hub, repository = call.hub, _repository(call)
     secret, key = key_facts.secret_of_form(call)
     if key is not None:
-        return _page(call, _repository(call), secret, made=key.name)
+        return _page(call, repository, secret, made=key.name)
     user, _ = signed_in(call)
     name = f"set-up {call.now:%Y-%m-%d %H:%M:%S}"
+    permission = (
+        {"domain": "repositories", "resource": None}
+        if repository == PUBLIC
+        else {"domain": "repository", "resource": repository}
+    )
     await hub.store.transact(
         keys.create,
         call.origin,
         f"user:{user.username}",
         name,
-        [{"domain": "repositories", "resource": None}],
+        [permission],
         call.now + GOOD_FOR,
         hub.secret_hash(secret),
         call.now,
     )
-    return _page(call, _repository(call), secret, made=name)
+    return _page(call, repository, secret, made=name)
 
 
-def _repository(call: Call) -> str:
-    wanted = str(call.parameter("repository") or PUBLIC)
+def default_organization(call: Call) -> str | None:
+    """The user's organization for snippets, preferably one they can publish to."""
+    if call.actor.user is None:
+        return None
+    with call.hub.store.view() as view:
+        rows = list(islice(view.find(Membership, "user", call.actor.user.username), CHOICES_MAX))
+    return min(rows, key=lambda row: row.role == "read").organization if rows else None
+
+
+def selected_repository(call: Call) -> str | None:
+    """The repository in the request, or else the user's organization. Raises NotFound."""
+    wanted = str(call.parameter("repository") or "")
+    if not wanted:
+        return default_organization(call)
     with call.hub.store.view() as view:
         if wanted != PUBLIC and not visibility.sees(view, call, wanted):
             raise NotFound
     return wanted
+
+
+def _repository(call: Call) -> str:
+    return selected_repository(call) or PUBLIC
 
 
 def _page(call: Call, repository: str, secret: str, made: str | None = None) -> StreamResponse:
@@ -79,17 +102,10 @@ def _page(call: Call, repository: str, secret: str, made: str | None = None) -> 
         repository=repository,
         repositories=choices,
         more=len(found) > CHOICES_MAX,
-        tools=setup_lines.tools(
-            hub.url,
-            hub.fingerprint,
-            hub.public_key_pem.decode(),
-            repository,
-            secret,
-            closed=is_closed(hub),
-        ),
+        tools=setup_lines.tools(setup_lines.target_of(hub, repository, secret)).items(),
         closed=is_closed(hub),
         upstream=hub.mirror is not None,
-        transparent=setup_lines.transparent(hub.url) if is_mirror_open(hub) else "",
+        transparent=setup_lines.snippet("mirror", hub) if is_mirror_open(hub) else "",
         made=made,
         once=hub.new_token(),
         url=hub.url,

@@ -1,0 +1,77 @@
+"""The commands and configuration that users copy from the web UI, emails, the CLI and the manual.
+
+Each snippet performs one action on one repository. Tests enumerate `CATALOG` and pass every entry
+to the tool that consumes it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+
+from hexhub.snippets import ci_workflows, commands, config_files
+from hexhub.snippets.target import KEY_PLACEHOLDER, Target
+
+__all__ = ["CATALOG", "KEY_PLACEHOLDER", "Snippet", "Target", "render"]
+
+
+@dataclass(frozen=True, slots=True)
+class Snippet:
+    """A catalog entry. `file` is where the text belongs; it is empty for a shell command."""
+
+    template: Callable[[Target], str]
+    file: str = ""
+
+    @property
+    def in_project(self) -> bool:
+        """Whether the text will be committed, and possibly published with a package."""
+        return bool(self.file) and not self.file.startswith("~")
+
+
+CATALOG = {
+    "mix-repository": Snippet(commands.mix_repository),
+    "mix-dependency": Snippet(config_files.mix_dependency, "mix.exs"),
+    "mix-publish": Snippet(commands.mix_publish),
+    "mix-publish-docs": Snippet(commands.mix_publish_docs),
+    "mix-revert": Snippet(commands.mix_revert),
+    "mix-retire": Snippet(commands.mix_retire),
+    "rebar3-repository": Snippet(config_files.rebar3_repository, "rebar.config"),
+    "rebar3-dependency": Snippet(config_files.rebar3_dependency, "rebar.config"),
+    "rebar3-plugin": Snippet(config_files.rebar3_plugin, "rebar.config"),
+    "rebar3-key": Snippet(config_files.rebar3_key, "~/.config/rebar3/hex.config"),
+    "rebar3-environment": Snippet(commands.rebar3_environment),
+    "rebar3-publish": Snippet(commands.rebar3_publish),
+    "gleam-dependency": Snippet(config_files.gleam_dependency, "gleam.toml"),
+    "gleam-publish": Snippet(commands.gleam_publish),
+    "gleam-trusted": Snippet(ci_workflows.gleam_trusted),
+    "docker": Snippet(config_files.dockerfile, "Dockerfile"),
+    "github-fetch": Snippet(ci_workflows.github_fetch, ".github/workflows/ci.yml"),
+    "github-publish": Snippet(ci_workflows.github_publish, ".github/workflows/publish.yml"),
+    "github-trusted": Snippet(ci_workflows.github_trusted, ".github/workflows/publish.yml"),
+    "forgejo-trusted": Snippet(ci_workflows.forgejo_trusted, ".forgejo/workflows/publish.yml"),
+    "gitlab-fetch": Snippet(ci_workflows.gitlab_fetch, ".gitlab-ci.yml"),
+    "gitlab-publish": Snippet(ci_workflows.gitlab_publish, ".gitlab-ci.yml"),
+    "gitlab-trusted": Snippet(ci_workflows.gitlab_trusted, ".gitlab-ci.yml"),
+    "token-exchange": Snippet(ci_workflows.token_exchange),
+    "lock-check": Snippet(commands.lock_check),
+    "renovate": Snippet(config_files.renovate, "renovate.json"),
+    "dependabot": Snippet(config_files.dependabot, ".github/dependabot.yml"),
+    "mcp": Snippet(config_files.mcp, ".mcp.json"),
+    "mcp-cursor": Snippet(config_files.mcp_cursor, ".cursor/mcp.json"),
+    "mcp-vscode": Snippet(config_files.mcp_vscode, ".vscode/mcp.json"),
+    "mcp-stdio": Snippet(commands.mcp_stdio),
+    "mirror": Snippet(commands.mirror),
+    "mirror-builds": Snippet(commands.mirror_builds),
+    "mirror-rebar3": Snippet(commands.mirror_rebar3),
+    "mirror-docker": Snippet(config_files.mirror_dockerfile, "Dockerfile"),
+    "organization-key": Snippet(commands.organization_key),
+    "backup": Snippet(commands.backup),
+}
+
+
+def render(name: str, target: Target) -> str:
+    """The text of a snippet. The template of a project file never receives the API key."""
+    snippet = CATALOG[name]
+    if snippet.in_project:
+        target = replace(target, read_key=KEY_PLACEHOLDER)
+    return snippet.template(target).rstrip()

@@ -1,0 +1,111 @@
+"""Workflows for GitHub Actions, Forgejo Actions and GitLab CI.
+
+Commands are YAML block scalars: as a plain scalar, a command that contains `: ` is a mapping.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from textwrap import indent
+
+from hexhub.snippets import commands
+from hexhub.snippets.target import Target
+
+IMAGE = "elixir:1.18"
+ON_TAG = 'name: Publish\non:\n  push:\n    tags: ["v*"]\n'
+CHECKOUT = "- uses: actions/checkout@v4\n"
+SETUP_BEAM = """\
+- uses: erlef/setup-beam@v1
+  with:
+    otp-version: "27"
+    elixir-version: "1.18"
+"""
+SECRET_ENV = "  env:\n    HUB_KEY: ${{ secrets.HUB_KEY }}\n"
+USE_STORED_KEY = 'HEX_API_KEY="$HUB_KEY"'
+GITLAB_PUBLISH = f"publish:\n  image: {IMAGE}\n  rules:\n    - if: $CI_COMMIT_TAG\n"
+
+
+def token_exchange(target: Target) -> str:
+    """Exchange the ID token in HUB_TOKEN for an API key, or fail with the hub's response."""
+    return (
+        "HEX_API_KEY=$(curl -sS -H 'Content-Type: application/json'"
+        ' -d "{\\"jwt\\":\\"$HUB_TOKEN\\"}" \\\n'
+        f"  {target.url}/api/trusted-publishing/token | jq -re '.token // error(tojson)')"
+    )
+
+
+def github_fetch(target: Target) -> str:
+    steps = CHECKOUT + SETUP_BEAM + _run([*_fetch(target, "HUB_KEY"), "mix test"])
+    steps += SECRET_ENV if target.needs_key else ""
+    return "name: Test\non: push\n" + _job("test", "runs-on: ubuntu-latest", steps)
+
+
+def github_publish(target: Target) -> str:
+    steps = CHECKOUT + SETUP_BEAM + _run([USE_STORED_KEY, *_publish(target)]) + SECRET_ENV
+    return ON_TAG + _job("publish", "runs-on: ubuntu-latest", steps)
+
+
+def github_trusted(target: Target) -> str:
+    steps = CHECKOUT + SETUP_BEAM + _trusted_step(target)
+    job = _job("publish", "runs-on: ubuntu-latest\nenvironment: release", steps)
+    return f"{ON_TAG}permissions:\n  contents: read\n  id-token: write\n{job}"
+
+
+def forgejo_trusted(target: Target) -> str:
+    # The checkout action needs Node.js, which neither the runner nor the image provides.
+    install = "- run: apt-get update && apt-get install -y curl jq nodejs\n"
+    steps = install + CHECKOUT + _trusted_step(target)
+    job = _job("publish", f"runs-on: docker\ncontainer: {IMAGE}", steps)
+    return f"{ON_TAG}enable-openid-connect: true\n{job}"
+
+
+def gitlab_fetch(target: Target) -> str:
+    return f"test:\n  image: {IMAGE}\n" + _script([*_fetch(target, "HUB_KEY"), "mix test"])
+
+
+def gitlab_publish(target: Target) -> str:
+    return GITLAB_PUBLISH + _script([USE_STORED_KEY, *_publish(target)])
+
+
+def gitlab_trusted(target: Target) -> str:
+    script = ["apt-get update && apt-get install -y jq", token_exchange(target), *_publish(target)]
+    return (
+        f"{GITLAB_PUBLISH}  id_tokens:\n    HUB_TOKEN:\n      aud: {target.url}\n{_script(script)}"
+    )
+
+
+def gleam_trusted(target: Target) -> str:
+    return f"{token_exchange(target)}\n{commands.gleam_publish(target, '$HEX_API_KEY')}"
+
+
+def _fetch(target: Target, key_variable: str) -> list[str]:
+    repository = commands.mix_repository(replace(target, read_key=f'"${key_variable}"'))
+    return [commands.INSTALL_HEX, repository, "mix deps.get"]
+
+
+def _publish(target: Target) -> list[str]:
+    return [
+        f"export HEX_API_KEY HEX_API_URL={target.url}/api",
+        *_fetch(target, "HEX_API_KEY"),
+        commands.mix_task(target, "hex.publish") + " --yes",
+    ]
+
+
+def _trusted_step(target: Target) -> str:
+    request_token = (
+        'HUB_TOKEN=$(curl -fsS -H "Authorization: bearer $ACTIONS_ID_TOKEN_REQUEST_TOKEN" \\\n'
+        f'  "$ACTIONS_ID_TOKEN_REQUEST_URL&audience={target.url}" | jq -re .value)'
+    )
+    return _run([request_token, token_exchange(target), *_publish(target)])
+
+
+def _run(lines: list[str]) -> str:
+    return "- run: |\n" + indent("\n".join(lines), "    ") + "\n"
+
+
+def _job(name: str, runner: str, steps: str) -> str:
+    return f"jobs:\n  {name}:\n{indent(runner, ' ' * 4)}\n    steps:\n{indent(steps, ' ' * 6)}"
+
+
+def _script(lines: list[str]) -> str:
+    return "  script:\n    - |\n" + indent("\n".join(lines), " " * 6)

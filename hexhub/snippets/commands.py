@@ -1,0 +1,109 @@
+"""Shell commands. Each names the hub: clients default to hex.pm and would send the API key there."""
+
+from __future__ import annotations
+
+from hexhub.formats.shell import word
+from hexhub.snippets.target import KEY_PLACEHOLDER, Target
+
+INSTALL_HEX = "mix local.hex --force && mix local.rebar --force"
+
+
+def _with_api(target: Target, command: str) -> str:
+    return f"HEX_API_URL={target.url}/api HEX_API_KEY={KEY_PLACEHOLDER} {command}"
+
+
+def mix_task(target: Target, task: str) -> str:
+    """A Hex task in the target's repository. Without `--organization` it acts on the public one."""
+    return f"mix {task}" + (f" --organization {word(target.repository)}" if target.private else "")
+
+
+def mix_repository(target: Target) -> str:
+    if target.private:
+        # One repository per organization: Hex 2.3 to 2.4.2 reject `repo: "hub:ORG"`.
+        return (
+            f"mix hex.repo add {target.repository} {target.repository_url}"
+            f" --fetch-public-key {target.fingerprint} --auth-key {target.read_key}"
+        )
+    # Without the flag, Hex exchanges the key of `hexpm` for a token at hex.pm's API.
+    auth = f" --auth-key {target.read_key} --no-oauth-exchange" if target.needs_key else ""
+    return (
+        f"curl -fsSo hub.pem {target.url}/public_key\n"
+        f"mix hex.repo set hexpm --url {target.repository_url} --public-key hub.pem{auth}"
+    )
+
+
+def mix_publish(target: Target) -> str:
+    return _with_api(target, mix_task(target, "hex.publish") + " --yes")
+
+
+def mix_publish_docs(target: Target) -> str:
+    return _with_api(target, mix_task(target, "hex.publish docs") + " --yes")
+
+
+def mix_revert(target: Target) -> str:
+    return _with_api(target, mix_task(target, f"hex.publish --revert {word(target.version)}"))
+
+
+def mix_retire(target: Target) -> str:
+    release = f"{word(target.package)} {word(target.version)}"
+    task = f"hex.retire {release} invalid --message 'Use a later version'"
+    return _with_api(target, mix_task(target, task))
+
+
+def rebar3_environment(target: Target) -> str:
+    return f"export HEX_CDN={target.url}/repo"
+
+
+def rebar3_publish(target: Target) -> str:
+    return _with_api(target, f"rebar3 hex publish --repo {target.repository} --yes")
+
+
+def gleam_publish(target: Target, key: str = KEY_PLACEHOLDER) -> str:
+    """Upload with curl, because `gleam publish` always connects to hex.pm."""
+    prefix = f"/repos/{target.repository}" if target.private else ""
+    return (
+        "gleam export hex-tarball && \\\n"
+        f'curl --fail-with-body -H "Authorization: {key}" -H "Content-Type: application/octet-stream" \\\n'
+        f"  --data-binary @build/{target.package}-{target.version}.tar"
+        f' "{target.url}/api{prefix}/publish?replace=false"'
+    )
+
+
+def mirror_variables(target: Target) -> str:
+    return f"HEX_MIRROR={target.url} HEX_CDN={target.url} HEX_BUILDS_URL={target.url}"
+
+
+def mirror(target: Target) -> str:
+    return f"export {mirror_variables(target)}"
+
+
+def mirror_builds(target: Target) -> str:
+    return f"export HEX_BUILDS_URL={target.url}"
+
+
+def mirror_rebar3(target: Target) -> str:
+    return f"HEX_CDN={target.url} rebar3 get-deps"
+
+
+def lock_check(target: Target) -> str:
+    """The vulnerability gate. For an organization, the hub also stores the lock file."""
+    auth = ' -H "Authorization: $HUB_KEY"' if target.needs_key else ""
+    if target.private:
+        upload, path = "-T mix.lock", f"orgs/{target.repository}/projects/my_app/lock?ref=main&"
+    else:
+        upload, path = "--data-binary @mix.lock", "check?"
+    url = f"{target.url}/api/{path}fail=critical&format=text"
+    return f'curl --fail-with-body {upload}{auth} "{url}"'
+
+
+def mcp_stdio(target: Target) -> str:
+    return _with_api(target, "hexhub mcp")
+
+
+def organization_key(target: Target) -> str:
+    name = target.repository
+    return f"hexhub key create ci --org {name} --permission repository:{name}"
+
+
+def backup(_target: Target) -> str:
+    return "hexhub backup create hub.tar.gz --passphrase-file passphrase.txt"

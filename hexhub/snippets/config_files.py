@@ -1,0 +1,111 @@
+"""Configuration for build tools, Docker, dependency updaters and MCP clients."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+
+from hexhub.domain import snippets as dependencies
+from hexhub.snippets import commands
+from hexhub.snippets.target import Target
+
+
+def mix_dependency(target: Target) -> str:
+    return dependencies.mix(target.repository, target.package, target.package, target.version)
+
+
+def gleam_dependency(target: Target) -> str:
+    return dependencies.gleam_path(target.package)
+
+
+def rebar3_dependency(target: Target) -> str:
+    return f"{{deps, [{dependencies.rebar(target.package, target.package, target.version)}]}}."
+
+
+def rebar3_plugin(_target: Target) -> str:
+    return "{project_plugins, [rebar3_hex]}."
+
+
+def rebar3_repository(target: Target) -> str:
+    """A single `hex` term: a second one for `doc` would hide the repository."""
+    fields = {"name": target.repository, "api_url": f"{target.url}/api"}
+    if target.private:
+        fields |= {"api_repository": target.repository, "repo_url": target.repository_url}
+    fields["repo_public_key"] = target.public_key.strip()
+    entries = ",\n".join(f'  {name} => <<"{value}">>' for name, value in fields.items())
+    return f"{{hex, [{{doc, edoc}}, {{repos, [#{{\n{entries}\n}}]}}]}}."
+
+
+def rebar3_key(target: Target) -> str:
+    return f'#{{<<"{target.repository}">> => #{{repo_key => <<"{target.read_key}">>}}}}.'
+
+
+def dockerfile(target: Target) -> str:
+    with_secret = replace(target, read_key='"$(cat /run/secrets/hub_key)"')
+    # ADD replaces the download of the public key, because slim images have no curl.
+    configure = commands.mix_repository(with_secret).splitlines()[-1]
+    download = "" if target.private else f"ADD {target.url}/public_key hub.pem\n"
+    steps, mount = [configure, "mix deps.get"], ""
+    if target.needs_key:
+        mount = "--mount=type=secret,id=hub_key \\\n    "
+        steps.append(f"mix hex.repo remove {target.repository}")  # or the layer would store the key
+    return f"RUN {commands.INSTALL_HEX}\n{download}RUN {mount}" + " \\\n    && ".join(steps)
+
+
+def mirror_dockerfile(target: Target) -> str:
+    return f"ENV {commands.mirror_variables(target)}\nRUN {commands.INSTALL_HEX} && mix deps.get"
+
+
+def renovate(target: Target) -> str:
+    rules = [{"matchDatasources": ["hex"], "registryUrls": [target.repository_url]}]
+    if target.private:
+        rules[0]["matchPackageNames"] = [target.package]
+        # Renovate calls a dependency with `organization:` NAME:ORG, and appends /repos/ORG itself.
+        rules.append(
+            {
+                "matchDatasources": ["hex"],
+                "registryUrls": [f"{target.url}/repo"],
+                "matchPackageNames": [f"/:{target.repository}$/"],
+            }
+        )
+    config: dict[str, object] = {"packageRules": rules}
+    if target.needs_key:
+        token = "{{ secrets.HUB_KEY }}"
+        config["hostRules"] = [{"hostType": "hex", "matchHost": target.url, "token": token}]
+    return json.dumps(config, indent=2)
+
+
+def dependabot(target: Target) -> str:
+    auth = "\n    auth-key: ${{ secrets.HUB_KEY }}" if target.needs_key else ""
+    return f"""\
+version: 2
+registries:
+  hub:
+    type: hex-repository
+    repo: "{target.repository}"
+    url: {target.repository_url}{auth}
+    public-key-fingerprint: {target.fingerprint}
+updates:
+  - package-ecosystem: mix
+    directory: /
+    registries: [hub]
+    schedule: {{interval: weekly}}"""
+
+
+def _mcp_servers(target: Target, variable: str) -> dict[str, object]:
+    headers = {"Authorization": f"Bearer ${{{variable}}}"}
+    return {"hexhub": {"type": "http", "url": f"{target.url}/mcp", "headers": headers}}
+
+
+def mcp(target: Target) -> str:
+    return json.dumps({"mcpServers": _mcp_servers(target, "HUB_KEY")}, indent=2)
+
+
+def mcp_cursor(target: Target) -> str:
+    return json.dumps({"mcpServers": _mcp_servers(target, "env:HUB_KEY")}, indent=2)
+
+
+def mcp_vscode(target: Target) -> str:
+    prompt = {"type": "promptString", "id": "hub-key", "description": "API key", "password": True}
+    servers = _mcp_servers(target, "input:hub-key")
+    return json.dumps({"inputs": [prompt], "servers": servers}, indent=2)

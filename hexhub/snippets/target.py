@@ -1,0 +1,37 @@
+"""The values that a snippet is rendered with."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from hexhub.schema import PUBLIC
+
+KEY_PLACEHOLDER = "KEY"
+
+
+@dataclass(frozen=True, slots=True)
+class Target:
+    """A repository of a hub. The defaults are placeholders for the reader to replace."""
+
+    url: str
+    repository: str
+    fingerprint: str = "FINGERPRINT"
+    public_key: str = "PUBLIC_KEY"
+    anonymous_read: bool = True
+    read_key: str = KEY_PLACEHOLDER
+    """An API key that fetches packages, or a shell expression that expands to one."""
+    package: str = "my_package"
+    version: str = "1.0.0"
+
+    @property
+    def private(self) -> bool:
+        return self.repository != PUBLIC
+
+    @property
+    def needs_key(self) -> bool:
+        """Whether fetching requires an API key."""
+        return self.private or not self.anonymous_read
+
+    @property
+    def repository_url(self) -> str:
+        return f"{self.url}/repos/{self.repository}" if self.private else f"{self.url}/repo"
