@@ -146,12 +146,13 @@ def test_every_set_up_that_the_docs_show_is_a_good_one(node: RunningNode, tmp_pa
     """By the real mix, with the lines of docs/clients.md and the README."""
     lines = (ROOT / "docs" / "clients.md").read_text() + (ROOT / "README.md").read_text()
     shown = re.findall(
-        r"(?:curl [^\n`]* && )?mix hex\.repo (?:add|set)\b[^\n`…]*(?:KEY|pem)\b", lines
+        r"(?:curl [^\n`]*\n)?mix hex\.repo (?:add|set)\b[^\n`…]*(?:KEY|pem)\b", lines
     )
     assert len(shown) == 3, shown
     node.create_user("nora")
     key = node.create_key("nora", "repositories")
     words = {"HUB": node.url, "http://localhost:4000": node.url, "$FINGERPRINT": "FINGERPRINT"}
+    words |= {"https://hub.example.com": node.url}
     words |= {"$READ_KEY": "KEY", "FINGERPRINT": node.fingerprint(), "KEY": key}
     every_organization = "mix hex.repo add hub HUB --fetch-public-key FINGERPRINT --auth-key KEY"
     for number, line in enumerate([*shown, every_organization]):

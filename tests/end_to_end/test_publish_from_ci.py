@@ -7,7 +7,7 @@ import json
 import pytest
 import yaml
 
-from hexhub.sites.web import ci_workflows
+from hexhub.snippets import Target, render
 from tests.end_to_end.clean import Machine
 from tests.end_to_end.mix import mix_home, write_project
 from tests.support.issuer import issuing_beside
@@ -46,7 +46,9 @@ def test_a_package_with_a_private_dependency_is_published_with_its_docs(node, ma
             "ACTIONS_ID_TOKEN_REQUEST_URL": f"{issuer.url}/job-token?v=1",
             "ACTIONS_ID_TOKEN_REQUEST_TOKEN": "of this job",
         }
-        workflow = yaml.safe_load(ci_workflows.github(node.url, node.fingerprint(), "acme"))
+        workflow = yaml.safe_load(
+            render("github-trusted", Target(node.url, "acme", node.fingerprint()))
+        )
         *_, step = workflow["jobs"]["publish"]["steps"]
         lines = [line for line in step["run"].splitlines() if "mix local." not in line]
         Machine(tmp_path / "home", project, variables).run("\n".join(lines))
@@ -66,10 +68,3 @@ def test_a_package_with_a_private_dependency_is_published_with_its_docs(node, ma
     changed = node.try_command(*verify)
     assert changed.code == 1
     assert "the registry names another" in changed.stderr
-
-
-@pytest.mark.parametrize("make", [ci_workflows.github, ci_workflows.forgejo, ci_workflows.gitlab])
-@pytest.mark.parametrize("repository", ["hexpm", "acme"])
-def test_workflows_are_yaml(make, repository):
-    found = yaml.safe_load(make("https://hub.example.org", "SHA256:x", repository))
-    assert "trusted-publishing" in json.dumps(found, default=str)

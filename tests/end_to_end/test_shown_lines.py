@@ -28,6 +28,7 @@ from tests.support.packages import mix_project, rebar3_project, tarball
 pytestmark = pytest.mark.mix
 
 COMMANDS = ("mix ", "curl ", "export ", "HEX_")
+PUBLIC = "?repository=hexpm"
 DEPENDENCY = '[{:my_package, "~> 1.0"}]'
 PRIVATE = '[{:ledger, "~> 1.0", repo: "acme"}]'
 
@@ -86,6 +87,7 @@ class Reader:
         return [
             line
             for block in self.shown(path)
+            if block.startswith(COMMANDS) and "gleam" not in block
             for line in block.splitlines()
             if line.startswith(COMMANDS)
         ]
@@ -120,13 +122,13 @@ def reader(
     return Reader(node, person, outside, key, tmp_path_factory.mktemp("shown"))
 
 
-@pytest.mark.parametrize("path", ["/", "/help/start", "/help/mirror", "/setup"])
+@pytest.mark.parametrize("path", ["/help/start", "/help/mirror", "/setup"])
 def test_public_packages_are_fetched(reader: Reader, path: str) -> None:
     name = f"public{path.replace('/', '-')}"
     project = reader.project(name, DEPENDENCY)
     machine = reader.machine(name, project, HUB_KEY=reader.key)
     about_others = ("publish", "/repos/", "hexhub mcp")
-    lines = [line for line in reader.lines(path) if not any(map(line.count, about_others))]
+    lines = [line for line in reader.lines(path + PUBLIC) if not any(map(line.count, about_others))]
     checks = [line for line in lines if "@mix.lock" in line]  # of what was fetched
 
     set_up = [line for line in lines if line not in checks]
@@ -135,7 +137,7 @@ def test_public_packages_are_fetched(reader: Reader, path: str) -> None:
     assert (project / "deps/my_package/mix.exs").exists()
 
 
-@pytest.mark.parametrize("path", ["/help/start", "/help/private"])
+@pytest.mark.parametrize("path", ["/", "/help/start", "/help/private"])
 def test_private_packages_are_fetched(reader: Reader, path: str) -> None:
     name = f"private{path.replace('/', '-')}"
     project = reader.project(name, PRIVATE)
@@ -148,31 +150,34 @@ def test_private_packages_are_fetched(reader: Reader, path: str) -> None:
     assert (project / "deps/ledger/mix.exs").exists()
 
 
-def test_packages_and_docs_are_published_retired_and_taken_back(reader: Reader) -> None:
-    project = write_project(reader.folder / "publish", "my_package", "1.1.0")
-    machine = reader.machine("publish", project)
-    first, private, revert, retire = (
-        line.replace("1.0.0", "1.1.0") for line in reader.lines("/help/publishing")
+@pytest.mark.parametrize("repository", ["hexpm", "acme"])
+def test_packages_and_docs_are_published_retired_and_reverted(
+    reader: Reader, repository: str
+) -> None:
+    project = write_project(reader.folder / repository, "my_package", "1.1.0")
+    machine = reader.machine(repository, project)
+    query = f"?repository={repository}"
+    publish, _rebar3, revert, retire = (
+        line.replace("1.0.0", "1.1.0") for line in reader.lines(f"/help/publishing{query}")
     )
-    (docs,) = reader.lines("/help/docs")
+    (docs,) = reader.lines(f"/help/docs{query}")
 
-    reader.paste(machine, first, docs, private, retire)
+    reader.paste(machine, publish, docs, retire)
 
-    releases = reader.node.request("GET", "/api/packages/my_package", key=reader.key).json()
-    assert releases["retirements"]["1.1.0"]["reason"] == "security"
+    path = f"/api/repos/{repository}/packages/my_package/releases/1.1.0"
+    release = reader.node.request("GET", path, key=reader.key).json()
+    assert release["retirement"]["reason"] == "invalid"
     reader.paste(machine, revert)
-    gone = reader.node.request("GET", "/api/packages/my_package/releases/1.1.0", key=reader.key)
-    assert gone.status == 404
+    assert reader.node.request("GET", path, key=reader.key).status == 404
 
 
 def test_a_release_is_retired_and_taken_back_as_the_mail_says(reader: Reader) -> None:
-    """Whoever gets the mail signs in at the prompt; a key stands for that here."""
     project = write_project(reader.folder / "mail", "my_package", "1.2.0")
-    machine = reader.machine("mail", project, HEX_API_KEY=reader.key)
+    machine = reader.machine("mail", project)
     values = {"package": "my_package", "version": "1.2.0", "publisher": "mara", "organization": ""}
     mail = text.write("release_published", values, reader.node.url).text
     revert, retire = [line for line in mail.splitlines() if line.startswith(COMMANDS)]
-    (publish, *_) = reader.lines("/help/docs")
+    (publish, *_) = reader.lines("/help/docs" + PUBLIC)
 
     reader.paste(machine, publish.replace("publish docs", "publish"), retire, revert)
 
@@ -182,10 +187,13 @@ def test_a_release_is_retired_and_taken_back_as_the_mail_says(reader: Reader) ->
 
 def _steps(reader: Reader, tool: str) -> list[str]:
     """What the page "Set up" has a build server run, but for the installing of Hex itself."""
-    shown = [each for each in reader.shown("/setup") if "trusted-publishing" not in each]
+    shown = [each for each in reader.shown("/setup" + PUBLIC) if "trusted-publishing" not in each]
     (block,) = [each for each in shown if tool in each]
     found = yaml.safe_load(block)
-    lines = found["test"]["script"] if "test" in found else found[-1]["run"].splitlines()
+    script = (
+        found["test"]["script"][0] if "test" in found else found["jobs"]["test"]["steps"][-1]["run"]
+    )
+    lines = script.splitlines()
     return [line for line in lines if not line.startswith("mix local.")]
 
 
@@ -193,7 +201,7 @@ def _steps(reader: Reader, tool: str) -> list[str]:
 def test_a_build_server_fetches(reader: Reader, tool: str) -> None:
     project = reader.project(f"server-{tool[:5]}", DEPENDENCY)
     machine = reader.machine(f"server-{tool[:5]}", project, HUB_KEY=reader.key)
-    steps = [step.replace("${{ secrets.HUB_KEY }}", reader.key) for step in _steps(reader, tool)]
+    steps = _steps(reader, tool)
 
     reader.paste(machine, *(step for step in steps if step != "mix test"))
 
@@ -204,8 +212,8 @@ def test_an_image_is_built(reader: Reader) -> None:
     project = reader.project("image", DEPENDENCY)
     secret, pem = reader.folder / "hub_key", reader.folder / "image.pem"
     secret.write_text(reader.key)
-    (block,) = [each for each in reader.shown("/setup") if "RUN mix local.hex" in each]
-    _, add, run = block.replace("\\\n", "").replace("/tmp/hub.pem", str(pem)).splitlines()
+    (block,) = [each for each in reader.shown("/setup" + PUBLIC) if "RUN mix local.hex" in each]
+    _, add, run = block.replace("\\\n", "").replace("hub.pem", str(pem)).splitlines()
     (address,) = re.findall(r"^ADD (\S+)", add)
     run = run.removeprefix("RUN ").replace("--mount=type=secret,id=hub_key", "")
     machine = reader.machine("image", project)
@@ -214,6 +222,7 @@ def test_an_image_is_built(reader: Reader) -> None:
         machine, f"curl -fsSo {pem} {address}", run.replace("/run/secrets/hub_key", str(secret))
     )
 
+    assert reader.key not in (machine.home / ".hex/hex.config").read_text()
     assert (project / "deps/my_package/mix.exs").exists()
 
 
@@ -224,12 +233,19 @@ def test_rebar3_fetches(reader: Reader) -> None:
     (project / "src/consumer.app.src").write_text(
         '{application,consumer,[{vsn,"0.1.0"},{applications,[kernel,stdlib]}]}.\n'
     )
-    blocks = reader.shown("/setup")
+    blocks = reader.shown("/setup" + PUBLIC)
     (config,) = [each for each in blocks if each.startswith("{hex,")]
     (export,) = [each for each in blocks if each.startswith("export HEX_CDN=")]
-    config = config.replace("my_package", "my_trunk").replace('<<"KEY">>', f'<<"{reader.key}">>')
-    (project / "rebar.config").write_text(config)
+    (dependency,) = [each for each in blocks if each.startswith("{deps,")]
+    (project / "rebar.config").write_text(
+        f"{config}\n{dependency.replace('my_package', 'my_trunk')}\n"
+    )
+    store_key = [
+        f"mkdir -p ~/.config/rebar3 && echo '{each}' > ~/.config/rebar3/hex.config"
+        for each in blocks
+        if "repo_key" in each
+    ]
 
-    reader.paste(reader.machine("rebar", project), export, "rebar3 get-deps")
+    reader.paste(reader.machine("rebar", project), *store_key, export, "rebar3 get-deps")
 
     assert (project / "_build/default/lib/my_trunk").is_dir()

@@ -104,7 +104,11 @@ def tools(target: Target) -> dict[str, list[Step]]:
                 publish,
                 f"{publish_note} Adjust the file name. Do not use gleam publish, which connects to hex.pm.",
             ),
-            step("gleam-trusted", trusted, f"HUB_TOKEN is the CI job's ID token. {TRUSTED_NOTE}"),
+            step(
+                "gleam-trusted",
+                f"In CI: {trusted}",
+                f"HUB_TOKEN is the CI job's ID token. {TRUSTED_NOTE}",
+            ),
         ],
         "Docker": [
             step(

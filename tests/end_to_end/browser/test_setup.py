@@ -23,6 +23,11 @@ def _lines(page: Page, tool: str) -> dict[str, str]:
     return dict(zip(titles, panel.locator(".copy pre").all_text_contents(), strict=True))
 
 
+def _rebar_config(lines: dict[str, str]) -> str:
+    steps = ("Add the repository", "Add a dependency")
+    return "".join(lines[f"{step} in rebar.config"] + "\n" for step in steps)
+
+
 def _run(script: str, folder: Path, **variables: str) -> None:
     home = folder.parent / "home"
     home.mkdir(exist_ok=True)
@@ -47,9 +52,9 @@ def test_rebar3_fetches_with_the_lines_of_its_tab(page: Page, hub: Filled, tmp_p
     (project / "src" / "consumer.app.src").write_text(
         '{application,consumer,[{vsn,"0.1.0"},{applications,[kernel,stdlib]}]}.\n'
     )
-    config = lines["In rebar.config"].replace("my_package", "kiln")
+    config = _rebar_config(lines).replace("my_package", "kiln")
     (project / "rebar.config").write_text(config)
-    _run(f"{lines['In the environment']}\nrebar3 compile", project)
+    _run(f"{lines['Set the repository URL']}\nrebar3 compile", project)
     assert (project / "_build/default/lib/kiln/ebin/kiln.beam").exists()
 
 
@@ -62,15 +67,19 @@ def test_rebar3_fetches_what_is_private_with_a_key_made_on_the_spot(
     hub.node.must_publish(kiln, hub.mara, "forge")
     mara_page.goto("/setup?repository=forge")
     with mara_page.expect_navigation():
-        mara_page.click("text=Put a new key into the lines")
-    config = _lines(mara_page, "rebar3")["In rebar.config"]
+        mara_page.click("text=Generate API key")
+    lines = _lines(mara_page, "rebar3")
+    config = _rebar_config(lines)
+    credentials = tmp_path / "home/.config/rebar3/hex.config"
+    credentials.parent.mkdir(parents=True)
+    credentials.write_text(lines["Store the API key in ~/.config/rebar3/hex.config"])
     project = tmp_path / "project"
     (project / "src").mkdir(parents=True)
     (project / "src" / "consumer.app.src").write_text(
         '{application,consumer,[{vsn,"0.1.0"},{applications,[kernel,stdlib]}]}.\n'
     )
     (project / "rebar.config").write_text(config.replace("my_package", "anvil"))
-    _run("rebar3 compile", project)
+    _run("rebar3 compile", project, HEX_CDN=hub.node.url)
     assert (project / "_build/default/lib/anvil/ebin/anvil.beam").exists()
 
 
@@ -96,12 +105,12 @@ def test_mix_publishes_and_fetches_with_the_lines_of_its_tab(
     for path, text in (mix_project("hearth", "1.0.0") | {"mix.exs": LIBRARY.encode()}).items():
         (library / path).parent.mkdir(parents=True, exist_ok=True)
         (library / path).write_bytes(text)
-    publish = lines["Publish"].replace("HEX_API_KEY=KEY", f"HEX_API_KEY={hub.mara}")
+    publish = lines["Publish publicly"].replace("HEX_API_KEY=KEY", f"HEX_API_KEY={hub.mara}")
     _run(publish.replace("hex.publish", "hex.publish package"), library, **variables)
     consumer = tmp_path / "consumer"
-    deps = f"[{lines['In mix.exs'].replace('my_package', 'hearth')}]"
+    deps = f"[{lines['Add a dependency in mix.exs'].replace('my_package', 'hearth')}]"
     for path, text in mix_project("consumer", "0.1.0", deps).items():
         (consumer / path).parent.mkdir(parents=True, exist_ok=True)
         (consumer / path).write_bytes(text)
-    _run(f"{lines['Once per machine']}\nmix deps.get", consumer, **variables)
+    _run(f"{lines['Add the repository']}\nmix deps.get", consumer, **variables)
     assert (consumer / "deps/hearth/mix.exs").exists()

@@ -23,7 +23,7 @@ from tests.hexhub import faults, hubs
 from tests.hexhub.cli.commands import Node, Output, operated
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.mirrors import mirroring
-from tests.hexhub.packages import docs, package
+from tests.hexhub.packages import Requirement, docs, package
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -276,3 +276,14 @@ async def test_a_key_must_be_named_that_vouches_for_it_all(two: Two) -> None:
     done = await two.node("import", "hub", two.source.url, "--user", "zoe")
     assert done.code == 2
     assert "--fingerprint" in done.err
+
+
+async def test_an_unqualified_dependency_stays_private_before_it_is_imported(two: Two) -> None:
+    await two.source.organization("beam", two.mara)
+    await two.node.hub.organization("moved", Person(two.node.hub, "zoe", None))
+    for body in (package("inner"), package("outer", requirements={"inner": Requirement("1.0.0")})):
+        assert (await two.mara.publish(body, repository="beam")).status == 201
+    where = ("--organization", "beam", "--repository", "moved", "--package", "outer")
+    await two(*where, *two.key_file(two.mara.authorization))
+    with two.node.hub.hub.store.view() as view:
+        assert view.get(Release, "moved", "outer", "1.0.0").requirements[0].repository == "moved"

@@ -1,0 +1,194 @@
+"""User journeys on a default hub without SMTP, using only the forms and snippets of its pages."""
+
+from __future__ import annotations
+
+import html
+import re
+
+import pytest
+import yaml
+
+from tests.end_to_end.clean import Machine
+from tests.end_to_end.mix import mix_home, write_project
+from tests.end_to_end.person import Person
+from tests.end_to_end.rebar3_hex import Rebar3Hex
+from tests.hexhub.domain.test_ci_claims import GITLAB
+from tests.programs import require
+from tests.support.issuer import issuing_beside
+from tests.support.node import PASSWORD
+from tests.support.packages import Requirement, mix_project, rebar3_project, tarball
+
+pytestmark = pytest.mark.release
+
+
+def copy(page, label):
+    """The text of the one copy block whose label starts with `label`."""
+    pattern = rf'<pre[^>]*aria-label="{re.escape(label)}[^"]*">(.*?)</pre>'
+    (block,) = re.findall(pattern, page.body.decode(), re.DOTALL)
+    return html.unescape(re.sub("<[^>]+>", "", block))
+
+
+def create_key(person, name):
+    form = person.get("/dashboard/keys")
+    page = person.submit(
+        form, "/dashboard/keys", name=name, api="write", repositories="on", days="30"
+    )
+    return copy(page, "Secret of the new key")
+
+
+def with_key(command, key):
+    return re.sub(r"\bKEY\b", key, command)
+
+
+def without_installation(script):
+    """A CI script without the steps that download tools from the internet."""
+    return re.sub(r"(?m)^(apt-get |mix local\.).*\n", "", script)
+
+
+def write_files(directory, files):
+    for name, content in files.items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_bytes(content)
+    return directory
+
+
+@pytest.fixture(scope="module")
+def admin(node, mara):
+    node.create_organization("acme", admin="mara")
+    node.must_publish(tarball("ledger", "1.0.0", mix_project("ledger", "1.0.0")), mara, "acme")
+    person = Person(node)
+    person.sign_in("mara", PASSWORD)
+    return person
+
+
+@pytest.fixture
+def machine(node, tmp_path):
+    """Creates a clean machine. The mirror variables keep update checks away from hex.pm."""
+    offline = {"MIX_HOME": mix_home(), "HEX_MIRROR": node.url, "HEX_CDN": node.url}
+    return lambda project, **variables: Machine(tmp_path / "home", project, offline | variables)
+
+
+@pytest.fixture
+def private_release(node, mara):
+    """Returns a release of the organization, after checking that it is not public."""
+
+    def fetch(name):
+        assert node.request("GET", f"/api/packages/{name}").status == 404
+        response = node.request("GET", f"/api/repos/acme/packages/{name}/releases/1.0.0", key=mara)
+        assert response.status == 200
+        return response.json()
+
+    return fetch
+
+
+@pytest.mark.mix
+def test_an_invited_member_publishes_with_mix(node, admin, machine, private_release, tmp_path):
+    path = "/orgs/acme/invitations"
+    invited = admin.submit(admin.get(path), path, email="nia@example.org", role="write")
+    member = Person(node)
+    form = member.get(copy(invited, "Link of the invitation"))
+    member.submit(form, "/invitation", username="nia", password=PASSWORD)
+    command = copy(member.get("/help/publishing"), "Publish with mix")
+
+    project = write_project(tmp_path, "billing", "1.0.0")
+    machine(project).run(with_key(command, create_key(member, "laptop")))
+
+    release = private_release("billing")
+    assert (release["publisher"]["username"], release["has_docs"]) == ("nia", True)
+
+
+def test_rebar3_fetches_two_private_libraries_with_no_key_in_the_project(
+    node, admin, machine, tmp_path
+):
+    require("rebar3")
+    page = admin.submit(admin.get("/setup"), "/setup/key")
+    repository = copy(page, "rebar3: Add the repository")
+    dependency = copy(page, "rebar3: Add a dependency")
+    credentials = copy(page, "rebar3: Store the API key in ~/.config/rebar3/hex.config")
+
+    def sources(name, needs):
+        config = f"{repository}\n{dependency.replace('my_package', needs)}\n"
+        files = rebar3_project(name, "1.0.0", [needs], answer=f"{needs}:answer()")
+        return files | {"rebar.config": config.encode()}
+
+    plugin = Rebar3Hex(node, create_key(admin, "rebar3"))
+    inner = tarball("inner", "1.0.0", rebar3_project("inner", "1.0.0", answer="private"))
+    plugin.must_publish("inner", inner, "acme")
+    needs = {"inner": Requirement("1.0.0")}
+    outer = tarball("outer", "1.0.0", sources("outer", "inner"), requirements=needs)
+    plugin.must_publish("outer", outer, "acme")
+    project = write_files(tmp_path / "shop", sources("shop", "outer"))
+    developer = machine(project)
+    write_files(developer.home, {".config/rebar3/hex.config": credentials.encode()})
+
+    developer.run("rebar3 compile")
+
+    call = "erl -noshell -pa _build/default/lib/*/ebin -eval 'io:write(shop:answer()), halt().'"
+    assert developer.run(call) == "private"
+    (key,) = re.findall(rb"[0-9a-f]{32}", credentials.encode())
+    assert [
+        file for file in project.rglob("*") if file.is_file() and key in file.read_bytes()
+    ] == []
+
+
+@pytest.mark.mix
+def test_the_gitlab_job_publishes(node, admin, machine, private_release, tmp_path):
+    require("jq")
+    job = yaml.safe_load(copy(admin.get("/setup"), "GitLab: Publish"))["publish"]
+    script = without_installation("\n".join(job["script"]))
+    project = write_project(tmp_path, "core", "1.0.0", '[{:ledger, "~> 1.0", repo: "acme"}]')
+    with issuing_beside() as issuer:
+
+        def runner(job_id):
+            claims = GITLAB | {"jti": job_id}
+            tokens = {
+                name: issuer.sign(each["aud"], **claims) for name, each in job["id_tokens"].items()
+            }
+            return machine(project, **tokens)
+
+        node.command("issuer", "add", "gitlab", issuer.url, "--kind", "gitlab")
+        rejected = runner("1").try_run(script)
+        assert rejected.code != 0
+        assert "publisher" in rejected.stderr  # the job log shows the hub's reason
+
+        path = "/orgs/acme/publishers"
+        fields = {"package": "core", "issuer": "gitlab", "sources": "acme/core"}
+        assert admin.submit(admin.get(path), path, **fields).status == 200
+        runner("2").run(script)
+
+    release = private_release("core")
+    assert (release["provenance"]["commit"], release["has_docs"]) == (GITLAB["sha"], True)
+
+
+@pytest.mark.mix
+def test_a_ci_job_publishes_with_a_stored_key(admin, machine, private_release, tmp_path):
+    guide = admin.get("/help/publishing")
+    (script,) = yaml.safe_load(copy(guide, "GitLab CI"))["publish"]["script"]
+    steps = yaml.safe_load(copy(guide, "GitHub Actions"))["jobs"]["publish"]["steps"]
+    assert steps[-1]["run"].strip() == script
+    project = write_project(tmp_path, "stored", "1.0.0", '[{:ledger, "~> 1.0", repo: "acme"}]')
+
+    machine(project, HUB_KEY=create_key(admin, "ci")).run(without_installation(script))
+
+    assert private_release("stored")["has_docs"]
+
+
+def test_gleam_publishes_a_private_package(admin, machine, private_release, tmp_path):
+    require("gleam")
+    files = {
+        "gleam.toml": b'name = "my_package"\nversion = "1.0.0"\ndescription = "A"\nlicences = ["MIT"]\n',
+        "README.md": b"A package\n",
+        "src/my_package.gleam": b"pub fn answer() -> Int {\n  42\n}\n",
+    }
+    page = admin.get("/setup")
+    library = write_files(tmp_path / "my_package", files)
+
+    machine(library).run(with_key(copy(page, "Gleam: Publish to acme"), create_key(admin, "gleam")))
+
+    assert private_release("my_package")["meta"]["build_tools"] == ["gleam"]
+    dependency = copy(admin.get("/packages/acme/my_package"), "gleam.toml")
+    consumer = {
+        "gleam.toml": f'name = "shop"\nversion = "1.0.0"\n[dependencies]\n{dependency}\n'.encode(),
+        "src/shop.gleam": b"import my_package\n\npub fn main() {\n  my_package.answer()\n}\n",
+    }
+    machine(write_files(tmp_path / "shop", consumer)).run("gleam check")

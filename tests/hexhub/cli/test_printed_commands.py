@@ -1,0 +1,114 @@
+"""Every `hexhub …` command in the manual, templates, messages and snippets is accepted by the CLI."""
+
+from __future__ import annotations
+
+import ast
+import html
+import re
+import shlex
+from pathlib import Path
+
+import click
+import pytest
+
+from hexhub import snippets
+from hexhub.cli import hexhub
+from tests.hexhub.cli.commands import operated
+
+ROOT = Path(__file__).resolve().parents[3]
+TARGET = snippets.Target("https://hub.example.com", "acme")
+TEXT_FILES = (
+    "README.md",
+    "docs/**/*.md",
+    "hexhub/**/*.html",
+    "hexhub/**/*.txt",
+    "k8s/**/NOTES.txt",
+)
+COMMAND = re.compile(
+    r"(?:^ *|[`\"']|<code>|\$\(|[:;,] |&& |-- |=\S+ |\b(?:run|with|by|see|or|then) )"
+    r"hexhub ([a-z-](?:(?<= )\"[^\"\n]*\"|(?<= )'[^'\n]*'|\\\||(?![.,:](?:\s|$))[^`\"'\n;()<>|&#])*)",
+    re.MULTILINE,
+)
+PLACEHOLDER = re.compile(r"[A-Z_]+|…|\$.*|\[.*")
+
+
+def strings(node):
+    """The string literals of a module, with X for interpolated values."""
+    if isinstance(node, ast.JoinedStr):
+        yield "".join(part.value if isinstance(part, ast.Constant) else "X" for part in node.values)
+    elif isinstance(node, ast.Constant) and isinstance(node.value, str):
+        yield node.value
+    else:
+        for child in ast.iter_child_nodes(node):
+            yield from strings(child)
+
+
+def texts():
+    for pattern in TEXT_FILES:
+        for file in ROOT.glob(pattern):
+            text = html.unescape(file.read_text()).replace("\\\n", "")
+            yield file.name, re.sub(r'" ~ [\w.]+ ~ "|\{\{-? [^"}]*\}\}', "X", text)
+    for file in (ROOT / "hexhub").rglob("*.py"):
+        if re.search(r"hexhub (?!import [_a-z, ]+\n)", source := file.read_text()):
+            yield file.name, "\n".join(strings(ast.parse(source)))
+    for name in snippets.CATALOG:
+        yield name, snippets.render(name, TARGET)
+
+
+def usage_error(command, words):
+    """Why the words are invalid, or None. Prose may omit arguments, so only names are checked."""
+    context = click.Context(command, help_option_names=["-h", "--help"])
+    options = {
+        flag: option
+        for option in command.get_params(context)
+        for flag in (*option.opts, *option.secondary_opts)
+    }
+    words = list(words)
+    while words:
+        word = words.pop(0)
+        if re.match(r"--?[a-z]", word):
+            for flag in word.partition("=")[0].rstrip("]").split("|"):
+                if flag not in options:
+                    return f"no option {flag}"
+            if not options[flag].is_flag and "=" not in word:
+                del words[:1]
+        elif isinstance(command, click.Group):
+            if PLACEHOLDER.fullmatch(word):
+                return None
+            for name in word.split("|"):
+                subcommand = command.get_command(context, name)
+                error = usage_error(subcommand, words) if subcommand else f"no command {name}"
+                if error:
+                    return error
+            return None
+    return None
+
+
+def test_printed_commands_and_their_options_exist():
+    found = {(source, line) for source, text in texts() for line in COMMAND.findall(text)}
+    errors = [
+        f"{source}: hexhub {line}: {error}"
+        for source, line in sorted(found)
+        if (error := usage_error(hexhub, shlex.split(line)))
+    ]
+    assert not errors, "\n".join(errors)
+    assert len(found) > 150
+
+
+@pytest.mark.parametrize("line", ["usr list", "user list|lst", "user list --all", "--json user"])
+def test_invalid_commands_are_detected(line):
+    (found,) = COMMAND.findall(f"Run `hexhub {line}`.".replace("|", "\\|"))
+    assert usage_error(hexhub, shlex.split(found))
+
+
+async def test_operator_snippets_run(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "passphrase.txt").write_text("correct horse battery\n")
+    lines = [snippets.render(name, TARGET) for name in snippets.CATALOG]
+    async with operated(tmp_path) as node:
+        await node.hub.organization("acme", await node.hub.user("mara"))
+        for line in lines:
+            if line.startswith("hexhub "):
+                output = await node(*shlex.split(line)[1:])
+                assert output.code == 0, output.err
+    assert (tmp_path / "hub.tar.gz").exists()

@@ -1,0 +1,152 @@
+"""Every snippet is valid for its consumer. tests/end_to_end/test_shown_lines.py executes them."""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+import sys
+import tomllib
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from hexhub.snippets import CATALOG, Target, render
+from tests.programs import require
+
+ROOT = Path(__file__).resolve().parents[3]
+SECRET = "0123456789abcdef0123456789abcdef"
+PRIVATE = Target("https://hub.example.com", "acme", "SHA256:a+b/c", "A\nB\n", read_key=SECRET)
+PUBLIC = replace(PRIVATE, repository="hexpm")
+CLOSED = replace(PUBLIC, anonymous_read=False)
+TARGETS = (PRIVATE, PUBLIC, CLOSED)
+
+
+def check(program, *arguments):
+    require(program)
+    result = subprocess.run([program, *arguments], capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
+
+
+def shell(files):
+    for file in files:
+        check("sh", "-n", file)
+
+
+def dockerfile(files):
+    for file in files:
+        for line in file.read_text().replace("\\\n", "").splitlines():
+            instruction, _, rest = line.partition(" ")
+            assert instruction in ("RUN", "ADD", "ENV")
+            check("sh", "-nc", rest)
+
+
+def erlang(files):
+    code = "[{ok, [_]} = file:consult(F) || F <- init:get_plain_arguments()], halt()."
+    check("erl", "-noshell", "-env", "ERL_CRASH_DUMP_SECONDS", "0", "-eval", code, "-extra", *files)
+
+
+def elixir(files):
+    check("elixir", "-e", "Enum.each(System.argv(), &Code.eval_file/1)", "--", *files)
+
+
+def schema(name):
+    command = (sys.executable, "-m", "check_jsonschema", "--builtin-schema", f"vendor.{name}")
+    return lambda files: check(*command, *files)
+
+
+def forgejo(files):
+    """GitHub's syntax, apart from one key and the runner's label."""
+    check("actionlint", "-ignore", 'key "enable-openid-connect"|label "docker"', *files)
+
+
+VALIDATORS = {
+    r"^$": shell,
+    r"Dockerfile": dockerfile,
+    r"\.config$": erlang,
+    r"mix\.exs": elixir,
+    r"gleam\.toml": lambda files: [tomllib.loads(file.read_text()) for file in files],
+    r"mcp\.json": lambda files: [json.loads(file.read_text()) for file in files],
+    r"github/workflows": lambda files: check("actionlint", *files),
+    r"forgejo/workflows": forgejo,
+    r"gitlab-ci": schema("gitlab-ci"),
+    r"dependabot": schema("dependabot"),
+    r"renovate": schema("renovate"),
+}
+
+
+def test_every_snippet_has_one_validator():
+    for name, snippet in CATALOG.items():
+        assert sum(bool(re.search(each, snippet.file)) for each in VALIDATORS) == 1, name
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("pattern", VALIDATORS)
+def test_snippets_are_valid(pattern, tmp_path):
+    for name, snippet in CATALOG.items():
+        if re.search(pattern, snippet.file):
+            for number, target in enumerate(TARGETS):
+                file = tmp_path / f"{name}-{number}{Path(snippet.file).suffix}"
+                file.write_text(render(name, target) + "\n")
+    files = sorted(tmp_path.iterdir())
+    assert files
+    VALIDATORS[pattern](files)
+
+
+@pytest.mark.parametrize("target", TARGETS)
+def test_no_project_file_contains_a_key_or_its_placeholder(target):
+    for name, snippet in CATALOG.items():
+        if snippet.in_project:
+            assert not re.search(rf"{SECRET}|\bKEY\b|repo_key", render(name, target)), name
+
+
+@pytest.mark.parametrize("target", TARGETS)
+def test_a_snippet_changes_one_release_in_the_selected_repository(target):
+    for name in CATALOG:
+        text = render(name, target)
+        actions = re.findall(r".*(?:hex[. ](?:publish|retire)|/publish\?).*", text)
+        assert len(actions) <= 1, name
+        for action in actions:
+            assert ("acme" in action) is target.private, name
+            assert f"{target.url}/api" in text, name
+
+
+@pytest.mark.parametrize("target", [PRIVATE, CLOSED])
+def test_docker_removes_the_key_in_the_same_layer(target):
+    assert render("docker", target).endswith(f"&& mix hex.repo remove {target.repository}")
+
+
+def test_forgejo_installs_node_before_the_first_action():
+    workflow = render("forgejo-trusted", PRIVATE)
+    assert workflow.index("nodejs") < workflow.index("uses:")
+
+
+def test_rebar3_options_share_one_hex_term():
+    texts = [render(name, PRIVATE) for name in CATALOG]
+    (term,) = [text for text in texts if "{hex," in text]
+    assert "{doc, edoc}" in term
+
+
+def test_renovate_matches_both_forms_of_private_dependency():
+    rules = json.loads(render("renovate", PRIVATE))["packageRules"]
+    assert [(rule["matchPackageNames"], rule["registryUrls"]) for rule in rules] == [
+        (["my_package"], ["https://hub.example.com/repos/acme"]),
+        (["/:acme$/"], ["https://hub.example.com/repo"]),
+    ]
+
+
+def test_templates_do_not_define_client_commands():
+    for file in (ROOT / "hexhub").glob("**/templates/**/*.*"):
+        assert not re.search(r"HEX_API_URL[=:]|hex\.repo (add|set)|repo_key", file.read_text()), (
+            file
+        )
+
+
+def test_the_manual_shows_the_current_snippets():
+    marked = re.compile(r"<!-- snippet: (\S+) (\S+) -->\n```\w+\n(.*?)\n```", re.DOTALL)
+    manual = "".join(page.read_text() for page in (ROOT / "docs").rglob("*.md"))
+    blocks = marked.findall(manual)
+    assert len(blocks) == manual.count("<!-- snippet:") > 10
+    for name, repository, text in blocks:
+        assert text == render(name, Target(PRIVATE.url, repository)), name
