@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 from hexhub.backup.schedule import Schedule
 from hexhub.backup.write import Source
 from hexhub.derived.invalidation import Memo, TopicCounters
+from hexhub.domain import admission
 from hexhub.domain.tokens import Mint
 from hexhub.formats import sealed
 from hexhub.formats.access_token import TokenKey
@@ -218,6 +219,10 @@ class Hub:
     def anonymous_read(self) -> str:
         """`true`, `mirror` or `false`."""
         return self.access_settings.anonymous_read
+
+    @property
+    def admission_settings(self) -> admission.Settings:
+        return admission.Settings(self.dependency_check, self.access_settings.secret_scan)
 
     @property
     def package_size(self) -> int:
