@@ -175,7 +175,7 @@ def _pid_file(data_dir: Path) -> Path:
 
 
 def stop_named(config: Config) -> int:
-    """Stop the node of NODE_NAME; DATA_DIR tells which one, where several have that name."""
+    """Stop the node of NODE_NAME. If DATA_DIR is set, stop only the node that uses it."""
     named = [node for node in nodes(HOME) if node.name == config.node_name]
     if not named:
         print(f"{config.node_name} is not running")
@@ -186,6 +186,13 @@ def stop_named(config: Config) -> int:
             places = ", ".join(node.data_dir for node in named)
             return _error(f"several nodes are called {config.node_name}: set DATA_DIR ({places})")
         named = here
+    elif config.sources["data_dir"] != "default" and (
+        Path(named[0].data_dir).resolve() != config.data_dir.resolve()
+    ):
+        return _error(
+            f"{config.node_name} runs in {named[0].data_dir}, not in {config.data_dir}: "
+            "correct or unset DATA_DIR to stop it"
+        )
     return stop(named)
 
 

@@ -185,6 +185,8 @@ def test_of_nodes_with_one_name_the_data_directory_tells_which_to_stop(checkout:
     assert checkout.run("cluster.sh", "stop")[1] == "hex_hub1 stopped\n"
     (left,) = json.loads(checkout.run("cluster.sh", "status", "--json")[1])
     assert left["data_dir"] == str(checkout.root / "one")
+    code, _, errors = checkout.run("cluster.sh", "stop", DATA_DIR="two")
+    assert (code, "correct or unset DATA_DIR" in errors) == (1, True)
     assert checkout.run("cluster.sh", "stop")[1] == "hex_hub1 stopped\n"  # the only one
 
 
