@@ -11,7 +11,6 @@ from hexhub.schema import PUBLIC, Release
 from hexhub.sites.hexdocs import upstream
 from hexhub.sites.hexdocs.access_tokens import Place
 from hexhub.sites.mcp import marks
-from hexhub.sites.mcp.marks import FROM_PACKAGES
 from hexhub.sites.mcp.packages import require_files, split
 from hexhub.sites.shared import docs_markdown
 from hexhub.sites.web import visibility
@@ -35,7 +34,7 @@ async def search(call: Call, given: Mapping[str, str]) -> str:
     )
     if not hits:
         return "Nothing matches. Try fewer words, or the name of the function alone."
-    lines = [FROM_PACKAGES]
+    lines: list[str] = []
     for hit in hits:
         name = hit.package if hit.repository == PUBLIC else f"{hit.repository}/{hit.package}"
         lines += [
@@ -69,7 +68,7 @@ async def read(call: Call, given: Mapping[str, str]) -> str:
     text = await docs_markdown.of(call, pack, release, _stem(path), anchor, enough)
     page = visibility.docs_path(repository, name, release.version) + path
     url = f"{call.hub.url}{page}{f'#{anchor}' if anchor else ''}"
-    return f"{name} {release.version}: {url}\n{FROM_PACKAGES}\n\n{text}"
+    return f"{name} {release.version}: {url}\n\n{text}"
 
 
 async def _release(call: Call, repository: str, name: str, version: str | None) -> Release:

@@ -12,7 +12,6 @@ from hexhub.formats import lockfile
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Advisory, Release
 from hexhub.search import Query
-from hexhub.sites.mcp.marks import FROM_PACKAGES
 from hexhub.sites.shared import docs_markdown, lock_reports, project_locks, rule_verdicts
 from hexhub.sites.web import changelogs, file_diff, visibility
 
@@ -69,7 +68,7 @@ async def search(call: Call, given: Mapping[str, str]) -> str:
         ][: FOUND_MAX - len(lines)]
     if not lines:
         return "No package matches. Try fewer words, or a part of the name with * at either end."
-    return "\n".join([FROM_PACKAGES, *lines])
+    return "\n".join(lines)
 
 
 def _description(document: Mapping[str, object]) -> str:
@@ -98,7 +97,7 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
     best = packages.latest([each for each in allowed if each.retirement is None]) or (
         packages.latest(allowed) if allowed else None
     )
-    lines = [f"# {_name(repository, name)}", "", FROM_PACKAGES]
+    lines = [f"# {_name(repository, name)}", ""]
     lines += [" ".join((shown.package.meta.description or "").split())]
     if best is not None:
         lines += ["", f"Use {best.version}: {_dependency(repository, name, best)}"]
@@ -173,7 +172,7 @@ async def changes(call: Call, given: Mapping[str, str]) -> str:
         [
             f"# {_name(repository, name)} {before.version} to {after.version}",
             "",
-            *((FROM_PACKAGES, "", log) if log else ("The changelog says nothing of it.", "")),
+            *((log,) if log else ("The changelog says nothing of it.", "")),
             f"{len(differing)} files differ: {call.hub.url}{path}",
             "",
             *listed,

@@ -25,6 +25,8 @@ class Tool:
     takes: Mapping[str, str]
     needs: tuple[str, ...]
     work: Work
+    quotes_packages: bool = True
+    """Whether results can contain text written by package authors."""
 
 
 PACKAGE = "The name, such as `jason`, or `acme/core` for a private package."
@@ -70,6 +72,7 @@ TOOLS: Mapping[str, Tool] = {
         {"package": PACKAGE, "version": "Such as 1.4.5."},
         ("package", "version"),
         packages.explain,
+        quotes_packages=False,
     ),
     "changes": Tool(
         "Changes between versions",
@@ -136,7 +139,9 @@ async def call(call: Call, name: object, arguments: object) -> dict[str, Any]:
         raise
     except HubError as error:
         return _text(str(error) or "this is not possible", wrong=True)
-    return _text(_part(text, values.get("cursor", "")))
+    part = _part(text, values.get("cursor", ""))
+    # Marked here, so that no tool and no page after a cursor can omit the notice.
+    return _text(f"{marks.FROM_PACKAGES}\n{part}" if tool.quotes_packages else part)
 
 
 def _part(text: str, cursor: str) -> str:

@@ -164,6 +164,7 @@ async def test_long_answers_come_in_parts(hub: TestHub, mara: Person) -> None:
         while True:
             part = await ask(client, "read_docs", package="acorn", cursor=cursor)
             assert len(part.encode()) < 20_200
+            assert part.startswith("[What follows was written by package authors")
             more = re.search(r"\n\[More follows: ask again with cursor (\d+)\]$", part)
             read += part[: more.start()] if more else part
             if more is None:
