@@ -219,11 +219,19 @@ def _keys(found: Mapping[str, Any]) -> tuple[PublicKey, ...]:
     return tuple(keys)
 
 
+def _registry(token: str) -> jws.JWSRegistry:
+    """Ignore unknown header parameters unless they are critical (RFC 7515 §4)."""
+    registry = jws.JWSRegistry(algorithms=ALGORITHMS, strict_check_header=False)
+    # A header may hold a certificate chain. `_header` limits the length of the whole token.
+    registry.max_header_length = len(token)
+    return registry
+
+
 def _header(token: str, length_max: int = TOKEN_LENGTH_MAX) -> Mapping[str, Any]:
     if len(token) > length_max:
         raise BadToken("the token is too long")
     try:
-        header = jws.extract_compact(token.encode()).headers()
+        header = jws.extract_compact(token.encode(), registry=_registry(token)).headers()
     except (JoseError, ValueError, TypeError, RecursionError) as error:
         raise BadToken("this is no signed token (JWT)") from error
     if header.get("alg") not in ALGORITHMS:
@@ -243,7 +251,7 @@ def _signed(token: str, header: Mapping[str, Any], keys: tuple[PublicKey, ...]) 
             with warnings.catch_warnings():
                 # The library would have EdDSA called Ed25519; issuers still use the older name.
                 warnings.simplefilter("ignore")
-                found = jws.deserialize_compact(token, key, algorithms=[algorithm])
+                found = jws.deserialize_compact(token, key, registry=_registry(token))
             return msgspec.json.decode(found.payload, type=Claims)
         except msgspec.DecodeError:
             raise BadToken("the token says nothing that can be read") from None
@@ -328,7 +336,9 @@ def issuer_of(token: str) -> str:
     """Who a token says it is from, before anything of it is believed. Raises BadToken."""
     _header(token)
     try:
-        claims = msgspec.json.decode(jws.extract_compact(token.encode()).payload, type=Claims)
+        claims = msgspec.json.decode(
+            jws.extract_compact(token.encode(), registry=_registry(token)).payload, type=Claims
+        )
     except (msgspec.DecodeError, JoseError, ValueError) as error:
         raise BadToken("the token says nothing that can be read") from error
     name = claims.get("iss")

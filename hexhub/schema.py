@@ -43,6 +43,9 @@ class User(Record, kw_only=True):
     handles: dict[str, str] = msgspec.field(default_factory=dict)
     admin: bool = False
     disabled: bool = False
+    """Whether any source suspends the account. Only `domain/suspension_state.py` writes it."""
+    suspended_by: tuple[str, ...] = ()
+    """The sources that suspend the account; read it with `suspension_state.sources`."""
     muted: tuple[str, ...] = ()
     """Templates of mails that this person does not want."""
     created_at: datetime
@@ -288,6 +291,16 @@ class OauthClient(Record, kw_only=True):
     scopes: tuple[str, ...] = ()
 
 
+class RecheckFailure(Value, kw_only=True):
+    """The latest re-check of a user, if the provider neither confirmed nor rejected the user."""
+
+    at: datetime
+    cause: str
+    isolated_count: int = 0
+    """How many of the consecutive failures happened while other users were confirmed."""
+    isolated_since: datetime | None = None
+
+
 @schema.table("identities", key=("id",), indexes={"user": ("username", "id")})
 class Identity(Record, kw_only=True):
     """The account that somebody of an OpenID provider signs in to. `name` is what it calls them.
@@ -307,8 +320,21 @@ class Identity(Record, kw_only=True):
     """Since when the provider refuses the token, and nobody signed in there."""
     suspended_at: datetime | None = None
     """When the account was suspended for that (domain/rechecks.py)."""
+    failure: RecheckFailure | None = None
     created_at: datetime
     signed_in_at: datetime
+
+
+@schema.table("sso_sign_ups", key=("id",))
+class PendingSignUp(Record, kw_only=True):
+    """The claims and refresh token of an SSO user who has yet to create or link an account.
+
+    `id` is the ID of the future `Identity`. The key for `data` is in the user's cookie.
+    """
+
+    id: str
+    data: bytes
+    expires_at: datetime
 
 
 @schema.table("group_mappings", key=("group", "organization"))
@@ -457,6 +483,8 @@ class ScimAccount(Record, kw_only=True):
     username: str
     suspended_at: datetime | None = None
     """When the account was suspended because the directory switched the person off."""
+    unlinked: bool = False
+    """The SSO link was removed: SCIM still manages the account, but a sign-in does not open it."""
 
 
 @schema.table("two_factors", key=("username",))

@@ -11,7 +11,6 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import hashlib
-import secrets
 import shutil
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -19,8 +18,8 @@ from pathlib import Path
 
 from cluster import Node, NodeSettings, restore as restore_tables
 from hexhub import __version__
-from hexhub.backup import OBJECTS, TABLES, Header, NotWhole, read
-from hexhub.domain import secret_rotation, settings
+from hexhub.backup import OBJECTS, TABLES, Header, NotWhole, read, reencryption
+from hexhub.domain import settings
 from hexhub.schema import schema
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.local import sync_folder
@@ -138,8 +137,6 @@ async def _own(folder: Path, target: Target, header: Header, old: bytes) -> None
         if found != header.keys[settings.SIGNING_KEY]:
             raise NotWhole("the tables hold another signing key than the header of the backup")
         if old != target.root:
-            await node.store.transact(
-                secret_rotation.rewrap, old, target.root, lambda: secrets.token_bytes(12)
-            )
+            await reencryption.rotate(node.store, old, target.root)
     finally:
         await node.close()

@@ -30,7 +30,7 @@ from hexhub.backup import (
     Manifest,
     secret as locked,
 )
-from hexhub.domain import objects, settings
+from hexhub.domain import encryption, objects, settings
 from hexhub.errors import HubError
 from hexhub.schema import schema
 from hexhub.storage import Storage
@@ -110,6 +110,8 @@ def _pointed_to(source: Source) -> set[bytes]:
 def _header(source: Source, passphrase: str | None, tables_only: bool) -> Header:
     status = source.node.status()
     with source.node.store.view() as view:
+        if passphrase is not None:  # A stale root secret would not open the backup's own tables.
+            encryption.require_current(view, source.root)
         names = (settings.SIGNING_KEY, settings.HASHING_KEY)
         keys = {name: value for name in names if (value := settings.get(view, name)) is not None}
     return Header(

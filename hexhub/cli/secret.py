@@ -1,9 +1,10 @@
-"""The command `hexhub secret rotate`."""
+"""Commands that rotate the root secret and repair encrypted values."""
 
 from __future__ import annotations
 
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 import click
 
@@ -31,7 +32,8 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
     """Encrypt every stored secret with a new SECRET_KEY_BASE. Keys of clients stay valid.
 
     Afterwards stop all nodes and start them with the new one;
-    until then they go on with the old one.
+    until then they refuse SSO sign-ins, backups and new encrypted values.
+    If the command is interrupted, run it again with the same file.
     """
     new = given_files.text(to_file).strip()
     if len(new) < 32:
@@ -50,7 +52,37 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
         _replace(file, new)
     text = f"{value['rewrapped']} secrets are encrypted with the new SECRET_KEY_BASE; restart every node"
     text += f" ({file} holds it now)" if in_file else " with it"
+    text += _unreadable(value)
     show(value | {"file": str(file) if in_file else None}, as_json, text)
+
+
+@secret.command("repair")
+@click.option(
+    "--from-file",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False),
+    help="A file with an earlier SECRET_KEY_BASE.",
+)
+@as_json
+@click.pass_obj
+def repair(options: Options, from_file: Path | None, as_json: bool) -> None:
+    """Recover values encrypted with an earlier root secret.
+
+    Without --from-file, only list them. Exits 1 if any remain.
+    """
+    body = {"secret": given_files.text(from_file).strip()} if from_file else {}
+    value = options.ask("POST", "/secret/repair", body=body)
+    show(value, as_json, f"Re-encrypted {value['rewrapped']} value(s).{_unreadable(value)}")
+    if value["unreadable"]:
+        raise Failed("some values cannot be decrypted", 1)
+
+
+def _unreadable(value: dict[str, Any]) -> str:
+    if not value.get("unreadable"):
+        return ""
+    return (
+        "\nThese values are encrypted with an earlier root secret. Recover them with "
+        "`hexhub secret repair --from-file FILE`, or replace them:"
+    ) + "".join(f"\n  {row['name']}: {row['fix']}" for row in value["unreadable"])
 
 
 def _replace(file: Path, secret: str) -> None:

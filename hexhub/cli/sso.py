@@ -6,13 +6,14 @@ from typing import Any
 
 import click
 
+from hexhub.cli.checks_sso import GAPS
 from hexhub.cli.node import Options, as_json, show, table
 from hexhub.formats.control_characters import for_terminal
 
 
 @click.group("sso")
 def sso() -> None:
-    """Company sign-in: the roles that groups of the provider or directory have here."""
+    """Manage single sign-on (SSO) and SCIM."""
 
 
 admin_option = click.option("--admin", is_flag=True, help="Administrators of this hub.")
@@ -71,6 +72,21 @@ def remove_group(
     value = options.ask("POST", "/sso/groups/remove", body=body)
     rights = ", ".join(row["right"] for row in value["removed"])
     show(value, as_json, f"{for_terminal(group)} no longer gives {rights}{_people(value)}")
+
+
+@sso.command("status")
+@as_json
+@click.pass_obj
+def status(options: Options, as_json: bool) -> None:
+    """List users whom re-checks or SCIM cannot deprovision."""
+    value = options.ask("GET", "/sso/status")
+    sections = [
+        f"{title}:\n"
+        + table([(row["name"], row["reason"]) for row in value[key]], ("USER", "REASON"))
+        for key, (title, _) in GAPS.items()
+        if value[key]
+    ]
+    show(value, as_json, "\n\n".join(sections) or "No users need attention.")
 
 
 COMMANDS: tuple[click.Command, ...] = (sso,)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import sys
+from typing import Any
 
 import click
 
@@ -96,7 +97,7 @@ def user_disable(options: Options, name: str, as_json: bool) -> None:
 def user_enable(options: Options, name: str, as_json: bool) -> None:
     """Enable an account again; its keys stay revoked."""
     value = options.ask("POST", f"/users/{segment(name)}/enable")
-    show(value, as_json, f"{name} is enabled")
+    show(value, as_json, _still_suspended(value["user"]) or f"{name} is enabled")
 
 
 @user.command("password")
@@ -160,9 +161,25 @@ def suspend(options: Options, name: str, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def resume(options: Options, name: str, as_json: bool) -> None:
-    """Let a suspended account in again. Its keys work as before."""
+    """Resume a suspended account and its keys.
+
+    Lifts an administrator's suspension. If there is none, overrides SCIM and the SSO provider.
+    """
     value = options.ask("POST", f"/users/{segment(name)}/resume")
-    show(value, as_json, f"{name} may sign in again, and the keys work")
+    show(
+        value,
+        as_json,
+        _still_suspended(value["user"]) or f"{name} may sign in again, and the keys work",
+    )
+
+
+def _still_suspended(account: dict[str, Any]) -> str | None:
+    if not account["disabled"]:
+        return None
+    name, sources = account["username"], " and ".join(account["suspended_by"])
+    return (
+        f"{name} is still suspended by {sources}. To override that, run: hexhub user resume {name}"
+    )
 
 
 @user.command("unlink")

@@ -8,21 +8,31 @@ from typing import TypeAlias
 
 from cluster import Transaction, View
 from hexhub.domain import sessions
-from hexhub.schema import AuthorizationCode, DeviceCode, Link, Session, SpentToken, Token
+from hexhub.schema import (
+    AuthorizationCode,
+    DeviceCode,
+    Link,
+    PendingSignUp,
+    Session,
+    SpentToken,
+    Token,
+)
 
 KEPT_FOR = timedelta(hours=1)
 """How long an expired row is kept, so that its holder is told that it has expired."""
 
-Passing: TypeAlias = Link | Session | Token | DeviceCode | AuthorizationCode | SpentToken
+Passing: TypeAlias = (
+    Link | Session | Token | DeviceCode | AuthorizationCode | SpentToken | PendingSignUp
+)
 KINDS: tuple[type[Passing], ...] = (
-    *(Link, Session, Token, DeviceCode, AuthorizationCode, SpentToken),
+    *(Link, Session, Token, DeviceCode, AuthorizationCode, SpentToken, PendingSignUp),
 )
 
 
 def key_of(row: Passing) -> str:
     """The only part of the row's key."""
     match row:
-        case Session() | SpentToken():
+        case Session() | SpentToken() | PendingSignUp():
             return row.id
         case Token():
             return row.jti

@@ -1,7 +1,7 @@
-"""Which account somebody of an OpenID provider signs in to.
+"""SSO identities: the links between users of the OpenID provider and accounts.
 
-A person is known by issuer and subject, never by a name or an address: these are given to others
-when somebody leaves. So an account that exists is linked by its owner alone.
+An identity is an issuer and a subject, never a username or email address, because those are
+reassigned. Therefore only its owner can link an existing account.
 """
 
 from __future__ import annotations
@@ -16,27 +16,32 @@ from cluster import Transaction, View
 from hexhub.domain import audit, group_roles, rechecks, sessions, users
 from hexhub.domain.audit import Origin
 from hexhub.errors import Invalid, NotFound
-from hexhub.schema import Identity, ScimAccount, User
+from hexhub.schema import Identity, PendingSignUp, ScimAccount, ScimUser, User
 
 
 def id_of(issuer: str, subject: str) -> str:
-    """The key of somebody's row."""
+    """Return the key of an identity."""
     return hashlib.sha256(f"{issuer}\0{subject}".encode()).hexdigest()
 
 
 def find(view: View, issuer: str, subject: str) -> Identity | None:
-    """Whom this person signs in as; None for a stranger."""
+    """Return the identity of a subject, if it is linked."""
     return view.get(Identity, id_of(issuer, subject))
 
 
 def of_user(view: View, username: str) -> Identity | None:
-    """Who signs in to this account at a provider."""
+    """Return the identity that is linked to an account."""
     return next(view.find(Identity, "user", username), None)
 
 
 def username_from(preferred: str) -> str:
-    """The user name that a provider's name suggests; some give an address."""
+    """Derive a username from the provider's, which may be an email address."""
     return preferred.lower().partition("@")[0]
+
+
+def begin_sign_up(tx: Transaction, row: PendingSignUp) -> None:
+    """Store a sign-in until its user has created or linked an account."""
+    tx.put(row)
 
 
 def link(
@@ -48,9 +53,9 @@ def link(
     name: str,
     now: datetime,
 ) -> Identity:
-    """Let this person sign in to an account. Raises Invalid (field `identity`).
+    """Link an identity to an account. Raises Invalid (field `identity`).
 
-    Who signed in at a provider of former days is forgotten: an account has one.
+    An account has one identity, so a link to a previous provider is removed.
     """
     other = find(tx, issuer, subject)
     if other is not None and other.username != username:
@@ -70,21 +75,36 @@ def link(
         signed_in_at=now,
     )
     tx.put(row)
+    if pending := tx.get(PendingSignUp, row.id):
+        tx.delete(pending)
     _audit(tx, origin, "identity.link", row, now)
     return row
 
 
-def unlink(tx: Transaction, origin: Origin, username: str, now: datetime) -> Identity:
-    """End a link, what came from groups of the provider, and sessions, any of which may have come from it.
+def unlink_own(tx: Transaction, origin: Origin, username: str, now: datetime) -> Identity:
+    """Unlink at the user's request. Raises Invalid (field `identity`), NotFound."""
+    row = of_user(tx, username)
+    if row is not None and (row.lapsed_at is not None or row.failure is not None):
+        # Otherwise a deprovisioned user with a password could avoid the coming suspension.
+        raise Invalid({"identity": "Sign in with SSO again before you unlink your account."})
+    return unlink(tx, origin, username, now)
 
-    Raises NotFound where there is none.
+
+def unlink(tx: Transaction, origin: Origin, username: str, now: datetime) -> Identity:
+    """Remove an SSO link, the roles from the provider's groups, and all sessions.
+
+    SCIM continues to manage the account. Raises NotFound if there is no link.
     """
     row = of_user(tx, username)
     if row is None:
         raise NotFound(f"{username} is not linked to a provider")
     tx.delete(row)
+    uses_scim = next(tx.scan(ScimUser), None) is not None
     for account in list(tx.find(ScimAccount, "user", username)):
-        tx.delete(account)
+        if uses_scim or account.suspended_at is not None:
+            tx.put(msgspec.structs.replace(account, unlinked=True))
+        else:
+            tx.delete(account)
     sessions.end_all(tx, f"user:{username}", now)
     group_roles.apply(tx, username, (), group_roles.OIDC, now)
     _audit(tx, origin, "identity.unlink", row, now)
@@ -105,9 +125,9 @@ def create_account(
     verified: bool,
     proven: Collection[str] = (),
 ) -> User:
-    """An account without a password for somebody who came for the first time. Raises Invalid.
+    """Create a passwordless account at the first sign-in. Raises Invalid.
 
-    `proven` are addresses that the provider knows to be theirs, as it does the name.
+    `proven` lists the email addresses that the provider has verified.
     """
     user = users.create(
         tx,
@@ -132,11 +152,11 @@ def note_sign_in(
     refresh_token: bytes | None,
     now: datetime,
 ) -> bool:
-    """Keep that somebody came, and what the provider calls them by now; whether they may come in."""
+    """Record a sign-in, and return whether the account is active."""
     row = find(tx, issuer, subject)
     if row is None:
         return False
-    row = rechecks.returned(tx, row, now)
+    row = rechecks.reset(tx, row, now)
     tx.put(msgspec.structs.replace(row, name=name, signed_in_at=now, refresh_token=refresh_token))
     return not users.find(tx, row.username).disabled
 

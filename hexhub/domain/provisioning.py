@@ -1,8 +1,8 @@
-"""People whom the company's directory tells of by SCIM, and the accounts that are theirs.
+"""SCIM provisioning: the directory's users and groups, and the accounts that they manage.
 
-Whose account it is follows from one claim of the provider (HEXHUB_OIDC_SCIM_CLAIM), which is kept at
-each sign-in and equals the `externalId` of SCIM. Never from a name or an address: these are given to
-others when somebody leaves.
+An account matches the SCIM user whose `externalId` equals the claim HEXHUB_OIDC_SCIM_CLAIM, which is
+recorded at each sign-in and re-check. Usernames and email addresses are reassigned, so they never
+establish a match.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from typing import TypeVar
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain import group_roles, identities, suspension, users, validation
+from hexhub.domain import group_roles, identities, suspension, suspension_state, users, validation
 from hexhub.domain.audit import OPERATOR, Origin
 from hexhub.errors import Invalid, NotFound, StateConflict
 from hexhub.schema import (
@@ -39,7 +39,7 @@ class Outdated(StateConflict):
 
 
 def claim_of(issuer: str, value: str) -> str:
-    """The key of whom the provider calls so."""
+    """Return the key of the `ScimAccount` for a claim value."""
     return digest(f"{issuer}\0{value}")
 
 
@@ -74,7 +74,7 @@ def members(view: View, group: str, after: str, count: int) -> list[str]:
 
 
 def check_users(view: View, ids: Iterable[str]) -> None:
-    """Raise Invalid unless all of these are there."""
+    """Raise Invalid unless all of these SCIM users exist."""
     for id in ids:
         if view.get(ScimUser, id) is None:
             raise Invalid({"members": f"there is no user {id}"})
@@ -83,10 +83,10 @@ def check_users(view: View, ids: Iterable[str]) -> None:
 def put_user(
     tx: Transaction, origin: Origin, issuer: str, row: ScimUser, now: datetime
 ) -> ScimUser:
-    """Keep what SCIM says of somebody, and have the account follow at once.
+    """Store a SCIM user and update the matching account.
 
-    `row.version` is the one it was changed from, 0 for a new one. Raises StateConflict when somebody
-    else has the name or the `externalId`, or changed the row meanwhile.
+    `row.version` is the version that was modified, or 0 for a new user. Raises StateConflict if the
+    name or `externalId` is taken, or after a concurrent change.
     """
     before = tx.get(ScimUser, row.id)
     if (before.version if before else 0) != row.version:
@@ -98,61 +98,70 @@ def put_user(
     row = msgspec.structs.replace(row, version=row.version + 1, updated_at=now)
     tx.put(row)
     if before is not None and before.external_id not in (None, row.external_id):
-        _rename(tx, origin, issuer, before, row, now)
+        _change_external_id(tx, origin, issuer, before, row, now)
         before = None
-    if before is None or before.is_active != row.is_active or account_of(tx, issuer, row) is None:
-        _follow(tx, origin, issuer, row, now)
+    if (
+        before is None
+        or not (before.is_active and row.is_active)
+        or account_of(tx, issuer, row) is None
+    ):
+        _sync_account(tx, origin, issuer, row, now)
     return row
 
 
 def delete_user(tx: Transaction, origin: Origin, issuer: str, id: str, now: datetime) -> None:
-    """Forget somebody: the account is suspended. Raises NotFound."""
+    """Delete a SCIM user and suspend the matching account. Raises NotFound."""
     row = find_user(tx, id)
     tx.delete(row)
     for member in list(tx.find(ScimMember, "user", id)):
         tx.delete(member)
-    _let_go(tx, origin, issuer, row, now)
+    _deprovision(tx, origin, issuer, row, now)
 
 
-def _follow(tx: Transaction, origin: Origin, issuer: str, row: ScimUser, now: datetime) -> None:
-    """Have the account of somebody be on or off as SCIM says, and make it where there is none."""
+def _sync_account(
+    tx: Transaction, origin: Origin, issuer: str, row: ScimUser, now: datetime
+) -> None:
+    """Apply the state and groups of a SCIM user, creating the account if necessary."""
     account = account_of(tx, issuer, row)
     if account is None and row.is_active and row.external_id is not None:
-        account = _make(tx, origin, claim_of(issuer, row.external_id), row, now)
+        account = _create_account(tx, origin, claim_of(issuer, row.external_id), row, now)
     if account is not None:
-        _switch(tx, origin, account, row.is_active, now)
+        _set_active(tx, origin, account, row.is_active, now)
         set_groups(tx, row.id, account.username, now)
 
 
-def _rename(
+def _change_external_id(
     tx: Transaction, origin: Origin, issuer: str, before: ScimUser, row: ScimUser, now: datetime
 ) -> None:
-    """The directory calls somebody otherwise: an account that nobody signed in to goes along."""
+    """Handle a new `externalId`. An account without an SSO link follows its SCIM user."""
     account = account_of(tx, issuer, before)
     if account is not None and row.external_id is not None:
         claim = claim_of(issuer, row.external_id)
-        unused = identities.of_user(tx, account.username) is None
-        if unused and tx.get(ScimAccount, claim) is None:
+        target = tx.get(ScimAccount, claim)
+        if target is not None and target.username == account.username:
+            tx.delete(account)
+            return
+        if target is None and identities.of_user(tx, account.username) is None:
             tx.delete(account)
             tx.put(msgspec.structs.replace(account, claim=claim))
             return
-    _let_go(tx, origin, issuer, before, now)
+    _deprovision(tx, origin, issuer, before, now)
 
 
-def _let_go(tx: Transaction, origin: Origin, issuer: str, row: ScimUser, now: datetime) -> None:
-    """Nobody stands behind an account any more."""
+def _deprovision(
+    tx: Transaction, origin: Origin, issuer: str, row: ScimUser, now: datetime
+) -> None:
+    """Suspend the account of a SCIM user and remove its SCIM groups."""
     account = account_of(tx, issuer, row)
     if account is not None:
-        _switch(tx, origin, account, False, now)
+        _set_active(tx, origin, account, False, now)
         group_roles.apply(tx, account.username, (), group_roles.SCIM, now)
 
 
-def _make(
+def _create_account(
     tx: Transaction, origin: Origin, claim: str, row: ScimUser, now: datetime
 ) -> ScimAccount | None:
-    """An account that is linked at the first sign-in. None where the name or address stands against
-    it: then it is made or linked there.
-    """
+    """Create an account to link at the first sign-in; None if the name or email is unavailable."""
     username, address = identities.username_from(row.user_name), address_of(row)
     name = row.attributes.get("displayName") or row.attributes.get("name", {}).get("formatted")
     if name is None or validation.full_name(name) is not None:
@@ -167,7 +176,7 @@ def _make(
 
 
 def address_of(row: ScimUser) -> str | None:
-    """The primary address of somebody, else the first, else a name that is one."""
+    """Return the primary email address, else the first, else a username that is one."""
     found = [each for each in row.attributes.get("emails", ()) if each.get("value")]
     chosen = next((each for each in found if each.get("primary")), found[0] if found else None)
     if chosen is not None:
@@ -175,41 +184,27 @@ def address_of(row: ScimUser) -> str | None:
     return row.user_name if "@" in row.user_name else None
 
 
-def _switch(tx: Transaction, origin: Origin, account: ScimAccount, on: bool, now: datetime) -> None:
-    """Suspend an account or let it in again, the last administrator's too.
-
-    What an administrator did to it since then stays, and so does a suspension by the provider.
-    """
-    user = tx.get(User, account.username)
-    if user is None or on == (account.suspended_at is None):
+def _set_active(
+    tx: Transaction, origin: Origin, account: ScimAccount, on: bool, now: datetime
+) -> None:
+    """Add or lift the SCIM suspension of an account."""
+    if tx.get(User, account.username) is None:
         return
     if on:
-        tx.put(msgspec.structs.replace(account, suspended_at=None))
-        if user.disabled and user.updated_at == account.suspended_at and not _lapsed(tx, user):
-            suspension.switch_on(tx, origin, user, now)
-        return
-    if not user.disabled:
-        user = suspension.switch_off(tx, origin, user, now)
-    elif not _lapsed(tx, user):
-        return  # by an administrator, who alone lifts it
-    tx.put(msgspec.structs.replace(account, suspended_at=user.updated_at))
-
-
-def _lapsed(view: View, user: User) -> bool:
-    """Whether the provider no longer vouches for somebody, and the account is suspended for that."""
-    row = identities.of_user(view, user.username)
-    return row is not None and row.suspended_at == user.updated_at
+        suspension.lift(tx, origin, account.username, suspension_state.SCIM, now)
+    else:
+        suspension.add(tx, origin, account.username, suspension_state.SCIM, now)
 
 
 def accounts(view: View, issuer: str, ids: Iterable[str]) -> list[str]:
-    """The accounts of these people, as far as they have one."""
+    """Return the usernames of the accounts that match these SCIM users."""
     rows = [view.get(ScimUser, id) for id in ids]
     found = [account_of(view, issuer, row) for row in rows if row is not None]
     return [account.username for account in found if account is not None]
 
 
 def account_of(view: View, issuer: str, row: ScimUser) -> ScimAccount | None:
-    """Whose account somebody has."""
+    """Return the account that matches a SCIM user."""
     if row.external_id is None:
         return None
     return view.get(ScimAccount, claim_of(issuer, row.external_id))
@@ -221,23 +216,25 @@ def account_of(view: View, issuer: str, row: ScimUser) -> ScimAccount | None:
 def set_groups(
     tx: Transaction, user: str, username: str, now: datetime, changed: ScimGroup | None = None
 ) -> list[str]:
-    """Give an account what the groups of its SCIM user give; the organizations without a free seat.
+    """Apply the groups of a SCIM user to an account. Returns organizations without a free seat.
 
-    `changed` is how a group will be called.
+    `changed` is a group that is being renamed.
     """
+    return group_roles.apply(tx, username, _group_names(tx, user, changed), group_roles.SCIM, now)
+
+
+def _group_names(view: View, user: str, changed: ScimGroup | None = None) -> tuple[str, ...]:
+    """Return the display name, external ID and ID of each group of a SCIM user."""
     names: list[str | None] = []
-    for row in tx.find(ScimMember, "user", user):
-        group = tx.get(ScimGroup, row.group)
-        if changed is not None and changed.id == row.group:
-            group = changed
+    for row in view.find(ScimMember, "user", user):
+        group = changed if changed and changed.id == row.group else view.get(ScimGroup, row.group)
         if group is not None:
             names += (group.display_name, group.external_id, group.id)
-    known = [name for name in names if name is not None]
-    return group_roles.apply(tx, username, known, group_roles.SCIM, now)
+    return tuple(name.strip() for name in names if name is not None)
 
 
 def put_group(tx: Transaction, row: ScimGroup, now: datetime) -> ScimGroup:
-    """Keep a group; its members are told apart. Raises Outdated."""
+    """Store a group without changing its members. Raises Outdated."""
     before = tx.get(ScimGroup, row.id)
     if (before.version if before else 0) != row.version:
         raise Outdated
@@ -254,10 +251,7 @@ def change_members(
     remove: Iterable[str],
     now: datetime,
 ) -> dict[str, list[str]]:
-    """Let people into a group and out of it, with what that gives them. Raises NotFound, Invalid.
-
-    Returns what `apply_groups` does.
-    """
+    """Add and remove members; returns as `apply_groups` does. Raises NotFound, Invalid."""
     find_group(tx, group)
     changed = []
     for id in add:
@@ -282,9 +276,9 @@ def apply_groups(
     now: datetime,
     changed: ScimGroup | None = None,
 ) -> dict[str, list[str]]:
-    """Give these people what their groups give by now; the organizations without a free seat for each.
+    """Update the roles of SCIM users. Returns the organizations without a free seat, by username.
 
-    `changed` is how a group will be called.
+    `changed` is a group that is being renamed.
     """
     full = {}
     for id in user_ids:
@@ -296,7 +290,7 @@ def apply_groups(
 
 
 def delete_group(tx: Transaction, id: str) -> None:
-    """Forget a group, whose members have left it. Raises NotFound."""
+    """Delete an empty group. Raises NotFound."""
     tx.delete(find_group(tx, id))
 
 
@@ -304,17 +298,24 @@ def delete_group(tx: Transaction, id: str) -> None:
 
 
 def waiting(view: View, issuer: str, claim: str) -> ScimAccount | None:
-    """The account that SCIM made for somebody who has not signed in yet."""
+    """Return the account that SCIM created for a user who has not signed in yet."""
     account = view.get(ScimAccount, claim_of(issuer, claim)) if claim else None
-    if account is None or identities.of_user(view, account.username) is not None:
+    if (
+        account is None
+        or account.unlinked
+        or identities.of_user(view, account.username) is not None
+    ):
         return None
     return account
 
 
 def groups_of(view: View, issuer: str, subject: str, claim: str) -> tuple[str, ...]:
-    """The groups in which the directory knows somebody who signs in, perhaps for the first time."""
-    account = identities.find(view, issuer, subject) or waiting(view, issuer, claim)
-    return group_roles.by_directory(view, account.username) if account else ()
+    """Return the SCIM groups of a user who signs in, whether or not an account matches yet."""
+    person = person_of(view, claim)
+    if person is not None:
+        return _group_names(view, person.id)
+    identity = identities.find(view, issuer, subject)
+    return group_roles.by_directory(view, identity.username) if identity else ()
 
 
 def link(
@@ -326,7 +327,7 @@ def link(
     name: str,
     now: datetime,
 ) -> Identity | None:
-    """Link somebody who signs in for the first time to the account that SCIM made for them."""
+    """Link the account that SCIM created, at the first sign-in."""
     account = waiting(tx, issuer, claim)
     if account is None:
         return None
@@ -334,26 +335,31 @@ def link(
 
 
 def note_claim(tx: Transaction, issuer: str, claim: str, username: str, now: datetime) -> None:
-    """Keep by which claim SCIM knows somebody who signed in, and have the account follow."""
+    """Record the SCIM claim of an account, and apply the state of the matching SCIM user."""
     if not claim:
         return
     wanted, person = claim_of(issuer, claim), person_of(tx, claim)
     before = tx.get(ScimAccount, wanted)
     if before is not None and before.username == username:
+        if before.unlinked:
+            tx.put(msgspec.structs.replace(before, unlinked=False))
         return
-    for former in list(tx.find(ScimAccount, "user", username)):
-        tx.delete(former)
-    if before is not None and identities.of_user(tx, before.username) is None:
-        # SCIM made that account before it was known that this one is theirs
-        _switch(tx, OPERATOR, before, False, now)
+    if person is not None and before is not None:
+        # The SCIM user moves to this account, so nothing would deprovision the previous one.
+        if identities.of_user(tx, before.username) is None:
+            _set_active(tx, OPERATOR, before, False, now)
         group_roles.apply(tx, before.username, (), group_roles.SCIM, now)
     account = ScimAccount(claim=wanted, username=username)
     tx.put(account)
-    if person is not None:
-        _switch(tx, OPERATOR, account, person.is_active, now)
-        set_groups(tx, person.id, username, now)
+    if person is None:
+        return  # Earlier matches remain: a new claim must not take the account away from SCIM.
+    _set_active(tx, OPERATOR, account, person.is_active, now)
+    set_groups(tx, person.id, username, now)
+    for former in list(tx.find(ScimAccount, "user", username)):
+        if former.claim != wanted and not former.unlinked:
+            tx.delete(former)
 
 
 def person_of(view: View, claim: str) -> ScimUser | None:
-    """Whom the directory knows by the claim of somebody who signs in."""
+    """Return the SCIM user whose `externalId` equals the claim."""
     return next(iter(look_up(view, ScimUser, "external", claim)), None) if claim else None

@@ -1,54 +1,68 @@
-"""Suspending an account: nothing of it is let in, and its keys are good again afterwards."""
+"""Account suspension. Each source adds and lifts its own; API keys work again afterwards."""
 
 from __future__ import annotations
 
 from datetime import datetime
 
-import msgspec
-
 from cluster import Transaction
-from hexhub.domain import audit, audit_params, sessions, users
+from hexhub.domain import audit, audit_params, offboarding, sessions, suspension_state, users
 from hexhub.domain.audit import Origin
+from hexhub.domain.suspension_state import ADMINISTRATOR
 from hexhub.errors import Invalid
 from hexhub.schema import Link, User
 
 
 def suspend(tx: Transaction, origin: Origin, username: str, now: datetime) -> User:
-    """Refuse an account and its keys until it is resumed. Raises Invalid for the last administrator."""
+    """Suspend an account as an administrator. Raises Invalid for the last administrator."""
     user = users.find(tx, username)
-    if user.disabled:
+    if ADMINISTRATOR in suspension_state.sources(tx, user):
         raise Invalid({"username": "is disabled or suspended already"})
-    if user.admin and len(users.administrators(tx)) == 1:
+    if user.admin and not user.disabled and len(users.administrators(tx)) == 1:
         raise Invalid({"username": "cannot suspend the last administrator"})
-    return switch_off(tx, origin, user, now)
+    return add(tx, origin, user.username, ADMINISTRATOR, now)
 
 
 def resume(tx: Transaction, origin: Origin, username: str, now: datetime) -> User:
-    """Let an account in again, with the keys that were not revoked."""
-    return switch_on(tx, origin, users.find(tx, username), now)
+    """Lift the administrator's suspension or, if there is none, override the other sources."""
+    user = users.find(tx, username)
+    remaining = suspension_state.after_resume(suspension_state.sources(tx, user))
+    return _change(tx, origin, user, remaining, now)
 
 
-def switch_off(tx: Transaction, origin: Origin, user: User, now: datetime) -> User:
-    """Refuse an account, the last administrator's too: for what the company says of its people.
+def add(tx: Transaction, origin: Origin, username: str, source: str, now: datetime) -> User:
+    """Suspend an account for one source, even that of the last administrator.
 
-    Sessions, their tokens and links end for good: whoever comes back signs in. Keys stay as they
-    are, and are refused because the account is switched off.
+    Sessions, their tokens and one-time links are revoked. API keys are only refused.
     """
-    sessions.end_all(tx, f"user:{user.username}", now)
-    for link in list(tx.find(Link, "user", user.username)):
-        tx.delete(link)
-    return _switch(tx, origin, user, "user.suspend", True, now)
+    user = users.find(tx, username)
+    current = suspension_state.sources(tx, user)
+    if source in current:
+        return user
+    user = _change(tx, origin, user, current | {source}, now)
+    if not current:
+        sessions.end_all(tx, f"user:{user.username}", now)
+        for link in list(tx.find(Link, "user", user.username)):
+            tx.delete(link)
+        offboarding.offboard(tx, origin, user.username, now)
+    return user
 
 
-def switch_on(tx: Transaction, origin: Origin, user: User, now: datetime) -> User:
-    """Let an account in again."""
-    return _switch(tx, origin, user, "user.resume", False, now)
+def lift(tx: Transaction, origin: Origin, username: str, source: str, now: datetime) -> User:
+    """Lift the suspension of one source. Other sources may keep the account suspended."""
+    user = users.find(tx, username)
+    current = suspension_state.sources(tx, user)
+    return _change(tx, origin, user, current - {source}, now) if source in current else user
 
 
-def _switch(
-    tx: Transaction, origin: Origin, user: User, action: str, off: bool, now: datetime
+def _change(
+    tx: Transaction, origin: Origin, user: User, sources: frozenset[str], now: datetime
 ) -> User:
-    changed = msgspec.structs.replace(user, disabled=off, updated_at=now)
-    tx.put(changed)
-    audit.record(tx, origin, action, audit_params.user(changed), now, user=user.username)
+    changed = suspension_state.store(tx, user, sources, now)
+    params = audit_params.user(changed)
+    if changed.disabled == user.disabled:
+        params |= {"disabled": changed.disabled}
+        audit.record(tx, origin, "user.update", params, now, user=user.username)
+    else:
+        action = "user.suspend" if changed.disabled else "user.resume"
+        audit.record(tx, origin, action, params, now, user=user.username)
     return changed

@@ -165,6 +165,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.AuthorizationCode: (OWNED_BY_USER,),
     s.OauthClient: (CONFIGURATION,),
     s.Issuer: (CONFIGURATION,),
+    s.PendingSignUp: (EXPIRES,),
     s.SpentToken: (EXPIRES,),
     # SSO and SCIM
     s.Identity: (OF_USER,),

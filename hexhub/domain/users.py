@@ -14,7 +14,9 @@ from hexhub.domain import (
     expected_members,
     mails,
     memberships,
+    offboarding,
     sessions,
+    suspension_state,
     validation,
 )
 from hexhub.domain.audit import Origin
@@ -158,10 +160,13 @@ def set_admin(tx: Transaction, origin: Origin, username: str, admin: bool, now: 
 def disable(tx: Transaction, origin: Origin, username: str, now: datetime) -> User:
     """Disable an account and end its credentials in the same transaction."""
     user = find(tx, username)
-    if user.admin and len(administrators(tx)) == 1:
+    if user.admin and not user.disabled and len(administrators(tx)) == 1:
         raise Invalid({"username": "cannot disable the last administrator"})
     end_credentials(tx, user.username, now)
-    return _set_disabled(tx, origin, user.username, True, now)
+    sources = suspension_state.sources(tx, user) | {suspension_state.ADMINISTRATOR}
+    user = _set_suspension(tx, origin, user, sources, now)
+    offboarding.offboard(tx, origin, user.username, now)
+    return user
 
 
 def end_credentials(tx: Transaction, username: str, now: datetime) -> None:
@@ -177,18 +182,16 @@ def end_credentials(tx: Transaction, username: str, now: datetime) -> None:
 
 def enable(tx: Transaction, origin: Origin, username: str, now: datetime) -> User:
     """Enable an account again. Keys that were revoked stay so; those of a suspended one work."""
-    return _set_disabled(tx, origin, username, False, now)
+    user = find(tx, username)
+    remaining = suspension_state.after_resume(suspension_state.sources(tx, user))
+    return _set_suspension(tx, origin, user, remaining, now)
 
 
-def _set_disabled(
-    tx: Transaction,
-    origin: Origin,
-    username: str,
-    disabled: bool,
-    now: datetime,
+def _set_suspension(
+    tx: Transaction, origin: Origin, user: User, sources: frozenset[str], now: datetime
 ) -> User:
-    user = _change(tx, username, now, disabled=disabled)
-    params = audit_params.user(user) | {"disabled": disabled}
+    user = suspension_state.store(tx, user, sources, now)
+    params = audit_params.user(user) | {"disabled": user.disabled}
     audit.record(tx, origin, "user.update", params, now, user=user.username)
     return user
 

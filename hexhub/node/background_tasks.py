@@ -56,7 +56,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield retention.task(store, now)
     yield hub.sender.task()
     yield hub.sender.cleanup_task()
-    yield Task("sso_rechecks", partial(rechecks.run, hub.node, hub.provider, hub.root, now), None)
+    yield rechecks.task(store, hub.provider, hub.root, now)
     yield group_roles.task(store, now)
     yield hub.provider.failures.task(hub.node)
     yield from ProjectChecks(hub.node, lambda: hub.lock_check, now).tasks()

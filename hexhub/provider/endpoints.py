@@ -53,12 +53,14 @@ class Endpoints:
         if status == 200:
             return answer
         error = answer.get("error")
-        if error in ("invalid_client", "unauthorized_client") or status == 401:
+        # Some providers send `invalid_grant` with 401, which otherwise means a rejected client.
+        rejected = error in ("invalid_grant", "interaction_required", "login_required")
+        if error in ("invalid_client", "unauthorized_client") or (status == 401 and not rejected):
             raise NotSignedIn(
                 f"{settings.name} does not know this hub any more. Please tell an administrator of the hub.",
                 "the provider refuses HEXHUB_OIDC_CLIENT_ID with HEXHUB_OIDC_CLIENT_SECRET",
             )
-        if error in ("invalid_grant", "interaction_required", "login_required"):
+        if rejected and status < 500:
             raise Lapsed(
                 "This sign-in took too long, or was used already. Start again.",
                 "the provider refuses the code or token (invalid_grant)",

@@ -31,14 +31,15 @@ from hexhub.outbound import Client
 from hexhub.provider.endpoints import Endpoints
 from hexhub.provider.values import (
     Attempt,
+    Lapsed,
     NotSignedIn,
     Person,
     ProviderSettings,
     Renewed,
     Told,
+    Unexplained,
 )
 
-REFRESH_LENGTH_MAX = 8192
 SUBJECT_LENGTH_MAX = 255
 """OpenID Connect Core §2."""
 MAX_AGE_S = 365 * 86400
@@ -141,21 +142,24 @@ class Provider:
         fresh = _refresh_token(answer.get("refresh_token")) or token
         return Renewed(fresh, answer.get("access_token"), answer.get("id_token"))
 
-    async def groups(self, renewed: Renewed, subject: str, *, ask: bool) -> Groups:
-        """The groups of somebody whose refresh token was just renewed; `ask` as for `person`."""
+    async def confirm(self, renewed: Renewed, subject: str, *, ask_groups: bool) -> Person:
+        """Return a user's claims after a refresh. Raises Unexplained, BadToken, IssuerAway."""
         settings = self._settings()
         issuer = self._issuers.get(settings.issuer)
-        try:
-            claims = await self._renewed_claims(issuer, renewed, subject)
-            groups = groups_claim.read(claims, settings.groups_claim)
-            if groups is not None or not (ask or settings.required_group is not None):
-                return groups or UNKNOWN
-            more = await self._endpoints.userinfo(
-                await issuer.discovery(), renewed.access_token, subject
-            )
-        except (BadToken, IssuerAway) as error:
-            return Groups(None, str(error))
-        return self._groups(claims, more)
+        claims = await self._renewed_claims(issuer, renewed, subject)
+        groups = groups_claim.read(claims, settings.groups_claim)
+        needs_groups = groups is None and (ask_groups or settings.required_group is not None)
+        more = None
+        if needs_groups or settings.scim_claim not in claims:
+            found = await issuer.discovery()
+            more = await self._endpoints.userinfo(found, renewed.access_token, subject)
+            if more is None and not claims:
+                # GitLab may refresh the token of a blocked user, but returns no claims.
+                cause = "the provider returned neither an ID token nor userinfo"
+                raise Unexplained(f"{settings.name} did not confirm your account.", cause)
+        if needs_groups:
+            groups = self._groups(claims, more)
+        return _person(settings, {"sub": subject} | (more or {}) | claims, None, groups)
 
     async def _renewed_claims(self, issuer: Issuer, renewed: Renewed, subject: str) -> Claims:
         """Those of the token that comes with a new refresh token from most providers."""
@@ -192,8 +196,13 @@ class Provider:
         )
 
     async def check(self) -> None:
-        """Raise IssuerAway unless the provider answers now."""
-        await self._issuers.get(self._settings().issuer).check()
+        """Raise IssuerAway or NotSignedIn unless users can sign in now."""
+        settings = self._settings()
+        issuer = self._issuers.get(settings.issuer)
+        await issuer.check()
+        # Discovery is often served from a cache. A working token endpoint rejects an unknown token.
+        with contextlib.suppress(Lapsed, Unexplained):
+            await self.refresh("hexhub-availability-check")
 
     def _settings(self) -> ProviderSettings:
         if self.settings is None:
@@ -245,10 +254,10 @@ def _person(
 
 
 def _refresh_token(value: object) -> str | None:
-    return value if isinstance(value, str) and 0 < len(value) <= REFRESH_LENGTH_MAX else None
+    return value if isinstance(value, str) and value else None
 
 
 def _scopes(settings: ProviderSettings, found: Discovery) -> tuple[str, ...]:
     """Those of the settings, and a refresh token where it is needed and offered."""
-    wanted = settings.recheck and "offline_access" in found.scopes
+    wanted = settings.recheck and settings.offline_access and "offline_access" in found.scopes
     return tuple(dict.fromkeys((*settings.scopes, *(("offline_access",) if wanted else ()))))

@@ -40,6 +40,7 @@ class ProviderSettings:
     """How often it is asked whether it still knows somebody; zero: never."""
     grace: timedelta = timedelta(days=3)
     """How long somebody may take to sign in again."""
+    offline_access: bool = True
     groups_claim: str = "groups"
     required_group: str | None = None
     """Nobody gets in without this group."""

@@ -1,144 +1,184 @@
-"""Asks the provider whether it still knows the people who signed in there."""
+"""Periodically asks the SSO provider whether it still recognizes each linked user."""
 
 from __future__ import annotations
 
 import asyncio
 import secrets
-from collections.abc import Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 import structlog
 
-from cluster import ClusterError
-from hexhub.domain import group_roles, identities, rechecks
+from hexhub.derived import table_scans
+from hexhub.domain import encryption, group_roles, identities, provisioning, rechecks, suspension
+from hexhub.domain.audit import OPERATOR
 from hexhub.domain.secret_rotation import REFRESH_TOKEN
-from hexhub.errors import Malformed
+from hexhub.domain.suspension_state import PROVIDER
 from hexhub.formats import sealed
-from hexhub.openid import IssuerAway
-from hexhub.provider import Lapsed, NotSignedIn, Provider, ProviderSettings, Renewed, Unexplained
+from hexhub.openid import BadToken, IssuerAway
+from hexhub.provider import Lapsed, NotSignedIn, Provider, ProviderSettings, Unexplained
 from hexhub.schema import Identity
-from hexhub.tasks import group_roles as giving
+from hexhub.task_runner import Task
+from hexhub.tasks import group_roles as group_sync
 
 if TYPE_CHECKING:
-    from cluster import Node, Store
+    from cluster import Store, Transaction
 
 EVERY_S = 60.0
-NOT_IN_GROUP = "the person is not in the group that HEXHUB_OIDC_REQUIRED_GROUP names"
+USERS_PER_ROUND = 500
+CONSECUTIVE_FAILURES_MAX = 10
+"""Ends a round early, to spare a failing provider. The next round starts with the other users."""
+NOT_IN_GROUP = "the user is not in the group that HEXHUB_OIDC_REQUIRED_GROUP names"
 
 
-def keep(store: Store, root: bytes, token: str) -> bytes:
-    """A refresh token as the tables hold it."""
-    nonce = secrets.token_bytes(12)
+def encrypt_token(store: Store, root: bytes, token: str) -> bytes:
+    """Encrypt a refresh token for storage."""
+    nonce = secrets.token_bytes(sealed.NONCE_SIZE)
     return sealed.wrap(root, REFRESH_TOKEN, token.encode(), nonce, store.schema_number)
 
 
-async def ask_about_all(store: Store, provider: Provider, root: bytes, now: datetime) -> None:
-    """Ask about everybody whose turn it is. Raises IssuerAway or NotSignedIn: then nobody lapses."""
+async def _identities(store: Store, issuer: str) -> AsyncIterator[Identity]:
+    async for rows in table_scans.rows(store, Identity, pause_s=0):
+        for row in rows:
+            if row.issuer == issuer:
+                yield row
+
+
+def _cause(error: Exception) -> str:
+    return error.cause if isinstance(error, NotSignedIn) else str(error)
+
+
+async def check_due_users(store: Store, provider: Provider, root: bytes, now: datetime) -> None:
+    """Re-check the users who are due, longest waiting first. An error affects only its user."""
     settings = provider.settings
     if settings is None or not settings.recheck:
         return
-    with store.view() as view:
-        people = rechecks.due(view, settings.issuer, now - settings.recheck)
-        ask_groups = group_roles.in_use(view)
-    for row in people:
+    due: list[tuple[Identity, str]] = []
+    last_success: datetime | None = None
+    async for row in _identities(store, settings.issuer):
+        if confirmed := rechecks.last_confirmed(row):
+            last_success = max(last_success or confirmed, confirmed)
+        if rechecks.is_due(row, settings.recheck, now):
+            # A token that cannot be decrypted says nothing about its user; `sso_status` lists it.
+            if plain := encryption.decrypt(root, REFRESH_TOKEN, row.refresh_token or b""):
+                due.append((row, plain.decode()))
+            await asyncio.sleep(0)
+    due.sort(key=lambda item: rechecks.last_attempt(item[0]))
+    failures = 0
+    for row, token in due[:USERS_PER_ROUND]:
+        with store.view() as view:
+            if failures >= CONSECUTIVE_FAILURES_MAX or not encryption.is_current(view, root):
+                return
         try:
-            token = sealed.unwrap(root, REFRESH_TOKEN, row.refresh_token or b"").decode()
-            renewed = await provider.refresh(token)
-        except (Lapsed, Malformed):
-            await store.revoke(rechecks.lapsed, row, settings.name, settings.grace, now)
-            continue
-        except Unexplained as error:  # the others still have their turn
-            event = "the provider gave no clear answer about a person"
-            provider.failures.note(error.cause, now, row.username, event=event)
-            continue
-        # First the token: the one before it is good no more.
-        kept = keep(store, root, renewed.refresh_token)
-        known = await store.transact(rechecks.confirmed, row, kept, now)
-        if known is not None:
-            await _take_groups(store, provider, settings, known, renewed, now, ask=ask_groups)
+            await _check_user(store, provider, settings, row, token, root, now)
+            failures, last_success = 0, now
+        except Lapsed:
+            failures = 0
+            await store.revoke(rechecks.reject_token, row, settings.name, settings.grace, now)
+        except (IssuerAway, NotSignedIn, BadToken) as error:
+            failures += not isinstance(error, Unexplained)
+            provider.failures.note(_cause(error), now, row.username, event="SSO re-check failed")
+            if await store.transact(rechecks.record_failure, row, _cause(error), last_success, now):
+                await store.revoke(rechecks.lapse, row, settings.name, settings.grace, now)
 
 
-async def _take_groups(
+async def _check_user(
     store: Store,
     provider: Provider,
     settings: ProviderSettings,
     row: Identity,
-    renewed: Renewed,
+    token: str,
+    root: bytes,
     now: datetime,
-    *,
-    ask: bool,
 ) -> None:
-    """Set again what somebody has by groups, who may have left that without which nobody gets in."""
-    groups = await provider.groups(renewed, row.subject, ask=ask)
+    """Confirm one user, and update the user's SCIM claim and groups."""
+    renewed = await provider.refresh(token)
+    if renewed.refresh_token != token:  # Store it before anything can fail: the old one is spent.
+        encrypted = encrypt_token(store, root, renewed.refresh_token)
+        await store.transact(rechecks.replace_token, row, root, encrypted)
     with store.view() as view:
-        known = group_roles.by_directory(view, row.username)
-    if groups.names is not None and not settings.lets_in(groups, known):
-        event = "a person is not in the required group"
+        ask_groups = group_roles.in_use(view)
+    person = await provider.confirm(renewed, row.subject, ask_groups=ask_groups)
+
+    def confirm(tx: Transaction) -> bool:
+        current = rechecks.confirm(tx, row, now)
+        if current:
+            provisioning.note_claim(tx, row.issuer, person.directory_id, row.username, now)
+        return current
+
+    if not await store.transact(confirm):
+        return
+    with store.view() as view:
+        scim_groups = group_roles.by_directory(view, row.username)
+    if person.groups.names is not None and not settings.lets_in(person.groups, scim_groups):
+        event = "user is not in the required group"
         provider.failures.note(NOT_IN_GROUP, now, row.username, event=event)
-        await left_out(store, settings, row, now)
-    await giving.take(store, provider.failures, row.username, groups, now)
+        await exclude(store, settings, row, now)
+    await group_sync.take(store, provider.failures, row.username, person.groups, now)
 
 
-async def left_out(store: Store, settings: ProviderSettings, row: Identity, now: datetime) -> None:
-    """End what somebody has who lacks the required group, before their groups are set again.
+async def exclude(store: Store, settings: ProviderSettings, row: Identity, now: datetime) -> None:
+    """Handle a user outside the required group. Call it before the user's groups are updated.
 
-    Who was in it has left: the account is suspended at once. Who never was has the time of
-    HEXHUB_OIDC_GRACE, since the setting may be new, or misspelt, and then concerns everybody.
+    A former member is suspended immediately. Other users get the grace period, because a new or
+    misspelled setting would otherwise suspend everyone.
     """
     with store.view() as view:
-        was_in = settings.required_group in group_roles.known(view, row.username)
-    grace = timedelta() if was_in else settings.grace
-    await store.revoke(rechecks.left_out, row, settings.name, grace, now)
+        was_member = settings.required_group in group_roles.known(view, row.username)
+    grace = timedelta() if was_member else settings.grace
+    await store.revoke(rechecks.exclude, row, settings.name, grace, now)
 
 
-async def left_by_directory(
+async def exclude_removed_members(
     store: Store, settings: ProviderSettings, usernames: Iterable[str], now: datetime
 ) -> None:
-    """Suspend those whom the directory took out of the required group, unless the provider says that
-    they are in it.
-    """
-    with store.view() as view:
-        found = [identities.of_user(view, name) for name in usernames]
-        left = [
-            row
-            for row in found
-            if row and settings.required_group not in group_roles.known(view, row.username)
-        ]
-    for row in left:
-        await store.revoke(rechecks.left_out, row, settings.name, timedelta(), now)
+    """Suspend users whom SCIM removed from the required group, unless the provider lists them."""
+
+    def exclude_member(tx: Transaction, username: str) -> None:
+        if settings.required_group in group_roles.known(tx, username):
+            return
+        if row := identities.of_user(tx, username):
+            rechecks.lapse(tx, row, settings.name, timedelta(), now)
+        suspension.add(tx, OPERATOR, username, PROVIDER, now)
+
+    for username in usernames:
+        await store.revoke(exclude_member, username)
 
 
 async def suspend_overdue(store: Store, provider: Provider, now: datetime) -> None:
-    """Suspend who did not come back in time."""
+    """Suspend users whose grace period has expired, unless an outage keeps them from signing in."""
     settings = provider.settings
     if settings is None or not settings.recheck:
         return
-    with store.view() as view:
-        people = rechecks.overdue(view, settings.issuer, now - settings.grace)
-    if people:
-        await provider.check()  # where nobody can sign in, nobody is late
-    for row in people:
-        await store.revoke(rechecks.suspend, row, now)
-        structlog.get_logger().warning("an account is suspended", username=row.username)
-
-
-async def run(node: Node, provider: Provider, root: bytes, now: Callable[[], datetime]) -> None:
-    """Do so for ever, on the leader: a refresh token is good once."""
-    while True:
-        await asyncio.sleep(EVERY_S)
-        if provider.settings is None or not node.leading:
-            continue
+    overdue, responding = [], False
+    async for row in _identities(store, settings.issuer):
+        responding = responding or now in (row.checked_at, row.lapsed_at)
+        if rechecks.is_overdue(row, settings.grace, now):
+            overdue.append(row)
+    if overdue and not responding:
         try:
-            try:
-                await ask_about_all(node.store, provider, root, now())
-                await suspend_overdue(node.store, provider, now())
-            except (IssuerAway, NotSignedIn) as error:
-                cause = error.cause if isinstance(error, NotSignedIn) else str(error)
-                provider.failures.note(
-                    cause, now(), event="the provider cannot be asked about people now"
-                )
-        except ClusterError as error:
-            structlog.get_logger().warning(
-                "the provider is asked about people later", error=str(error)
-            )
+            await provider.check()
+        except (IssuerAway, NotSignedIn) as error:
+            event = "SSO provider is unavailable; suspensions are postponed"
+            provider.failures.note(_cause(error), now, event=event)
+            return
+    for row in overdue:
+        await store.revoke(rechecks.suspend, row, now)
+        structlog.get_logger().warning("account suspended by SSO re-check", username=row.username)
+
+
+async def run_once(store: Store, provider: Provider, root: bytes, now: datetime) -> None:
+    """Run one round. Only the leader may do so, because refresh tokens are single-use."""
+    with store.view() as view:
+        if not encryption.is_current(view, root):
+            return  # Until the restart, no token can be stored and no user can sign in again.
+    await check_due_users(store, provider, root, now)
+    await suspend_overdue(store, provider, now)
+
+
+def task(store: Store, provider: Provider, root: bytes, now: Callable[[], datetime]) -> Task:
+    """Run a round every minute on the leader."""
+    return Task(
+        "sso_rechecks", lambda: run_once(store, provider, root, now()), EVERY_S, leader_only=True
+    )

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+import json
 from datetime import timedelta
 
 import pytest
-from joserfc import jwt
+from joserfc import jws, jwt
 from joserfc.jwk import ECKey, OctKey, OKPKey, RSAKey
+from joserfc.util import urlsafe_b64encode
 
 from hexhub.hub import utc_now
-from hexhub.openid import BadToken, Issuer, IssuerAway
+from hexhub.openid import BadToken, Issuer, IssuerAway, issuer_of
 from hexhub.outbound import Client
 from tests.support.issuer import issuing
 
@@ -148,3 +150,17 @@ async def test_an_issuer_of_another_name_is_not_believed(issuer, clock):
     with pytest.raises(IssuerAway, match="calls itself"):
         await Issuer(issuer.url + "/", client, clock).discovery()
     await client.close()
+
+
+async def test_unknown_header_parameters_are_ignored_unless_critical(issuer, verifier):
+    def sign(**extra):
+        header = {"alg": "RS256", "kid": issuer.key.kid, "vendor": "x" * 2000} | extra
+        payload = issuer.sign(HUB).split(".")[1].encode()
+        message = urlsafe_b64encode(json.dumps(header).encode()) + b"." + payload
+        signature = jws.JWSRegistry().get_alg("RS256").sign(message, issuer.key)
+        return (message + b"." + urlsafe_b64encode(signature)).decode()
+
+    assert await verifier.verify(sign(), HUB)
+    assert issuer_of(sign()) == issuer.url
+    with pytest.raises(BadToken):
+        await verifier.verify(sign(crit=["vendor"]), HUB)

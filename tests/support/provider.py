@@ -40,6 +40,12 @@ class TestProvider(TestIssuer):
         self.odd = []
         """Refresh tokens that are refused for a reason of their own."""
         self.has_userinfo = True
+        self.responses = {}
+        """Status and JSON body for the refresh requests of a subject."""
+        self.token_endpoint_fails = False
+        self.token_length = 32
+        self.owners = {}
+        """The user of each refresh token; `person` for any other."""
         self._codes = {}
 
     def visit(self, address):
@@ -55,20 +61,27 @@ class TestProvider(TestIssuer):
         return f"{asked['redirect_uri']}?{urlencode(sent)}"
 
     def _tokens(self, headers, fields):
+        if self.token_endpoint_fails:
+            return web.Response(status=503)
         kind, _, pair = headers.get("Authorization", "").partition(" ")
         client, _, secret = base64.b64decode(pair).decode().partition(":")
         if (kind, unquote(client), unquote(secret)) != ("Basic", CLIENT, self.secret):
             return web.json_response({"error": "invalid_client"}, status=401)
         if fields.get("grant_type") == "refresh_token":
             self.asked.append("refresh")
+            owner = self.owners.get(fields["refresh_token"], self.person)
+            person = self.person if owner["sub"] == self.person["sub"] else owner
+            if fields["refresh_token"] in self.tokens and person["sub"] in self.responses:
+                status, body = self.responses[person["sub"]]
+                return web.json_response(body, status=status)
             if fields["refresh_token"] in self.odd:
                 return web.json_response({"error": "invalid_scope"}, status=400)
             if fields["refresh_token"] not in self.tokens:
                 return web.json_response({"error": "invalid_grant"}, status=400)
             self.tokens.remove(fields["refresh_token"])
-            answer = {"refresh_token": self._refresh_token(), "access_token": "seen"}
+            answer = {"refresh_token": self._refresh_token(person), "access_token": "seen"}
             if self.renews_id_token:
-                answer["id_token"] = self._id_token({})
+                answer["id_token"] = self._id_token({}, person)
             return web.json_response(answer)
         asked = self._codes.pop(fields.get("code"), None)
         digest = hashlib.sha256(fields.get("code_verifier", "").encode()).digest()
@@ -82,19 +95,20 @@ class TestProvider(TestIssuer):
         said = {"nonce": asked["nonce"]}
         if self.asks_again:
             said["auth_time"] = int(self.now().timestamp())
-        token = self.token or self._id_token(said | self.override)
+        token = self.token or self._id_token(said | self.override, self.person)
         answer = {"id_token": token, "access_token": "seen", "token_type": "Bearer"}
         if "offline_access" in asked["scope"]:
-            answer["refresh_token"] = self._refresh_token()
+            answer["refresh_token"] = self._refresh_token(self.person)
         return web.json_response(answer)
 
-    def _id_token(self, also):
-        said = {name: value for name, value in self.person.items() if name not in self.in_userinfo}
+    def _id_token(self, also, person):
+        said = {name: value for name, value in person.items() if name not in self.in_userinfo}
         return self.sign(CLIENT, now=self.now().timestamp(), **(said | also))
 
-    def _refresh_token(self):
+    def _refresh_token(self, person):
         """A new one; each is good once."""
-        self.tokens.append(secrets.token_hex(16))
+        self.tokens.append(secrets.token_hex(self.token_length // 2))
+        self.owners[self.tokens[-1]] = dict(person)
         return self.tokens[-1]
 
     async def _answer(self, request):

@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-import secrets
+import asyncio
 from collections.abc import AsyncIterator
 
 from aiohttp.web import StreamResponse
 
-from hexhub.backup import secret, write
-from hexhub.domain import secret_rotation
+from cluster import Record
+from hexhub.backup import reencryption, secret, write
+from hexhub.domain import encryption, large_set_ups, secret_rotation
 from hexhub.errors import Invalid
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.schema import Hook, Identity, TwoFactor
 from hexhub.sites.operator.pipeline import OPERATOR, answer, control
 
 routes = Routes(control)
@@ -44,11 +46,62 @@ async def _all(first: bytes, pieces: AsyncIterator[bytes]) -> AsyncIterator[byte
 
 @routes.post("/secret/rotate", allow=OPERATOR)
 async def rotate(call: Call) -> StreamResponse:
-    """Encrypt the stored secrets with `secret`; this node uses the old one until it is restarted."""
-    new = call.body.get("secret")
-    if not isinstance(new, str) or len(new) < SECRET_MIN:
+    """Encrypt the stored secrets with `secret`. Every node must be restarted with it."""
+    hub, new = call.hub, _given_secret(call)
+    with hub.store.view() as view:
+        large_set_ups.require_none(view)
+    count = await reencryption.rotate(hub.store, hub.root, new)
+    return answer({"rewrapped": count, "unreadable": await _unreadable(call, new)})
+
+
+@routes.post("/secret/repair", allow=OPERATOR)
+async def repair(call: Call) -> StreamResponse:
+    """Re-encrypt the values that the earlier root secret `secret` decrypts, and list the rest."""
+    hub, count = call.hub, 0
+    with hub.store.view() as view:
+        encryption.require_current(view, hub.root)
+    if "secret" in call.body:
+        count = await reencryption.repair(hub.store, _given_secret(call), hub.root)
+    return answer({"rewrapped": count, "unreadable": await _unreadable(call, hub.root)})
+
+
+@routes.get("/secret/status", allow=OPERATOR)
+async def secret_status(call: Call) -> StreamResponse:
+    """Report whether this node's root secret is stale, or else which values it cannot decrypt."""
+    with call.hub.store.view() as view:
+        stale = not encryption.is_current(view, call.hub.root)
+    unreadable = None if stale else await _unreadable(call, call.hub.root)
+    return answer({"stale": stale, "unreadable": unreadable})
+
+
+def _given_secret(call: Call) -> bytes:
+    given = call.body.get("secret")
+    if not isinstance(given, str) or len(given) < SECRET_MIN:
         raise Invalid({"secret": f"should be at least {SECRET_MIN} character(s)"})
-    count = await call.hub.store.transact(
-        secret_rotation.rewrap, call.hub.root, new.encode(), lambda: secrets.token_bytes(12)
-    )
-    return answer({"rewrapped": count})
+    return given.encode()
+
+
+async def _unreadable(call: Call, root: bytes) -> list[dict[str, str]]:
+    def read() -> list[dict[str, str]]:
+        with call.hub.store.view() as view:
+            return [_describe(row) for _, row in secret_rotation.unreadable(view, root)]
+
+    return await asyncio.to_thread(read)
+
+
+def _describe(row: Record) -> dict[str, str]:
+    """Name an encrypted value, and how to replace it if its root secret is lost."""
+    match row:
+        case TwoFactor():
+            name, fix = (
+                f"2FA secret of {row.username}",
+                f"hexhub user two-factor-off {row.username}",
+            )
+        case Identity():
+            name, fix = f"SSO refresh token of {row.username}", "ask the user to sign in again"
+        case Hook():
+            name = f"webhook {row.id} of {row.organization or 'the hub'}"
+            fix = "remove the webhook and add it again"
+        case _:
+            name, fix = "staged configuration", "apply the configuration file again"
+    return {"name": name, "fix": fix}

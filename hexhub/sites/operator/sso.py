@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
+
 from aiohttp.web import StreamResponse
 
 from hexhub.domain import group_roles
@@ -10,6 +12,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupMapping
 from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.shared import sso_status
 from hexhub.tasks.group_roles import apply_to_all
 
 routes = Routes(control)
@@ -23,6 +26,12 @@ def _shown(row: GroupMapping) -> dict[str, object]:
         "role": row.role,
         "created_at": row.created_at,
     }
+
+
+@routes.get("/sso/status", allow=OPERATOR)
+async def status(call: Call) -> StreamResponse:
+    """List the users whom re-checks or SCIM would fail to deprovision."""
+    return answer(asdict(await sso_status.load(call.hub)))
 
 
 @routes.get("/sso/groups", allow=OPERATOR)

@@ -28,6 +28,8 @@ from hexhub.sites.scim.tables import Tables
 TRIES = 5
 """How often a change is tried again when somebody else changed the same meanwhile."""
 ONE_MEMBER = re.compile(r'members\[value eq "([^"\\]+)"\]', re.IGNORECASE)
+_STRING = r'"(?:[^"\\]|\\.)*+"?'
+MANAGER_OR_STRING = re.compile(rf"(?<![^\s(])(manager(?:\.value)? eq )?{_STRING}", re.IGNORECASE)
 
 
 def answer(asked: Asked) -> Answer:
@@ -37,7 +39,10 @@ def answer(asked: Asked) -> Answer:
         method=asked.method,
         base_url=f"{asked.hub.url}/scim/v2",
         path=f"/{asked.path}",
-        query=asked.query,
+        query={
+            name: _without_manager(value) if name == "filter" else value
+            for name, value in asked.query.items()
+        },
         headers={"Content-Type": asked.media_type} if asked.media_type else {},
         body=asked.body,
     )
@@ -49,6 +54,11 @@ def answer(asked: Asked) -> Answer:
         found = service.error_response(error)
     body = b"" if found.body is None else msgspec.json.encode(found.body)
     return Answer(int(found.status), found.headers, body)
+
+
+def _without_manager(filter: str) -> str:
+    """Entra ID filters by manager before it sets one. Managers are not stored, so none matches."""
+    return MANAGER_OR_STRING.sub(lambda found: 'id eq ""' if found[1] else found[0], filter)
 
 
 @lru_cache(maxsize=8)

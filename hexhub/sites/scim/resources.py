@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from datetime import datetime
 from typing import Annotated, Any
@@ -33,12 +34,15 @@ from scim2_models import (
     Uniqueness,
 )
 
+from hexhub.formats.control_characters import has_controls
 from hexhub.schema import ScimGroup, ScimUser
 
 RESULTS_MAX = 200
 TEXT_LENGTH_MAX = 255
 ATTRIBUTES_SIZE_MAX = 16 * 1024
 """Bytes that may be said of somebody beside their name."""
+SURROGATE = re.compile("[\ud800-\udfff]")
+"""JSON can hold half of a surrogate pair, which UTF-8 cannot encode."""
 KEPT = ("name", "displayName", "emails")
 
 
@@ -225,7 +229,7 @@ def _text(name: str, value: str | None) -> str | None:
     """One line that fits; an empty one counts as missing."""
     if not value:
         return None
-    if len(value) > TEXT_LENGTH_MAX or not value.isprintable():
+    if len(value) > TEXT_LENGTH_MAX or has_controls(value) or SURROGATE.search(value):
         raise InvalidValueException(
             detail=f"{name} must be one line of at most {TEXT_LENGTH_MAX} characters"
         )

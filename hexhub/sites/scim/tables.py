@@ -225,14 +225,12 @@ class Tables(ScimStorage):
         """Suspend who was in the group without which nobody gets in."""
         hub, row = self._asked.hub, self._do(self._read(provisioning.find_group, group))
         settings = hub.provider.settings
-        if settings is None or settings.required_group not in (
-            row.display_name,
-            row.external_id,
-            row.id,
-        ):
+        if settings is None or settings.required_group is None:
+            return
+        if settings.required_group not in (row.display_name, row.external_id, row.id):
             return
         names = self._do(self._read(provisioning.accounts, self._asked.issuer, ids))
-        self._do(rechecks.left_by_directory(self._store, settings, names, hub.now()))
+        self._do(rechecks.exclude_removed_members(self._store, settings, names, hub.now()))
 
     def _put_user(self, row: ScimUser) -> User:
         asked, put = self._asked, provisioning.put_user

@@ -9,7 +9,7 @@ from datetime import datetime
 import structlog
 
 from cluster import ClusterError, TooLarge, Transaction
-from hexhub.domain import hub_parts, hub_setup, large_set_ups
+from hexhub.domain import encryption, hub_parts, hub_setup, large_set_ups
 from hexhub.domain.audit import Origin
 from hexhub.domain.hub_parts import Parts
 from hexhub.domain.hub_setup import Change, Planned, TooMany
@@ -42,6 +42,7 @@ async def apply(
     wanted, box = await asyncio.to_thread(hub_setup.parts, files, now), Box(hub)
 
     def work(tx: Transaction) -> list[Change]:
+        encryption.require_current(tx, hub.root)
         first(tx)
         if not plan:
             large_set_ups.require_none(tx)
@@ -96,7 +97,9 @@ async def _apply_large(
 ) -> None:
     id, box = hub.new_token(), Box(hub)
     for n, data in enumerate(large_set_ups.pieces(wanted)):
-        await hub.store.transact(large_set_ups.put_down, id, n, box.seal(data), now)
+        await hub.store.transact(
+            encryption.guarded(hub.root, large_set_ups.put_down), id, n, box.seal(data), now
+        )
     user = origin.actor.user
     row = SetUpChange(
         id=id,
@@ -111,7 +114,7 @@ async def _apply_large(
         first(tx)
         large_set_ups.switch_on(tx, row)
 
-    await hub.store.transact_aside(switch_on)
+    await hub.store.transact_aside(encryption.guarded(hub.root, switch_on))
     await _make(hub, row, origin, wanted)
 
 
@@ -121,7 +124,13 @@ async def _make(hub: Hub, row: SetUpChange, origin: Origin, wanted: dict[str, Pa
     try:
         for _ in range(row.changes // large_set_ups.STEP + 2):
             made = await hub.store.transact_aside(
-                large_set_ups.step, row.id, node, origin, wanted, box, hub.now()
+                encryption.guarded(hub.root, large_set_ups.step),
+                row.id,
+                node,
+                origin,
+                wanted,
+                box,
+                hub.now(),
             )
             if len(made) < large_set_ups.STEP:
                 break

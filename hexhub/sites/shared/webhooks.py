@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import secrets
 
-from hexhub.domain import hooks
+from hexhub.domain import encryption, hooks
 from hexhub.domain.audit import Origin
 from hexhub.errors import Invalid
 from hexhub.formats import sealed, webhook
@@ -43,7 +43,7 @@ async def add(
     secret = box.make()
     kept = (box.seal(str(url).encode()), box.seal(secret))
     row = await call.hub.store.transact(
-        hooks.add,
+        encryption.guarded(call.hub.root, hooks.add),
         origin,
         organization,
         url,
@@ -61,7 +61,12 @@ async def new_secret(call: Call, origin: Origin, organization: str, id: str) -> 
     secret = box.make()
     kept = box.seal(secret)
     row = await call.hub.store.transact(
-        hooks.change, origin, organization, id, call.now, secret=kept
+        encryption.guarded(call.hub.root, hooks.change),
+        origin,
+        organization,
+        id,
+        call.now,
+        secret=kept,
     )
     return row, webhook.written(secret)
 

@@ -9,7 +9,7 @@ import segno
 from aiohttp.web import Response, StreamResponse
 from markupsafe import Markup
 
-from hexhub.domain import two_factor
+from hexhub.domain import encryption, two_factor
 from hexhub.errors import TooManyRequests
 from hexhub.formats import one_time_password, sealed
 from hexhub.http import otp
@@ -48,7 +48,9 @@ async def begin(call: Call) -> StreamResponse:
     secret = base64.b32encode(secrets.token_bytes(SECRET_SIZE))
     store, nonce = call.hub.store, secrets.token_bytes(12)
     wrapped = sealed.wrap(call.hub.sealing_key, otp.PURPOSE, secret, nonce, store.schema_number)
-    await store.transact(two_factor.begin, user.username, wrapped, call.now)
+    await store.transact(
+        encryption.guarded(call.hub.root, two_factor.begin), user.username, wrapped, call.now
+    )
     return pages.redirect("/dashboard/security/setup")
 
 

@@ -173,7 +173,7 @@ async def _left_out(
         cause = f"nobody gets in without HEXHUB_OIDC_REQUIRED_GROUP, and {person.groups.why}"
         return _refused(call, begun, said, cause, 403, username=username)
     if identity is not None:
-        await rechecks.left_out(hub.store, settings, identity, call.now)
+        await rechecks.exclude(hub.store, settings, identity, call.now)
         await giving.take(hub.store, hub.provider.failures, username, person.groups, call.now)
     said = (
         f"Your account at {settings.name} is in no group that may use this hub. "

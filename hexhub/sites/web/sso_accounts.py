@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import datetime
 
 from aiohttp.web import Response, StreamResponse
 
 from cluster import Transaction
-from hexhub.domain import group_roles, identities, provisioning, sessions
-from hexhub.domain.groups_claim import Groups
+from hexhub.domain import encryption, identities, provisioning, sessions
 from hexhub.errors import Errors, Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -40,14 +38,14 @@ async def noted(call: Call, person: Person, username: str) -> bool:
     Returns whether the account is open, which it may be again from now on.
     """
     hub, token = call.hub, person.refresh_token
-    kept = rechecks.keep(hub.store, hub.root, token) if token else None
+    kept = rechecks.encrypt_token(hub.store, hub.root, token) if token else None
 
     def note(tx: Transaction) -> bool:
         issuer, subject = person.issuer, person.subject
         provisioning.note_claim(tx, issuer, person.directory_id, username, call.now)
         return identities.note_sign_in(tx, issuer, subject, _name(person), kept, call.now)
 
-    is_open = await hub.store.transact(note)
+    is_open = await hub.store.transact(encryption.guarded(hub.root, note))
     if is_open:
         await giving.take(hub.store, hub.provider.failures, username, person.groups, call.now)
     return is_open
@@ -59,7 +57,7 @@ async def provisioned(call: Call, person: Person) -> Identity | None:
         if provisioning.waiting(view, person.issuer, person.directory_id) is None:
             return None
     return await call.hub.store.transact(
-        provisioning.link,
+        encryption.guarded(call.hub.root, provisioning.link),
         call.origin,
         person.issuer,
         person.subject,
@@ -82,23 +80,17 @@ async def first_time(call: Call, back: str, person: Person) -> StreamResponse:
     """Make the account where nothing stands against it; otherwise ask."""
     newcomer = Newcomer(person, back, call.now)
     if call.session is not None:
-        return _to_be_continued(call, "/login/sso/link", newcomer)
+        return await _continue_at(call, "/login/sso/link", newcomer)
     try:
         username = identities.username_from(person.username)
         return await _create(call, newcomer, username, person.address)
     except Invalid:
-        return _to_be_continued(call, "/login/sso/account", newcomer)
+        return await _continue_at(call, "/login/sso/account", newcomer)
 
 
-def _to_be_continued(call: Call, page: str, newcomer: Newcomer) -> Response:
-    """Have the browser keep who came, with those groups that matter here: a cookie has little room."""
-    person, response = newcomer.person, pages.redirect(page)
-    required = provider_of(call).required_group
-    if person.groups.names is not None:
-        with call.hub.store.view() as view:
-            groups = Groups(group_roles.mapped(view, person.groups.names, required))
-        newcomer = replace(newcomer, person=replace(person, groups=groups))
-    sso_cookie.keep(call, response, newcomer)
+async def _continue_at(call: Call, page: str, newcomer: Newcomer) -> Response:
+    response = pages.redirect(page)
+    await sso_cookie.save_sign_up(call, response, newcomer)
     return response
 
 
@@ -107,7 +99,7 @@ async def _create(call: Call, newcomer: Newcomer, username: str, address: str) -
     hub, person = call.hub, newcomer.person
     proved = person.address_verified and address == person.address
     user = await hub.store.transact(
-        identities.create_account,
+        encryption.guarded(hub.root, identities.create_account),
         call.origin,
         person.issuer,
         person.subject,
@@ -130,7 +122,7 @@ async def _create(call: Call, newcomer: Newcomer, username: str, address: str) -
 async def ask_for_account(call: Call) -> StreamResponse:
     """Whether there is an account already, or what a new one is to be called."""
     provider_of(call)
-    newcomer = sso_cookie.read(call, Newcomer)
+    newcomer = sso_cookie.load_sign_up(call)
     if newcomer is None:
         return pages.redirect("/login")
     if call.session is not None:
@@ -156,7 +148,7 @@ def _account_form(
 async def make_account(call: Call) -> StreamResponse:
     """Make the account under the name that was chosen."""
     provider_of(call)
-    newcomer = sso_cookie.read(call, Newcomer)
+    newcomer = sso_cookie.load_sign_up(call)
     if newcomer is None:
         return login.form(call, "/dashboard", NOT_BEGUN, 400)
     username, address = text(call, "username"), text(call, "email")
@@ -175,7 +167,7 @@ async def make_account(call: Call) -> StreamResponse:
 async def ask_to_link(call: Call) -> StreamResponse:
     """Whether this is the account that the provider's is to open."""
     provider_of(call)
-    newcomer = sso_cookie.read(call, Newcomer)
+    newcomer = sso_cookie.load_sign_up(call)
     if newcomer is None:
         return pages.redirect("/dashboard/sso")
     return _link_form(call, newcomer, None)
@@ -196,13 +188,13 @@ def _link_form(call: Call, newcomer: Newcomer, wrong: str | None, status: int = 
 async def link(call: Call) -> StreamResponse:
     """Let whoever came from the provider sign in to this account from now on."""
     provider_of(call)
-    newcomer, user = sso_cookie.read(call, Newcomer), signed_in(call)[0]
+    newcomer, user = sso_cookie.load_sign_up(call), signed_in(call)[0]
     if newcomer is None:
         return pages.redirect("/dashboard/sso")
     person = newcomer.person
     try:
         await call.hub.store.transact(
-            identities.link,
+            encryption.guarded(call.hub.root, identities.link),
             call.origin,
             user.username,
             person.issuer,
@@ -248,7 +240,10 @@ async def unlink(call: Call) -> StreamResponse:
         return _shown(call, said, 422)
     if user.password_hash is None:
         return _shown(call, "Set a password first, or nobody could sign in any more.", 422)
-    await call.hub.store.revoke(identities.unlink, call.origin, user.username, call.now)
+    try:
+        await call.hub.store.revoke(identities.unlink_own, call.origin, user.username, call.now)
+    except Invalid as error:
+        return _shown(call, str(error.errors["identity"]), 422)
     response = pages.redirect("/login")
     browser_sessions.forget(call, response)
     return response

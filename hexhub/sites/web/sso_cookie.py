@@ -1,6 +1,6 @@
-"""What a browser carries while it is at the provider: encrypted, so that any node reads it.
+"""The state of an SSO sign-in in progress, in an encrypted cookie that every node can read.
 
-Nothing is stored for a sign-in that somebody only began.
+Nothing is stored on the server until the provider has authenticated the user.
 """
 
 from __future__ import annotations
@@ -14,18 +14,17 @@ from typing import TypeVar
 import msgspec
 from aiohttp.web import StreamResponse
 
+from hexhub.domain import encryption, identities
 from hexhub.domain.groups_claim import UNKNOWN
 from hexhub.errors import Malformed
 from hexhub.formats import sealed
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.provider import Attempt, Person
+from hexhub.schema import PendingSignUp
 
 GOOD_FOR = timedelta(minutes=10)
-TOKEN_LENGTH_MAX = 1200
-"""Browsers take cookies of 4 KB. A longer refresh token comes again at the next sign-in."""
-GROUPS_LENGTH_MAX = 600
-"""The same for the names of groups."""
+SIGN_UP = "pending sign-up"
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +48,8 @@ class Newcomer:
     person: Person
     back: str
     at: datetime
+    key: bytes = b""
+    """Decrypts the `PendingSignUp`. Empty in a cookie that release 0.1 issued."""
 
 
 T = TypeVar("T", Begun, Newcomer)
@@ -60,20 +61,36 @@ def _name(hub: Hub) -> str:
 
 def keep(call: Call, response: StreamResponse, value: Begun | Newcomer) -> None:
     """Give it to the browser, in place of what it had."""
-    if isinstance(value, Newcomer):
-        value = replace(value, person=_short(value.person))
     plain, nonce = msgspec.json.encode(value), secrets.token_bytes(12)
     wrapped = sealed.wrap(call.hub.root, _purpose(type(value)), plain, nonce)
     text = base64.urlsafe_b64encode(wrapped).decode()
     _set(call, response, text, int(GOOD_FOR.total_seconds()))
 
 
-def _short(person: Person) -> Person:
-    if len(person.refresh_token or "") > TOKEN_LENGTH_MAX:
-        person = replace(person, refresh_token=None)
-    if len(msgspec.json.encode(person.groups.names)) > GROUPS_LENGTH_MAX:
-        person = replace(person, groups=UNKNOWN)
-    return person
+async def save_sign_up(call: Call, response: StreamResponse, newcomer: Newcomer) -> None:
+    """Store the refresh token and groups on the server, since a cookie holds only 4 KB."""
+    person, key = newcomer.person, secrets.token_bytes(32)
+    nonce = secrets.token_bytes(sealed.NONCE_SIZE)
+    row = PendingSignUp(
+        id=identities.id_of(person.issuer, person.subject),
+        data=sealed.wrap(key, SIGN_UP, msgspec.json.encode(person), nonce),
+        expires_at=newcomer.at + GOOD_FOR,
+    )
+    await call.hub.store.transact(identities.begin_sign_up, row)
+    short = replace(person, refresh_token=None, groups=UNKNOWN)
+    keep(call, response, replace(newcomer, person=short, key=key))
+
+
+def load_sign_up(call: Call) -> Newcomer | None:
+    """Return this browser's pending sign-up, unless it has expired or was completed."""
+    newcomer = read(call, Newcomer)
+    if newcomer is None or not newcomer.key:
+        return newcomer
+    person = newcomer.person
+    with call.hub.store.view() as view:
+        row = view.get(PendingSignUp, identities.id_of(person.issuer, person.subject))
+    plain = encryption.decrypt(newcomer.key, SIGN_UP, row.data) if row else None
+    return replace(newcomer, person=msgspec.json.decode(plain, type=Person)) if plain else None
 
 
 def read(call: Call, kind: type[T]) -> T | None:

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import os
+from dataclasses import replace
 from datetime import timedelta
 
+import msgspec
 import pytest
 
-from hexhub.domain import secret_rotation, users
+from hexhub.domain import identities, secret_rotation, suspension, users
 from hexhub.domain.audit import OPERATOR
-from hexhub.openid import IssuerAway
-from hexhub.provider import NotSignedIn
-from hexhub.schema import Identity, Mail, User
+from hexhub.errors import Invalid
+from hexhub.schema import Identity, Mail, PendingSignUp, User
+from hexhub.sites.shared import sso_status
 from hexhub.tasks import rechecks
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
@@ -53,8 +55,22 @@ async def look(hub, after=timedelta()):
     """What the leader does every minute, some time from now."""
     hub.clock.ahead += after
     now = hub.hub.now()
-    await rechecks.ask_about_all(hub.hub.store, hub.hub.provider, hub.hub.root, now)
-    await rechecks.suspend_overdue(hub.hub.store, hub.hub.provider, now)
+    await rechecks.run_once(hub.hub.store, hub.hub.provider, hub.hub.root, now)
+
+
+async def add_user(hub, acme, name):
+    acme.person = {"sub": name, "preferred_username": name, "email": f"{name}@acme.example"}
+    await sign_in(hub, acme)
+    return await hub.key(name, "api")
+
+
+def lapsed(hub):
+    with hub.hub.store.view() as view:
+        return sorted(row.username for row in view.scan(Identity) if row.lapsed_at)
+
+
+async def unchecked(hub):
+    return {entry.name: entry.reason for entry in (await sso_status.load(hub.hub)).unchecked_users}
 
 
 def only(hub, record):
@@ -113,20 +129,25 @@ async def test_who_returns_in_time_loses_nothing(hub, acme, mara):
     assert await works(mara)
 
 
-async def test_a_provider_that_is_away_or_refuses_the_hub_suspends_nobody(hub, acme, mara):
-    acme.away = True
-    with pytest.raises(IssuerAway):
-        await look(hub, 5 * DAY)
-    acme.away, acme.secret = False, "rotated"
-    with pytest.raises(NotSignedIn, match="does not know this hub"):
-        await look(hub, HOUR)
-    assert only(hub, Identity).lapsed_at is None
-    acme.secret, acme.tokens = providers.SECRET, []
+@pytest.mark.parametrize("fault", ["away", "token_endpoint_fails", "secret"])
+async def test_an_outage_or_a_rejected_client_suspends_no_one(hub, acme, mara, fault):
+    await add_user(hub, acme, "lena")
     await look(hub, HOUR)
-    acme.away = True
-    with pytest.raises(IssuerAway):
-        await look(hub, 5 * DAY)
+    healthy = getattr(acme, fault)
+    setattr(acme, fault, True)
+    for _ in range(5):
+        await look(hub, 2 * DAY)
+    assert lapsed(hub) == []
+    assert list(await unchecked(hub)) == ["lena", "mara"]
+    setattr(acme, fault, healthy)
+    acme.tokens = []
+    await look(hub, HOUR)
+    setattr(acme, fault, True)
+    await look(hub, 5 * DAY)
     assert await works(mara)
+    setattr(acme, fault, healthy)
+    await look(hub, HOUR)
+    assert not await works(mara)
 
 
 async def test_a_sign_in_lifts_nothing_that_an_administrator_did(hub, acme, mara):
@@ -155,7 +176,7 @@ async def test_refresh_tokens_are_wrapped_anew_with_another_root(hub, acme, mara
     await hub.hub.store.transact(secret_rotation.rewrap, hub.hub.root, new, lambda: os.urandom(12))
     hub.clock.ahead += HOUR
     now = hub.hub.now()
-    await rechecks.ask_about_all(hub.hub.store, hub.hub.provider, new, now)
+    await rechecks.check_due_users(hub.hub.store, hub.hub.provider, new, now)
     assert only(hub, Identity).lapsed_at is None
     assert acme.asked.count("refresh") == 1
 
@@ -169,3 +190,89 @@ async def test_one_odd_answer_keeps_nobody_else_from_being_asked_about(hub, acme
         assert acme.asked.count("refresh") == 2
         with hub.hub.store.view() as view:
             assert [row.lapsed_at for row in view.scan(Identity)] == [None, None]
+
+
+@pytest.mark.parametrize(
+    "response",
+    [(500, {}), (400, {"error": "invalid_request"}), (200, {"access_token": "seen"})],
+    ids=["Dex, removed user", "Dex, expired token", "GitLab, no claims"],
+)
+async def test_a_user_cannot_stay_unconfirmed_while_others_are_confirmed(hub, acme, mara, response):
+    lena = await add_user(hub, acme, "lena")
+    acme.responses["1"] = response
+    for _ in range(4):
+        await look(hub, HOUR)
+    assert (lapsed(hub), list(await unchecked(hub))) == ([], ["mara"])
+    await look(hub, DAY)
+    assert lapsed(hub) == ["mara"]
+    await look(hub, 3 * DAY)
+    assert (await works(mara), await works(lena)) == (False, True)
+
+
+async def test_failing_users_do_not_block_the_suspension_of_others(hub, acme, mara, monkeypatch):
+    monkeypatch.setattr(rechecks, "CONSECUTIVE_FAILURES_MAX", 1)
+    lena = await add_user(hub, acme, "lena")
+    acme.responses = {"1": (500, {}), "lena": (401, {"error": "invalid_grant"})}
+    for delay in (HOUR, HOUR, 3 * DAY):
+        await look(hub, delay)
+    assert (await works(mara), await works(lena)) == (True, False)
+
+
+async def test_a_long_refresh_token_survives_choosing_a_username(hub, acme):
+    await hub.user("mara")
+    acme.token_length = 20_000
+    browser, page = await sign_in(hub, acme), "/login/sso/account"
+    assert acme.tokens[0].encode() not in only(hub, PendingSignUp).data
+    await browser.send(page, page, username="quinn", email="quinn@acme.example")
+    await look(hub, HOUR)
+    assert (acme.asked.count("refresh"), await unchecked(hub)) == (1, {})
+    with hub.hub.store.view() as view:
+        assert view.count(PendingSignUp) == 0
+
+
+async def test_a_user_in_the_grace_period_cannot_unlink(hub, acme, mara):
+    acme.tokens = []
+    await look(hub, HOUR)
+    with pytest.raises(Invalid, match="Sign in with SSO again"):
+        await hub.hub.store.transact(identities.unlink_own, OPERATOR, "mara", hub.hub.now())
+
+
+async def test_an_override_lasts_and_is_reported(hub, acme, mara):
+    acme.tokens = []
+    await look(hub, HOUR)
+    await look(hub, 3 * DAY)
+    await hub.hub.store.transact(suspension.resume, OPERATOR, "mara", hub.hub.now())
+    await look(hub, HOUR)
+    assert await works(mara)
+    assert "resumed by an administrator" in (await unchecked(hub))["mara"]
+
+
+async def test_a_token_that_cannot_be_decrypted_suspends_no_one(hub, acme, mara):
+    token = rechecks.encrypt_token(hub.hub.store, os.urandom(32), acme.tokens[0])
+    row = msgspec.structs.replace(only(hub, Identity), refresh_token=token)
+    await hub.hub.store.transact(lambda tx: tx.put(row))
+    await look(hub, HOUR)
+    await look(hub, 4 * DAY)
+    assert await works(mara)
+    assert "another root secret" in (await unchecked(hub))["mara"]
+
+
+async def test_a_stale_root_secret_pauses_rechecks_and_refuses_sign_ins(hub, acme, mara):
+    await hub.hub.store.transact(
+        secret_rotation.rewrap, hub.hub.root, os.urandom(32), lambda: os.urandom(12)
+    )
+    before = only(hub, Identity)
+    await look(hub, HOUR)
+    browser = Browser(hub)
+    page = await browser.get("/login/sso")
+    page = await browser.get(acme.visit(page.location).removeprefix(hub.hub.url))
+    assert page.status == 503
+    assert "SECRET_KEY_BASE" in page.text
+    assert only(hub, Identity) == before
+
+
+async def test_a_user_without_a_refresh_token_is_on_the_admin_page(hub, acme):
+    hub.hub.provider.settings = replace(hub.hub.provider.settings, offline_access=False)
+    browser = await sign_in(hub, acme)
+    await hub.hub.store.transact(users.set_admin, OPERATOR, "mara", True, hub.hub.now())
+    assert "no refresh token is stored" in (await browser.get("/admin/identity")).text

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from hexhub.cli.doctor import administrators
-from hexhub.domain import suspension, users
+from hexhub.domain import suspension
 from hexhub.domain.audit import OPERATOR
 from hexhub.schema import Mail, User
 from hexhub.tasks import unattended
@@ -17,7 +17,7 @@ async def leaves(hub: TestHub, name: str) -> None:
     """Somebody is suspended as by the company, which wins over the last administrator."""
 
     def switch_off(tx):
-        suspension.switch_off(tx, OPERATOR, users.find(tx, name), hub.hub.now())
+        suspension.add(tx, OPERATOR, name, "scim", hub.hub.now())
 
     await hub.hub.store.revoke(switch_off)
 

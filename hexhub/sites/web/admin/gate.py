@@ -32,7 +32,7 @@ SECTIONS = (
             ("/admin/users", "Users"),
             ("/admin/organizations", "Organizations"),
             ("/admin/keys", "Keys"),
-            ("/admin/identity", "Company sign-in"),
+            ("/admin/identity", "Single sign-on"),
         ),
     ),
     (

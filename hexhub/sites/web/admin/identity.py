@@ -18,6 +18,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.provider import ProviderSettings, Told
 from hexhub.schema import Organization, User
+from hexhub.sites.shared import sso_status
 from hexhub.sites.web import form_errors, pages
 from hexhub.sites.web.account import text
 from hexhub.sites.web.admin import gate
@@ -27,6 +28,7 @@ from hexhub.tasks.group_roles import apply_to_all
 routes = Routes(gate.administration)
 
 ADDRESS = "/admin/identity"
+GAPS_SHOWN = 100
 NO_ERRORS: Mapping[str, str] = {}
 
 
@@ -51,7 +53,7 @@ class Meaning:
 @routes.get("/identity", allow=gate.LOOKS)
 async def show(call: Call) -> StreamResponse:
     """The settings in force, what groups give, and the last failures."""
-    return _page(call)
+    return _page(call, gaps=await sso_status.load(call.hub))
 
 
 def _page(call: Call, *, status: int = 200, **values: Any) -> Response:
@@ -67,8 +69,11 @@ def _page(call: Call, *, status: int = 200, **values: Any) -> Response:
         "facts": _facts(call, settings) if settings else (),
         "mappings": mappings,
         "places": [*((name, name) for name in organizations), ("", "this hub")],
-        "roles": ROLES,
+        "roles": ROLES if organizations else ("admin",),
         "failures": failures,
+        "gaps": None,
+        "gaps_shown": GAPS_SHOWN,
+        "redirect_uri": f"{hub.url}/login/sso/callback",
         "errors": NO_ERRORS,
         "told": None,
         "meaning": None,
@@ -92,7 +97,7 @@ def _facts(call: Call, settings: ProviderSettings) -> tuple[tuple[str, str, str]
         ("Missing groups claim", missing, "HEXHUB_OIDC_MISSING_GROUPS"),
         ("SCIM claim", settings.scim_claim, "HEXHUB_OIDC_SCIM_CLAIM"),
         ("Required group", settings.required_group or "none", "HEXHUB_OIDC_REQUIRED_GROUP"),
-        ("Recheck of people", recheck, "HEXHUB_OIDC_RECHECK"),
+        ("Re-check", recheck, "HEXHUB_OIDC_RECHECK"),
         ("Passwords", "accepted" if call.hub.password_sign_in else "refused", "PASSWORD_SIGN_IN"),
         ("Grace period", _span(settings.grace, "none"), "HEXHUB_OIDC_GRACE"),
     )

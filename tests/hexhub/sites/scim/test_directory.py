@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+from datetime import timedelta
+from urllib.parse import quote
+
 import pytest
 
-from hexhub.domain import group_roles, organizations, suspension, users
+from hexhub.domain import group_roles, identities, organizations, suspension, users
 from hexhub.domain.audit import OPERATOR
 from hexhub.schema import Identity, User
+from hexhub.sites.shared import sso_status
+from hexhub.tasks import rechecks
 from tests.hexhub.sites.scim.directory import PATCH, directing
 
 OFF = {"op": "replace", "value": {"active": False}}
@@ -179,3 +185,91 @@ async def test_who_leaves_the_required_group_is_refused_with_every_key(tmp_path)
         # A group that is deleted may come again: that ends no keys.
         await directory.ask("DELETE", f"/Groups/{group}")
         assert await works(keys["lena"])
+
+
+async def test_deletion_suspends_a_user_whom_an_administrator_resumed(directory):
+    hub, id = directory.hub.hub, await directory.add("mara", "1")
+    key = await directory.hub.key("mara", "api")
+    await directory.change(f"/Users/{id}", OFF)
+    await hub.store.transact(suspension.resume, OPERATOR, "mara", hub.now())
+    assert await works(key)
+    await directory.ask("DELETE", f"/Users/{id}")
+    assert not await works(key)
+
+
+@pytest.mark.parametrize("then", ["nothing", "links another identity", "creates another account"])
+async def test_unlinking_sso_does_not_escape_scim(directory, then):
+    hub, id = directory.hub.hub, await directory.add("mara", "1")
+    await directory.sign_in("mara", "1")
+    key = await directory.hub.key("mara", "api")
+    await hub.store.transact(identities.unlink_own, OPERATOR, "mara", hub.now())
+    assert await works(key)
+    browser, page = await directory.sign_in("mara", "1")
+    assert page.location == "/login/sso/account"
+    if then == "links another identity":
+        issuer = directory.acme.url
+        await hub.store.transact(identities.link, OPERATOR, "mara", issuer, "2", "", hub.now())
+        assert (await directory.sign_in("mara", "2"))[1].status == 303
+    elif then == "creates another account":
+        await browser.send(page.location, page.location, username="quinn", email="q@acme.example")
+        assert row(directory, User, "quinn")
+    await directory.change(f"/Users/{id}", OFF)
+    assert not await works(key)
+
+
+async def test_unlinking_sso_does_not_escape_the_required_group(tmp_path):
+    async with directing(tmp_path, hexhub_oidc_required_group="staff") as directory:
+        hub = directory.hub.hub
+        group = await directory.group("staff", await directory.add("mara", "1"))
+        await directory.sign_in("mara", "1")
+        await hub.store.transact(identities.unlink_own, OPERATOR, "mara", hub.now())
+        await directory.change(f"/Groups/{group}", {"op": "remove", "path": "members"})
+        assert row(directory, User, "mara").disabled
+
+
+async def test_leaving_a_group_suspends_no_one_without_a_required_group(directory):
+    id = await directory.add("mara", "1")
+    group = await directory.group("developers", id)
+    await directory.sign_in("mara", "1")
+    remove = {"op": "remove", "path": f'members[value eq "{id}"]'}
+    assert (await directory.change(f"/Groups/{group}", remove)).status == 204
+    assert not row(directory, User, "mara").disabled
+
+
+async def test_a_required_scim_group_lets_a_user_link_an_existing_account(tmp_path):
+    async with directing(tmp_path, hexhub_oidc_required_group="staff") as directory:
+        await directory.hub.user("mara")
+        id = await directory.add("mara", "1")
+        assert (await directory.sign_in("mara", "1"))[1].status == 403
+        await directory.group("staff", id)
+        assert (await directory.sign_in("mara", "1"))[1].location == "/login/sso/account"
+
+
+async def test_a_recheck_matches_an_account_after_the_scim_claim_changed(directory):
+    hub = directory.hub.hub
+    await directory.sign_in("mara", "1", oid="object-1")
+    hub.provider.settings = replace(hub.provider.settings, scim_claim="oid")
+    await directory.add("mara", "object-1", active=False)
+    (unmatched,) = (await sso_status.load(hub)).unmatched_scim_users
+    assert unmatched.name == "mara@acme.example"
+    directory.hub.clock.ahead += timedelta(hours=1)
+    await rechecks.run_once(hub.store, hub.provider, hub.root, hub.now())
+    assert row(directory, User, "mara").suspended_by == ("scim",)
+    assert (await sso_status.load(hub)).unmatched_scim_users == []
+
+
+async def test_group_names_may_contain_any_kind_of_space(directory):
+    for name in ("R\u00a0D", "開発\u3000部"):
+        group = await directory.group(name)
+        assert (await directory.ask("GET", f"/Groups/{group}")).value["displayName"] == name
+
+
+async def test_a_manager_filter_matches_no_user(directory):
+    id = await directory.add("mara", "the manager eq ")
+    for filter, count in (
+        (f'id eq "{id}" and manager eq "2"', 0),
+        (f'manager eq "2" or id eq "{id}"', 1),
+        (f'externalId eq "the manager eq " and id eq "{id}"', 1),
+    ):
+        found = await directory.ask("GET", f"/Users?filter={quote(filter)}&attributes=id")
+        assert (found.status, found.value["totalResults"]) == (200, count)

@@ -149,7 +149,8 @@ async def test_without_a_provider_groups_of_scim_can_be_mapped(tmp_path):
         browser = Browser(hub)
         await browser.sign_in("root", PASSWORD)
         page = await browser.get("/admin/identity")
-        assert "People sign in here only" in page.text
+        assert "SSO is not configured" in page.text
+        assert "/login/sso/callback" in page.text
         page = await browser.submit(page, GROUPS, group="ops", role="admin")
         assert page.status == 303
         assert [row.group for row in rows(hub, GroupMapping)] == ["ops"]

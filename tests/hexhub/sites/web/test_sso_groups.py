@@ -55,7 +55,7 @@ async def sign_in(hub, acme, browser=None):
 async def ask_again(hub):
     """What the leader does every hour."""
     hub.clock.ahead += HOUR
-    await rechecks.ask_about_all(hub.hub.store, hub.hub.provider, hub.hub.root, hub.hub.now())
+    await rechecks.check_due_users(hub.hub.store, hub.hub.provider, hub.hub.root, hub.hub.now())
 
 
 def role(hub, name="mara"):
@@ -278,6 +278,7 @@ async def test_failures_are_known_to_every_node(hub, acme):
 async def test_a_token_renewed_for_somebody_else_gives_nothing(hub, acme):
     await sign_in(hub, acme)
     acme.person = acme.person | {"sub": "2", "groups": []}
+    acme.owners.clear()
     await ask_again(hub)
     assert role(hub) == "write"
     assert "somebody else" in failures(hub)[0].cause

@@ -53,7 +53,7 @@ async def visit(hub):
 async def ask_again(hub):
     """What the leader does from time to time. The provider's own clock stays where it is."""
     hub.clock.ahead += timedelta(minutes=10)
-    ask = partial(rechecks.ask_about_all, hub.hub.store, hub.hub.provider, hub.hub.root)
+    ask = partial(rechecks.check_due_users, hub.hub.store, hub.hub.provider, hub.hub.root)
     await ask(hub.hub.now())
 
 

@@ -1,0 +1,49 @@
+"""Doctor checks for SSO deprovisioning and encrypted values."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from hexhub.cli.checks_here import Finding
+from hexhub.cli.node import Failed, Options
+
+NAMES_SHOWN = 10
+GAPS = {
+    "unchecked_users": ("Users who cannot be re-checked", "ask them to sign in with SSO again"),
+    "unmatched_scim_users": (
+        "SCIM users without a matching account",
+        "check that HEXHUB_OIDC_SCIM_CLAIM names the claim that equals their externalId",
+    ),
+    "detached_accounts": ("Accounts detached from SCIM", "ask them to link SSO, or suspend them"),
+}
+
+
+def _names(rows: list[dict[str, str]]) -> str:
+    names = ", ".join(row["name"] for row in rows[:NAMES_SHOWN])
+    return f"{names} and {len(rows) - NAMES_SHOWN} more" if len(rows) > NAMES_SHOWN else names
+
+
+def deprovisioning(options: Options) -> Iterator[Finding]:
+    """Report users who would retain access after leaving."""
+    try:
+        status = options.ask("GET", "/sso/status")
+    except Failed:
+        return  # The node check reports an unreachable node.
+    for key, (title, advice) in GAPS.items():
+        if status[key]:
+            fix = f"{advice}; for details run `hexhub sso status`"
+            yield Finding("sso", "note", f"{title}: {_names(status[key])}", fix)
+
+
+def encrypted_values(options: Options) -> Iterator[Finding]:
+    """Report a stale root secret, and values that the current one does not decrypt."""
+    try:
+        status = options.ask("GET", "/secret/status")
+    except Failed:
+        return
+    if status["stale"]:
+        fix = "restart every node with the new SECRET_KEY_BASE"
+        yield Finding("encryption", "bad", "this node still uses the previous root secret", fix)
+    elif status["unreadable"]:
+        problem = f"encrypted with another root secret: {_names(status['unreadable'])}"
+        yield Finding("encryption", "bad", problem, "hexhub secret repair")

@@ -1,0 +1,54 @@
+"""Stores which sources suspend an account. The account is active only if there are none."""
+
+from __future__ import annotations
+
+from collections.abc import Set
+from datetime import datetime, timedelta
+
+from msgspec.structs import replace
+
+from cluster import Transaction, View
+from hexhub.schema import Identity, ScimAccount, User
+
+ADMINISTRATOR, SCIM, PROVIDER = "administrator", "scim", "provider"
+
+
+def sources(view: View, user: User) -> frozenset[str]:
+    """Return the sources that suspend the account."""
+    if not user.disabled:
+        return frozenset()
+    # Release 0.1 drops `suspended_by` from rows that it writes. It marks a source with a timestamp
+    # equal to the user's `updated_at`. A suspension of unknown origin needs an administrator.
+    found, name, at = set(user.suspended_by), user.username, user.updated_at
+    if any(row.suspended_at == at for row in view.find(ScimAccount, "user", name)):
+        found.add(SCIM)
+    if any(row.suspended_at == at for row in view.find(Identity, "user", name)):
+        found.add(PROVIDER)
+    return frozenset(found or {ADMINISTRATOR})
+
+
+def after_resume(current: frozenset[str]) -> frozenset[str]:
+    """Return the sources that remain when an administrator resumes or enables the account.
+
+    Lifting their own suspension must not readmit a user who was deprovisioned in the meantime.
+    Without one, the request is a deliberate override of SCIM and the provider.
+    """
+    return current - {ADMINISTRATOR} if ADMINISTRATOR in current else frozenset()
+
+
+def store(tx: Transaction, user: User, active: Set[str], now: datetime) -> User:
+    """Set the sources that suspend the account, and the timestamps that release 0.1 reads."""
+    user = replace(user, disabled=bool(active), suspended_by=tuple(sorted(active)), updated_at=now)
+    tx.put(user)
+    # A timestamp other than `now` keeps an older member from lifting the suspension.
+    earlier = now - timedelta(microseconds=1)
+    marker = earlier if ADMINISTRATOR in active else now
+    for account in list(tx.find(ScimAccount, "user", user.username)):
+        tx.put(replace(account, suspended_at=marker if SCIM in active else None))
+    for identity in list(tx.find(Identity, "user", user.username)):
+        if PROVIDER in active:
+            tx.put(replace(identity, suspended_at=marker))
+        elif identity.suspended_at is not None:
+            # Remains set until the next sign-in, so that the next re-check respects an override.
+            tx.put(replace(identity, suspended_at=earlier))
+    return user

@@ -1,0 +1,24 @@
+"""The deprovisioning report for the administration page and the CLI."""
+
+from __future__ import annotations
+
+import asyncio
+
+from hexhub.domain import sso_status
+from hexhub.domain.sso_status import Status
+from hexhub.hub import Hub
+
+
+async def load(hub: Hub) -> Status:
+    """Build the report off the event loop. It is empty without SSO."""
+    settings = hub.provider.settings
+    if settings is None:
+        return Status([], [], [])
+
+    def read() -> Status:
+        with hub.store.view() as view:
+            return sso_status.status(
+                view, settings.issuer, hub.root, rechecks=bool(settings.recheck)
+            )
+
+    return await asyncio.to_thread(read)

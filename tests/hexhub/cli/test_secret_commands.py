@@ -1,0 +1,88 @@
+"""`hexhub secret rotate` and `repair`, and a node that still runs with the previous secret."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from hexhub.backup import write
+from hexhub.domain import secret_rotation
+from hexhub.domain.encryption import StaleRootSecret
+from hexhub.schema import Hook, Identity, TwoFactor
+from hexhub.tasks import rechecks
+from tests.hexhub.browser import Browser
+from tests.hexhub.cli.commands import operated
+
+OLD, NEW = "o" * 40, "n" * 40
+PASSWORD = "correct horse battery staple"
+
+
+@pytest.fixture
+async def node(tmp_path):
+    (tmp_path / "old").write_text(OLD)
+    (tmp_path / "new").write_text(NEW)
+    async with operated(tmp_path) as running:
+        yield running
+
+
+async def add_identity(hub, name, root, token="token"):
+    row = Identity(
+        id=name,
+        issuer="issuer",
+        subject=name,
+        username=name,
+        refresh_token=rechecks.encrypt_token(hub.store, root, token),
+        created_at=hub.now(),
+        signed_in_at=hub.now(),
+    )
+    await hub.store.transact(lambda tx: tx.put(row))
+
+
+async def rotate(node, file):
+    done = await node("secret", "rotate", "--to-file", str(file), "--yes", "--json")
+    assert done.code == 0, done
+    return json.loads(done.out)
+
+
+async def test_writes_with_a_stale_root_secret_are_refused(node, tmp_path):
+    await node.hub.user("mara", password=PASSWORD)
+    browser = Browser(node.hub)
+    await browser.sign_in("mara", PASSWORD)
+    (tmp_path / "hub.yaml").write_text("organizations: {acme: {members: {mara: admin}}}")
+    await rotate(node, tmp_path / "new")
+    for command in (
+        ("hook", "add", "http://127.0.0.1:9/in"),
+        ("apply", "-f", str(tmp_path / "hub.yaml")),
+        ("secret", "rotate", "--to-file", str(tmp_path / "old"), "--yes"),
+    ):
+        done = await node(*command)
+        assert done.code != 0
+        assert "restart this node with the new SECRET_KEY_BASE" in done.err
+    assert (await browser.send("/dashboard/security", "/dashboard/security/begin")).status == 503
+    with pytest.raises(StaleRootSecret):
+        await anext(write.stream(node.hub.hub.backup_source(), passphrase=PASSWORD))
+    with node.hub.hub.store.view() as view:
+        assert view.count(Hook) == view.count(TwoFactor) == 0
+    assert (await rotate(node, tmp_path / "new"))["rewrapped"] == 0
+
+
+async def test_values_of_an_earlier_generation_are_listed_and_repaired(node, tmp_path):
+    await add_identity(node.hub.hub, "mara", OLD.encode())
+    for arguments in ((), ("--from-file", str(tmp_path / "new"))):
+        done = await node("secret", "repair", *arguments)
+        assert done.code == 1
+        assert "SSO refresh token of mara" in done.out
+    done = await node("secret", "repair", "--from-file", str(tmp_path / "old"))
+    assert (done.code, done.out) == (0, "Re-encrypted 1 value(s).\n")
+
+
+async def test_rotation_spans_transactions_and_skips_unreadable_values(node, tmp_path):
+    hub = node.hub.hub
+    await add_identity(hub, "mara", OLD.encode())
+    for number in range(12):
+        await add_identity(hub, f"user{number}", hub.root, "t" * 100_000)
+    result = await rotate(node, tmp_path / "new")
+    assert (result["rewrapped"], len(result["unreadable"])) == (14, 1)
+    with hub.store.view() as view:
+        assert [row.id for _, row in secret_rotation.unreadable(view, NEW.encode())] == ["mara"]
