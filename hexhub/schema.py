@@ -1076,6 +1076,10 @@ class PublishingRules(Record, kw_only=True):
     approvals: int = 0
     lower_to: int | None = None
     agreed: tuple[str, ...] = ()
+    trusted_only: bool = False
+    """Holds `Package.trusted_only` while the package has no release."""
+    preconfigured: bool = False
+    """Set by the operator before the public package existed, so its first owner inherits it."""
 
 
 @schema.table("staged", key=("repository", "package", "version"))
@@ -1097,6 +1101,10 @@ class StagedRelease(Record, kw_only=True):
     closed_to: tuple[str, ...] = ()
     started_by: str | None = None
     secrets: SecretScan | None = None
+    docs_only: bool = False
+    """The release is published, and only its new docs wait for approval."""
+    docs_uploader: str | None = None
+    docs_provenance: Provenance | None = None
     staged_at: datetime
 
 
@@ -1114,6 +1122,8 @@ class Retention(Record, kw_only=True):
     only: str = "prerelease"
     created_at: datetime
     ran_at: datetime | None = None
+    preconfigured: bool = False
+    """Set by the operator before the public package existed, so its first owner inherits it."""
 
 
 @schema.table("expired_releases", key=("repository", "package", "version"))
