@@ -1,4 +1,4 @@
-"""Commands about old releases that go by themselves."""
+"""Commands for retention policies."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ MANY_S = 600.0
 
 @click.group("retention")
 def retention() -> None:
-    """Old releases that go by themselves, once a week.
+    """Manage retention policies, which delete old releases weekly.
 
-    WHERE is an organization such as acme, or a package such as acme/core. The newest
-    stable release stays, and what other packages need or somebody downloaded lately.
+    WHERE is an organization such as acme, or a package such as acme/core. The latest
+    stable release, required releases and recently downloaded releases are always kept.
     """
 
 
@@ -29,19 +29,25 @@ def _place(where: str) -> tuple[str, dict[str, str]]:
 @as_json
 @click.pass_obj
 def list_all(options: Options, as_json: bool) -> None:
-    """List the rules, and what can still be brought back."""
+    """List retention policies and restorable releases."""
     value = options.ask("GET", "/retention")
     rows = [
-        (_name(row), str(row["keep"]), str(row["keep_days"]), row["only"], _day(row["ran_at"]))
+        (_name(row), "all", "-", "none", "-")
+        if row["only"] == "none"
+        else (_name(row), str(row["keep"]), str(row["keep_days"]), row["only"], _day(row["ran_at"]))
         for row in value["rules"]
     ]
-    text = table(rows, ("WHERE", "KEEP", "DAYS", "ONLY", "LAST RUN")) if rows else "no rules"
+    text = (
+        table(rows, ("WHERE", "KEEP", "DAYS", "ONLY", "LAST RUN"))
+        if rows
+        else "no retention policies"
+    )
     back = [
         (f"{row['repository']}/{row['package']}", row["version"], _day(row["until"]))
         for row in value["restorable"]
     ]
     if back:
-        text += "\n\n" + table(back, ("PACKAGE", "VERSION", "CAN COME BACK UNTIL"))
+        text += "\n\n" + table(back, ("PACKAGE", "VERSION", "RESTORABLE UNTIL"))
     show(value, as_json, text)
 
 
@@ -55,18 +61,18 @@ def _day(moment: str | None) -> str:
 
 @retention.command("set")
 @click.argument("where")
-@click.option("--keep", type=int, default=20, show_default=True, help="The newest that stay.")
+@click.option("--keep", type=int, default=20, show_default=True, help="Newest releases to keep.")
 @click.option(
-    "--keep-days", type=int, default=90, show_default=True, help="Days for which each one stays."
+    "--keep-days", type=int, default=90, show_default=True, help="Days to keep each release."
 )
 @click.option(
     "--only",
     type=click.Choice(["prerelease", "all"]),
     default="prerelease",
     show_default=True,
-    help="Which releases can go.",
+    help="Releases to delete.",
 )
-@click.option("--dry-run", is_flag=True, help="Only show what would go now.")
+@click.option("--dry-run", "--plan", "dry_run", is_flag=True, help="Preview without saving.")
 @as_json
 @click.pass_obj
 def set_rules(
@@ -78,11 +84,11 @@ def set_rules(
     dry_run: bool,
     as_json: bool,
 ) -> None:
-    """Have old releases go: those beyond the newest, once they are old enough."""
+    """Set a retention policy."""
     path, query = _place(where)
     body = {"keep": keep, "keep_days": keep_days, "only": only, "dry_run": dry_run}
     value = options.ask("PUT", path, query=query, body=body, timeout_s=MANY_S)
-    said = "would go" if dry_run else "go at the next run, a day from now at the earliest"
+    said = "would be deleted" if dry_run else "will be deleted at the first run, in one day"
     show(value, as_json, f"{_releases(value['going'])} {said}{_listed(value['going'])}")
 
 
@@ -96,26 +102,62 @@ def _listed(gone: dict[str, list[str]]) -> str:
     return f":\n{table(rows, ('PACKAGE', 'VERSIONS'))}" if rows else ""
 
 
+@retention.command("show")
+@click.argument("where")
+@as_json
+@click.pass_obj
+def show_policy(options: Options, where: str, as_json: bool) -> None:
+    """Show the effective policy, its origin, and the releases it would delete now."""
+    _preview(options, where, as_json)
+
+
+def _preview(options: Options, where: str, as_json: bool) -> None:
+    path, query = _place(where)
+    value = options.ask("GET", path, query=query, timeout_s=MANY_S)
+    going = f"{_releases(value['going'])} would be deleted{_listed(value['going'])}"
+    show(value, as_json, f"{value['effective']['summary']}\n{going}")
+
+
+@retention.command("keep-all")
+@click.argument("name", metavar="R/NAME")
+@as_json
+@click.pass_obj
+def keep_all(options: Options, name: str, as_json: bool) -> None:
+    """Keep all releases of a package, regardless of its organization's policy."""
+    path, query = _place(name)
+    if not query:
+        raise click.UsageError(f"Name a package, or run: hexhub retention remove {name}")
+    value = options.ask("PUT", path, query=query, body={"only": "none"})
+    show(value, as_json, f"All releases of {name} are kept.")
+
+
 @retention.command("remove")
 @click.argument("where")
 @as_json
 @click.pass_obj
 def remove(options: Options, where: str, as_json: bool) -> None:
-    """Keep all releases from now on."""
+    """Remove a policy. A package then uses its organization's policy."""
     path, query = _place(where)
     value = options.ask("DELETE", path, query=query)
-    show(value, as_json, f"all releases of {where} are kept")
+    now = "Package policies still apply."
+    if query:  # A node that was not restarted since an upgrade returns no effective policy.
+        now = value.get("effective", {}).get("summary", "The organization's policy applies.")
+    show(value, as_json, f"Removed the retention policy of {where}. {now}")
 
 
 @retention.command("run")
 @click.argument("where")
+@click.option("--dry-run", "--plan", "dry_run", is_flag=True, help="Preview without deleting.")
 @as_json
 @click.pass_obj
-def run(options: Options, where: str, as_json: bool) -> None:
-    """Take away now what the rules say, without waiting for the weekly run."""
+def run(options: Options, where: str, dry_run: bool, as_json: bool) -> None:
+    """Run a policy now instead of waiting for the weekly run."""
+    if dry_run:
+        _preview(options, where, as_json)
+        return
     path, query = _place(where)
     value = options.ask("POST", f"{path}/run", query=query, timeout_s=MANY_S)
-    text = f"{_releases(value['gone'])} went, and can be brought back for a week"
+    text = f"{_releases(value['gone'])} deleted, restorable for one week"
     show(value, as_json, text + _listed(value["gone"]))
 
 
@@ -125,10 +167,10 @@ def run(options: Options, where: str, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def restore(options: Options, name: str, version: str, as_json: bool) -> None:
-    """Bring a release back that went within the last week."""
+    """Restore a release that retention deleted within the last week."""
     path, query = _place(name)
     value = options.ask("POST", f"{path}/restore", query=query, body={"version": version})
-    show(value, as_json, f"{name} {version} is back")
+    show(value, as_json, f"Restored {name} {version}")
 
 
 COMMANDS = (retention,)

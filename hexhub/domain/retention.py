@@ -1,17 +1,20 @@
-"""Old releases that go by themselves: which, and how they are brought back.
+"""Retention policies: which old releases expire, and how they are restored.
 
-What goes is put aside for a week, out of the registry but with its files; its version stays reserved.
+An expired release leaves the registry but keeps its files for a week. Its version stays reserved.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from itertools import chain, islice
 
 import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain import (
+    advisories,
     audit,
     audit_params,
     mails,
@@ -20,13 +23,15 @@ from hexhub.domain import (
     packages,
     permissions,
     quotas,
+    release_rules,
+    resolver,
     secret_scans,
     use,
 )
 from hexhub.domain.audit import OPERATOR, Origin, Params
-from hexhub.errors import Errors, Invalid, NotFound
+from hexhub.errors import Errors, Invalid, Malformed, NotFound
 from hexhub.formats.spelling import one_of, suggestion
-from hexhub.formats.version import Requirement, Version, is_stable
+from hexhub.formats.version import is_stable, sort_key
 from hexhub.schema import (
     PUBLIC,
     Downloads,
@@ -36,34 +41,47 @@ from hexhub.schema import (
     Release,
     Removed,
     Retention,
+    StagedRelease,
 )
 
 YOUNG = timedelta(days=1)
 RESTORABLE_FOR = timedelta(days=7)
 EVERY = timedelta(days=7)
 FIRST_AFTER = timedelta(days=1)
-"""The time to look at new rules again before they take something away."""
-ONLY = ("prerelease", "all")
+"""Time to review a new policy before it deletes anything."""
+KEEP_ALL = "none"
+ONLY = ("prerelease", "all", KEEP_ALL)
 KEEP_MAX = 10_000
+_UNLIMITED = 10**9
+"""The stored `keep` of a keep-all policy, so that members that do not know KEEP_ALL obey it too."""
 SHOWN = 20
-"""Releases that a mail names."""
+"""Releases listed in an email."""
+PURGE_BATCH = 200
+PURGE_COUNTS_MAX = 2000
+"""Download counts after which a purge transaction takes no further release."""
 
 
 def of(view: View, repository: str, package: str = "") -> Retention | None:
-    """The rules of a repository, or those of a package, which hold in their place."""
+    """Return the policy set on exactly this organization or package."""
     return view.get(Retention, repository, package)
 
 
+def effective(view: View, repository: str, package: str = "") -> Retention | None:
+    """Return the policy in force: the package's own, otherwise its organization's."""
+    return of(view, repository, package) or of(view, repository)
+
+
 def found(view: View, repository: str, package: str = "") -> Retention:
-    """The same. Raises NotFound where there are none."""
+    """Return the policy set on exactly this organization or package. Raises NotFound."""
     row = of(view, repository, package)
     if row is None:
-        raise NotFound(f"no old releases go in {'/'.join(filter(None, (repository, package)))}")
+        name = "/".join(filter(None, (repository, package)))
+        raise NotFound(f"{name} has no retention policy of its own")
     return row
 
 
 def make(repository: str, package: str, given: Mapping[str, object], now: datetime) -> Retention:
-    """Read rules that a person gave. Raises Invalid."""
+    """Validate user input and build a policy. Raises Invalid."""
     known = ("keep", "keep_days", "only")
     wrong: dict[str, str | Errors] = {
         key[:100]: f"is unknown{suggestion(key, known)}" for key in given if key not in known
@@ -77,11 +95,13 @@ def make(repository: str, package: str, given: Mapping[str, object], now: dateti
         wrong["only"] = one_of(ONLY)
     if wrong:
         raise Invalid(wrong)
+    if given.get("only") == KEEP_ALL:
+        return msgspec.structs.replace(row, only=KEEP_ALL, keep=_UNLIMITED, keep_days=KEEP_MAX)
     return msgspec.structs.replace(row, **given)
 
 
 def require(view: View, origin: Origin, repository: str, package: str) -> None:
-    """Check that somebody may say which releases go. Raises NotFound, Forbidden."""
+    """Check that the caller may manage the policy. Raises NotFound, Forbidden."""
     if package:
         if not origin.operator:
             permissions.require_owner(view, origin.actor, repository, package, "full")
@@ -93,25 +113,48 @@ def require(view: View, origin: Origin, repository: str, package: str) -> None:
         organizations.find(view, repository)
 
 
-def put(tx: Transaction, origin: Origin, row: Retention, now: datetime) -> Retention:
-    """Switch rules on, in the place of those that are there."""
-    require(tx, origin, row.repository, row.package)
+def put(
+    tx: Transaction, origin: Origin, row: Retention, now: datetime, *, expected: bool = False
+) -> Retention:
+    """Set a policy. With `expected`, the operator may name a package that is not published yet."""
+    if not (expected and origin.operator and row.package):
+        require(tx, origin, row.repository, row.package)
     tx.put(row)
     _record(tx, origin, "retention.set", row, now)
     return row
 
 
 def remove(tx: Transaction, origin: Origin, repository: str, package: str, now: datetime) -> None:
-    """Have all releases kept. Raises NotFound."""
-    require(tx, origin, repository, package)
+    """Remove a policy. A package then inherits its organization's. Raises NotFound."""
+    if not origin.operator or of(tx, repository, package) is None:
+        require(tx, origin, repository, package)
     row = found(tx, repository, package)
     tx.delete(row)
     _record(tx, origin, "retention.remove", row, now)
 
 
 def shown(row: Retention) -> dict[str, object]:
-    """The rules in the shape in which they are given."""
-    return {"keep": row.keep, "keep_days": row.keep_days, "only": row.only}
+    """Return the policy in the shape that `make` accepts."""
+    return {"keep": min(row.keep, KEEP_MAX), "keep_days": row.keep_days, "only": row.only}
+
+
+def describe(view: View, repository: str, package: str = "") -> dict[str, object]:
+    """Return the effective policy, its origin, and both as a sentence."""
+    row = effective(view, repository, package)
+    if row is None:
+        summary = "No retention policy applies. All releases are kept."
+        return {"rules": None, "origin": None, "summary": summary}
+    source = "Package policy" if row.package else "Organization policy"
+    if package and not row.package:
+        source = f"Inherited from the organization {repository}"
+    kind = "releases" if row.only == "all" else "pre-releases"
+    days = "1 day" if row.keep_days == 1 else f"{row.keep_days} days"
+    effect = f"{kind} older than {days} are deleted weekly, except the newest {row.keep}"
+    return {
+        "rules": shown(row),
+        "origin": "package" if row.package else "organization",
+        "summary": f"{source}: {'all releases are kept' if row.only == KEEP_ALL else effect}.",
+    }
 
 
 def _record(tx: Transaction, origin: Origin, action: str, row: Retention, now: datetime) -> None:
@@ -121,58 +164,123 @@ def _record(tx: Transaction, origin: Origin, action: str, row: Retention, now: d
 
 
 def due(row: Retention, now: datetime) -> bool:
-    """Whether the weekly look at these rules has come."""
+    """Whether the policy's weekly run is due."""
     last = row.ran_at or row.created_at - EVERY + FIRST_AFTER
     return now - last >= EVERY
 
 
-def going(
-    view: View, row: Retention, package: str, wanted: Collection[str], now: datetime
-) -> Iterator[Release]:
-    """The releases of a package that these rules take away, newest first.
+@dataclass(frozen=True, slots=True)
+class _Inputs:
+    """What decides which releases are unneeded. Every change to a release updates `package`."""
 
-    `wanted` are the requirements of other packages on this one.
-    """
-    found = list(view.scan(Release, row.repository, package))
-    concerned = [each for each in found if row.only == "all" or not is_stable(each.version)]
-    concerned.sort(key=lambda each: each.created_at, reverse=True)
+    package: Package | None
+    restrictions: tuple[object, ...]
+    requirements: frozenset[str]
+
+
+@dataclass(frozen=True, slots=True)
+class Selection:
+    """The unneeded versions of a package, which batches reuse while `inputs` are unchanged."""
+
+    inputs: _Inputs
+    versions: frozenset[str]
+
+
+def releases_to_expire(view: View, row: Retention, package: str, now: datetime) -> list[str]:
+    """Return the versions of a package that the policy deletes, newest first."""
+    unneeded = _unneeded(view, row, package, now)
+    return [each.version for each in _unused(view, row.repository, package, unneeded, now)]
+
+
+def _unneeded(view: View, row: Retention, package: str, now: datetime) -> list[Release]:
+    """Return the releases beyond the policy's limits that no dependent would resolve to."""
+    releases = view.scan(Release, row.repository, package)
+    covered = [each for each in releases if row.only == "all" or not is_stable(each.version)]
+    covered.sort(key=lambda each: (each.created_at, sort_key(each.version)), reverse=True)
+    age = max(timedelta(days=row.keep_days), YOUNG)
     old = [
         each
-        for each in concerned[row.keep :]
-        if not each.brought_back
-        and now - each.created_at > max(timedelta(days=row.keep_days), YOUNG)
+        for each in covered[row.keep :]
+        if not each.brought_back and now - each.created_at > age
     ]
     if not old:
-        return
-    needed = _needed(found, wanted)
-    used = use.reasons(view, row.repository, package, old, now.date())
-    for release in old:
-        if release.version not in needed and release.version not in used:
-            yield release
+        return []
+    versions = resolver.for_package(view, row.repository, package, now)
+    needed = versions.needed()
+    try:
+        for requirement in _requirements(view, row.repository, package):
+            needed |= versions.needed(requirement)
+    except Malformed:
+        return []  # An unreadable requirement could refer to any release.
+    return [each for each in old if each.version not in needed]
 
 
-def _needed(releases: Sequence[Release], wanted: Collection[str]) -> set[str]:
-    """The newest stable version, and the newest that each requirement of another package takes."""
-    versions = sorted((Version.parse(each.version) for each in releases), reverse=True)
-    stable = next((version for version in versions if not version.pre), versions[0])
-    found = {str(stable)}
-    for text in wanted:
-        requirement = Requirement.parse(text)
-        fitting = (version for version in versions if requirement.matches(version))
-        newest = next(fitting, None)
-        if newest is not None:
-            found.add(str(newest))
-    return found
+def _unused(
+    view: View, repository: str, package: str, releases: Sequence[Release], now: datetime
+) -> list[Release]:
+    used = use.reasons(view, repository, package, releases, now.date())
+    return [each for each in releases if each.version not in used]
+
+
+def _requirements(view: View, repository: str, package: str) -> frozenset[str]:
+    """Return what published and staged releases of other packages require of this one."""
+    dependents = chain(
+        view.find(Release, "requires", f"{repository}/{package}"),
+        (staged.release for staged in view.scan(StagedRelease)),
+    )
+    return frozenset(
+        each.requirement
+        for release in dependents
+        if (release.repository, release.package) != (repository, package)
+        for each in release.requirements
+        if (each.repository, each.package) == (repository, package)
+    )
+
+
+def _select(
+    view: View, row: Retention, package: str, previous: Selection | None, now: datetime
+) -> Selection:
+    repository = row.repository
+    inputs = _Inputs(
+        view.get(Package, repository, package),
+        (
+            *release_rules.of(view, repository).rules,
+            *advisories.of_package(view, repository, package),
+        ),
+        _requirements(view, repository, package),
+    )
+    if previous is not None and previous.inputs == inputs:
+        return previous
+    return Selection(inputs, frozenset(each.version for each in _unneeded(view, row, package, now)))
+
+
+def _is_same(current: Retention | None, row: Retention) -> bool:
+    return current is not None and msgspec.structs.replace(current, ran_at=row.ran_at) == row
 
 
 def expire(
-    tx: Transaction, row: Retention, package: str, wanted: Collection[str], now: datetime
-) -> list[str]:
-    """Put aside what the rules take away from a package. Returns the versions."""
+    tx: Transaction,
+    row: Retention,
+    package: str,
+    versions: Sequence[str],
+    previous: Selection | None,
+    now: datetime,
+) -> tuple[list[str], Selection | None]:
+    """Expire one batch of previewed versions, except those that became protected since.
+
+    Returns the expired versions, and the `previous` of the next batch.
+    """
     there = tx.get(Package, row.repository, package)
-    if there is None or of(tx, row.repository, row.package) is None:
-        return []
-    gone = list(going(tx, row, package, wanted, now))
+    if there is None or not _is_same(effective(tx, row.repository, package), row):
+        return [], None
+    selection = _select(tx, row, package, previous, now)
+    unneeded = [
+        release
+        for version in versions
+        if version in selection.versions
+        and (release := tx.get(Release, row.repository, package, version))
+    ]
+    gone = _unused(tx, row.repository, package, unneeded, now)
     for release in gone:
         tx.delete(release)
         quotas.charge(tx, row.repository, size=-release.size)
@@ -188,15 +296,23 @@ def expire(
         params = audit_params.release(there, release)
         audit.record(tx, OPERATOR, "release.expire", params, now, package=there)
     if gone:
-        tx.put(packages.touched(there, now))
-    return [release.version for release in gone]
+        there = packages.touched(there, now)
+        tx.put(there)
+    inputs = replace(selection.inputs, package=there)
+    return [release.version for release in gone], replace(selection, inputs=inputs)
 
 
-def ran(tx: Transaction, row: Retention, gone: Mapping[str, Sequence[str]], now: datetime) -> None:
-    """Note that the weekly look is done, and tell whose releases went (versions by package)."""
-    there = of(tx, row.repository, row.package)
-    if there is not None:
-        tx.put(msgspec.structs.replace(there, ran_at=now))
+def ran(
+    tx: Transaction,
+    row: Retention,
+    gone: Mapping[str, Sequence[str]],
+    now: datetime,
+    *,
+    complete: bool = True,
+) -> None:
+    """Email the expired versions. An incomplete run stays due."""
+    if complete and _is_same(of(tx, row.repository, row.package), row):
+        tx.put(msgspec.structs.replace(row, ran_at=now))
     names = [f"{package} {version}" for package, versions in gone.items() for version in versions]
     if not names:
         return
@@ -214,9 +330,12 @@ def ran(tx: Transaction, row: Retention, gone: Mapping[str, Sequence[str]], now:
     mails.queue_for_users(tx, people, "releases_expired", values, now)
 
 
-def restorable(view: View, repository: str, package: str = "") -> list[ExpiredRelease]:
-    """What can still be brought back."""
-    return list(view.scan(ExpiredRelease, repository, *([package] if package else [])))
+def restorable(
+    view: View, repository: str, package: str = "", *, limit: int | None = None
+) -> list[ExpiredRelease]:
+    """Return the expired releases that can still be restored."""
+    rows = view.scan(ExpiredRelease, repository, *([package] if package else []))
+    return list(islice(rows, limit))
 
 
 def restore(
@@ -241,10 +360,15 @@ def restore(
 
 
 def forget_old(tx: Transaction, now: datetime) -> int:
-    """Remove for good what nobody brought back in a week. Returns how much that was."""
-    old = [row for row in tx.scan(ExpiredRelease) if now - row.expired_at > RESTORABLE_FOR]
-    for row in old:
+    """Purge one batch of releases that were not restored in time. Call until it returns 0."""
+    old = (row for row in tx.scan(ExpiredRelease) if now - row.expired_at > RESTORABLE_FOR)
+    purged = counts = 0
+    for row in list(islice(old, PURGE_BATCH)):
+        if counts > PURGE_COUNTS_MAX:
+            break
+        purged += 1
         for counted in list(tx.scan(Downloads, row.repository, row.package, row.version)):
+            counts += 1
             tx.delete(counted)
         secret_scans.forget(tx, row.release)
         tx.delete(row)
@@ -258,4 +382,4 @@ def forget_old(tx: Transaction, now: datetime) -> int:
                 removed_at=now,
             )
         )
-    return len(old)
+    return purged

@@ -7,7 +7,7 @@ from datetime import date, timedelta
 
 from cluster import View
 from hexhub.domain import projects
-from hexhub.schema import Downloads, Release
+from hexhub.schema import PUBLIC, Downloads, Release
 
 LATELY = timedelta(days=90)
 
@@ -19,6 +19,8 @@ def reasons(
     found = {
         row.version: f"it is in the lock file of {lock.organization}/{lock.project}"
         for lock, row in projects.users_of(view, repository, package)
+        # A lock file cannot pin a private release that its uploader has no access to.
+        if repository in (PUBLIC, lock.organization, *lock.sees)
     }
     for release in releases:
         counted = view.scan(Downloads, repository, package, release.version, reverse=True)

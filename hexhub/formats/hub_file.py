@@ -35,7 +35,7 @@ def _one_of(*words: str) -> msgspec.Meta:
 
 Role = Annotated[str, _one_of("read", "write", "admin")]
 HookFormat = Annotated[str, _one_of("json", "slack", "teams", "discord")]
-Releases = Annotated[str, _one_of("prerelease", "all")]
+Releases = Annotated[str, _one_of("prerelease", "all", "none")]
 SecretScan = Annotated[str, _one_of("warn", "block", "off")]
 IssuerKind = Annotated[str, _one_of("github", "gitlab", "forgejo", "generic")]
 Level = Annotated[str, _one_of("warn", "fatal")]

@@ -13,7 +13,7 @@ from hexhub.domain import hub_parts, hub_setup, permissions
 from hexhub.errors import Invalid, Malformed, Outdated
 from hexhub.formats import hub_file, text_file
 from hexhub.formats.hub_file import HubFile
-from hexhub.http import bodies, otp, responses
+from hexhub.http import bodies, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.response_cache.cache import listed
 from hexhub.http.routes import Routes
@@ -23,7 +23,6 @@ from hexhub.sites.shared.hub_setup import apply, exported
 
 routes = Routes(api)
 SIZE_MAX = 2_000_000
-TRUTHS = {"true": True, "1": True, "": True, "false": False, "0": False}
 
 
 @routes.get("/admin/configuration", allow=access.SET_UP)
@@ -37,18 +36,21 @@ async def show(call: Call) -> StreamResponse:
 
 
 @routes.put("/admin/configuration", allow=access.SET_UP)
+@parameters.supports_dry_run
 async def put(call: Call) -> StreamResponse:
-    """Apply a file; with `plan` only tell what would change."""
+    """Apply a file; with `plan` or `dry_run` only preview the changes."""
     permissions.require_set_up(call.actor)
     otp.check_write(call)
+    parameters.reject_near_misses(call, "prune")
+    prune, plan = parameters.flag(call, "prune"), parameters.dry_run(call)
     file = await asyncio.to_thread(_file, await bodies.whole(call, SIZE_MAX))
     changes, version = await apply(
         call.hub,
         replace(call.origin, operator=True),
         [file],
         call.now,
-        prune=_is_asked(call, "prune"),
-        plan=_is_asked(call, "plan"),
+        prune=prune,
+        plan=plan,
         first=partial(_require_unchanged, call.request.headers.get("If-Match", "")),
     )
     response = responses.plain(call, {"changes": list(map(hub_setup.shown, changes))})
@@ -67,11 +69,3 @@ def _file(data: bytes) -> HubFile:
         return hub_file.read(text_file.decode(data), secrets=True)
     except Malformed as error:
         raise Invalid({"file": str(error)}) from None
-
-
-def _is_asked(call: Call, name: str) -> bool:
-    """A switch in the query. What is neither yes nor no must not change anything by mistake."""
-    value = TRUTHS.get(call.query.get(name, "false").lower())
-    if value is None:
-        raise Invalid({name: "must be true or false"})
-    return value

@@ -1,13 +1,15 @@
-"""Which old releases go by themselves, and bringing them back."""
+"""Retention policies, and restoring expired releases."""
 
 from __future__ import annotations
+
+import asyncio
 
 from aiohttp.web import StreamResponse
 
 from hexhub.domain import permissions, retention
 from hexhub.domain.audit import Origin
 from hexhub.errors import NotFound
-from hexhub.http import responses
+from hexhub.http import parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
@@ -17,8 +19,8 @@ from hexhub.tasks import retention as job
 
 routes = Routes(api)
 
-ANSWERED = ("_format", "_method", "dry_run")
-"""What stands in a body beside the rules."""
+ANSWERED = ("_format", "_method", *parameters.DRY_RUN)
+"""Body fields that are not part of the policy."""
 OF_ORGANIZATION = "/orgs/{organization}/retention"
 OF_PACKAGE = "/packages/{name}/retention"
 
@@ -40,48 +42,51 @@ def _require(call: Call) -> None:
 @routes.get(OF_PACKAGE, allow=access.FULL_OWNER)
 @routes.get("/repos/{repository}" + OF_PACKAGE, allow=access.FULL_OWNER)
 async def show(call: Call) -> StreamResponse:
-    """The rules, and what can still be brought back."""
+    """Return the policy set here, the effective policy and the restorable releases."""
     _require(call)
-    where, name = _place(call)
-    with call.hub.store.view() as view:
-        row = retention.of(view, where, name)
-        back = retention.restorable(view, where, name)
-    return responses.resource(
-        call,
-        {
-            "rules": retention.shown(row) if row is not None else None,
-            "restorable": [
-                {
-                    "package": each.package,
-                    "version": each.version,
-                    "until": each.expired_at + retention.RESTORABLE_FOR,
-                }
-                for each in back
-            ],
-        },
-    )
+
+    def read() -> dict[str, object]:
+        with call.hub.store.view() as view:
+            row = retention.of(view, *_place(call))
+            return {
+                "rules": retention.shown(row) if row is not None else None,
+                "effective": retention.describe(view, *_place(call)),
+                "restorable": [
+                    {
+                        "package": each.package,
+                        "version": each.version,
+                        "until": each.expired_at + retention.RESTORABLE_FOR,
+                    }
+                    for each in retention.restorable(view, *_place(call))
+                ],
+            }
+
+    return responses.resource(call, await asyncio.to_thread(read))
 
 
 @routes.put(OF_ORGANIZATION, allow=access.ORGANIZATION_ADMIN)
 @routes.put(OF_PACKAGE, allow=access.FULL_OWNER)
 @routes.put("/repos/{repository}" + OF_PACKAGE, allow=access.FULL_OWNER)
+@parameters.supports_dry_run
 async def put(call: Call) -> StreamResponse:
-    """Set the rules; with `dry_run` only tell what would go."""
+    """Set the policy, or with `dry_run` only preview it."""
     _require(call)
-    store = call.hub.store
+    store, dry_run = call.hub.store, parameters.dry_run(call)
     given = {str(key): value for key, value in call.body.items() if key not in ANSWERED}
     row = retention.make(*_place(call), given, call.now)
     going = await job.preview(store, row, call.now)
-    if call.parameter("dry_run") not in (True, "true"):
+    if not dry_run:
         await store.transact(retention.put, call.origin, row, call.now)
-    return responses.resource(call, {"rules": retention.shown(row), "going": going})
+    return responses.resource(
+        call, {"rules": retention.shown(row), "going": going, "dry_run": dry_run}
+    )
 
 
 @routes.delete(OF_ORGANIZATION, allow=access.ORGANIZATION_ADMIN)
 @routes.delete(OF_PACKAGE, allow=access.FULL_OWNER)
 @routes.delete("/repos/{repository}" + OF_PACKAGE, allow=access.FULL_OWNER)
 async def remove(call: Call) -> StreamResponse:
-    """Have every release kept."""
+    """Remove the policy. A package then inherits its organization's."""
     _require(call)
     await call.hub.store.transact(retention.remove, call.origin, *_place(call), call.now)
     return responses.empty()

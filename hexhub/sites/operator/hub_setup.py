@@ -7,6 +7,7 @@ from aiohttp.web import StreamResponse
 from hexhub.domain import hub_parts, hub_setup
 from hexhub.domain.audit import OPERATOR as BY_OPERATOR
 from hexhub.errors import Invalid
+from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import OPERATOR, answer, control
@@ -24,7 +25,7 @@ async def export(call: Call) -> StreamResponse:
 @routes.put("/setup", allow=OPERATOR)
 async def apply(call: Call) -> StreamResponse:
     """Apply `files`, or with `plan` only say what would change."""
-    given, body = call.body.get("files"), call.body
+    given = call.body.get("files")
     if not isinstance(given, list):
         raise Invalid({"files": "must be a list"})
     changes, _ = await apply_files(
@@ -32,8 +33,8 @@ async def apply(call: Call) -> StreamResponse:
         BY_OPERATOR,
         map(hub_parts.typed, given),
         call.now,
-        prune=body.get("prune") is True,
-        plan=body.get("plan") is True,
+        prune=parameters.flag(call, "prune"),
+        plan=parameters.dry_run(call),
     )
     return answer(list(map(hub_setup.shown, changes)))
 

@@ -1,11 +1,15 @@
-"""The operator's routes for old releases that go by themselves."""
+"""The operator's routes for retention policies."""
 
 from __future__ import annotations
 
+import asyncio
+
+import msgspec
 from aiohttp.web import StreamResponse
 
 from hexhub.domain import retention
 from hexhub.domain.audit import OPERATOR as BY_OPERATOR
+from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import ExpiredRelease, Retention
@@ -22,7 +26,11 @@ def _place(call: Call) -> tuple[str, str]:
 
 @routes.get("/retention", allow=OPERATOR)
 async def index(call: Call) -> StreamResponse:
-    """Every rule, and what can still be brought back."""
+    """List every policy and every restorable release."""
+    return await asyncio.to_thread(_index, call)
+
+
+def _index(call: Call) -> StreamResponse:
     with call.hub.store.view() as view:
         rules = list(view.scan(Retention))
         back = list(view.scan(ExpiredRelease))
@@ -46,11 +54,25 @@ async def index(call: Call) -> StreamResponse:
     )
 
 
+@routes.get("/retention/{repository}", allow=OPERATOR)
+async def show(call: Call) -> StreamResponse:
+    """Return the effective policy and the versions that it would delete now."""
+    store, (repository, package) = call.hub.store, _place(call)
+    with store.view() as view:
+        retention.require(view, BY_OPERATOR, repository, package)
+        row = retention.effective(view, repository, package)
+        effective = retention.describe(view, repository, package)
+    going = {}
+    if row is not None:
+        going = await job.preview(store, msgspec.structs.replace(row, package=package), call.now)
+    return answer({"effective": effective, "going": going})
+
+
 @routes.put("/retention/{repository}", allow=OPERATOR)
 async def put(call: Call) -> StreamResponse:
-    """Set the rules; with `dry_run` only tell what would go."""
-    store, given = call.hub.store, dict(call.body)
-    dry_run = given.pop("dry_run", False)
+    """Set the policy, or with `dry_run` only preview it."""
+    store, dry_run = call.hub.store, parameters.dry_run(call)
+    given = {key: value for key, value in call.body.items() if key not in parameters.DRY_RUN}
     row = retention.make(*_place(call), given, call.now)
     with store.view() as view:
         retention.require(view, BY_OPERATOR, *_place(call))
@@ -62,15 +84,17 @@ async def put(call: Call) -> StreamResponse:
 
 @routes.delete("/retention/{repository}", allow=OPERATOR)
 async def remove(call: Call) -> StreamResponse:
-    """Have every release kept."""
+    """Remove the policy, and return the one that applies instead."""
     where = _place(call)
     await call.hub.store.transact(retention.remove, BY_OPERATOR, *where, call.now)
-    return answer({"repository": where[0], "package": where[1] or None})
+    with call.hub.store.view() as view:
+        effective = retention.describe(view, *where)
+    return answer({"repository": where[0], "package": where[1] or None, "effective": effective})
 
 
 @routes.post("/retention/{repository}/run", allow=OPERATOR)
 async def run(call: Call) -> StreamResponse:
-    """Take away now what the rules say."""
+    """Run the policy now."""
     store, where = call.hub.store, _place(call)
     with store.view() as view:
         row = retention.found(view, *where)

@@ -1,4 +1,4 @@
-"""The form for old releases that go by themselves, of an organization or a package."""
+"""The retention policy form of an organization or a package."""
 
 from __future__ import annotations
 
@@ -8,18 +8,31 @@ from cluster import View
 from hexhub.domain import retention
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
+from hexhub.schema import PUBLIC
 from hexhub.sites.web import form_errors
 from hexhub.sites.web.account import text
 from hexhub.tasks import retention as job
 
 ONLY = (("prerelease", "Pre-releases only, such as 1.2.0-dev.7"), ("all", "All releases"))
+RESTORABLE_SHOWN = 200
 
 
 def values(view: View, repository: str, package: str = "") -> dict[str, Any]:
-    """What the part of the page needs."""
+    """Return the template values of the retention section."""
+    policy = retention.effective(view, repository, package)
+    deletes = policy is not None and policy.only != retention.KEEP_ALL
+    inherits = bool(package) and repository != PUBLIC
+    restorable = retention.restorable(view, repository, package, limit=RESTORABLE_SHOWN + 1)
     return {
-        "retention": retention.of(view, repository, package),
-        "restorable": retention.restorable(view, repository, package),
+        "retention": retention.describe(view, repository, package)
+        | {
+            "fields": policy if deletes else None,
+            "is_package": bool(package),
+            "can_inherit": inherits and policy is not None and bool(policy.package),
+            "can_keep_all": deletes or (inherits and policy is None),
+            "more_restorable": len(restorable) > RESTORABLE_SHOWN,
+        },
+        "restorable": restorable[:RESTORABLE_SHOWN],
         "restorable_for": retention.RESTORABLE_FOR,
         "only_of": ONLY,
         "going": None,
@@ -28,23 +41,29 @@ def values(view: View, repository: str, package: str = "") -> dict[str, Any]:
 
 
 async def send(call: Call, repository: str, package: str = "") -> dict[str, Any] | None:
-    """Do what the form asks: save, remove, or only show what would go.
-
-    Returns what the page shows then, None when there is nothing to show.
-    """
+    """Handle the form. Returns template values for a preview or errors, None after a change."""
     store, act = call.hub.store, text(call, "act")
-    if act == "remove":
+    # Pages served by the previous release send `remove` from a button labeled "Keep all".
+    if package and act in ("keep_all", "remove"):
+        row = retention.make(repository, package, {"only": retention.KEEP_ALL}, call.now)
+        await store.transact(retention.put, call.origin, row, call.now)
+        return None
+    if act in ("inherit", "remove"):
         await store.transact(retention.remove, call.origin, repository, package, call.now)
         return None
     with store.view() as view:
         retention.require(view, call.origin, repository, package)
+        saved = values(view, repository, package)["retention"]
     given = {name: _number(text(call, name)) for name in ("keep", "keep_days")}
     try:
         row = retention.make(repository, package, given | {"only": text(call, "only")}, call.now)
     except Invalid as error:
         return {"retention_errors": form_errors.sentences(error.errors)}
-    if act == "preview":
-        return {"retention": row, "going": await job.preview(store, row, call.now)}
+    if act != "save":
+        return {
+            "retention": saved | {"fields": row},
+            "going": await job.preview(store, row, call.now),
+        }
     await store.transact(retention.put, call.origin, row, call.now)
     return None
 
@@ -54,7 +73,7 @@ def _number(typed: str) -> object:
 
 
 async def restore(call: Call, repository: str, package: str) -> None:
-    """Bring a release back."""
+    """Restore an expired release."""
     await call.hub.store.transact(
         retention.restore, call.origin, repository, package, text(call, "version"), call.now
     )

@@ -71,7 +71,7 @@ async def test_a_wrong_file_is_refused(pipeline: Person, data: bytes, said: str)
 
 
 async def test_what_is_neither_yes_nor_no_changes_nothing(pipeline: Person) -> None:
-    assert (await pipeline.put(f"{PATH}?plan=maybe", data=b"rules: [deny oak]")).status == 422
+    assert (await pipeline.put(f"{PATH}?plan=maybe", data=b"rules: [deny oak]")).status == 400
     assert (await pipeline.get(PATH)).value == {}
 
 

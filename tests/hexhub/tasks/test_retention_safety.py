@@ -1,0 +1,199 @@
+"""Retention deletes exactly what it previewed, and never a release that a dependent resolves to."""
+
+import random
+from datetime import timedelta
+
+import pytest
+from msgspec.structs import replace
+
+from cluster import Conflict
+from hexhub.domain import mails, release_rules, resolver, retention
+from hexhub.domain.audit import OPERATOR
+from hexhub.formats.version import Version, latest
+from hexhub.schema import ExpiredRelease, Package, Release, Requirement, Retirement, StagedRelease
+from hexhub.tasks import retention as job
+from tests.hexhub.browser import Browser
+from tests.hexhub.packages import package
+from tests.hexhub.tasks.test_retention import rules
+
+PASSWORD = "a good password"
+RETIRED = Retirement(reason="security")
+
+
+class Acme:
+    """Writes year-old releases of the organization directly to the store."""
+
+    def __init__(self, hub, admin):
+        self.hub, self.store, self.admin = hub, hub.hub.store, admin
+        with self.store.view() as view:
+            self.package = view.get(Package, "acme", "seed")
+            self.template = view.get(Release, "acme", "seed", "1.0.0")
+        self.time = hub.hub.now() - timedelta(days=365)
+
+    def release(self, name, version, needs=None, **fields):
+        self.time += timedelta(seconds=1)
+        requirements = tuple(
+            Requirement(repository="acme", package=other, app=other, requirement=text)
+            for other, text in (needs or {}).items()
+        )
+        fields |= {"created_at": self.time, "requirements": requirements}
+        return replace(self.template, package=name, version=version, **fields)
+
+    async def add(self, name, versions, needs=None, **fields):
+        rows = [self.release(name, version, needs, **fields) for version in versions]
+        rows.append(replace(self.package, name=name, updated_at=self.time))
+        for start in range(0, len(rows), 50):
+            await self.write(rows[start : start + 50])
+
+    async def write(self, rows):
+        await self.store.transact(lambda tx: [tx.put(row) for row in rows])
+
+    async def deny(self, text):
+        rule = release_rules.read(f"deny {text}", self.hub.hub.now(), "acme")
+        await self.store.transact(release_rules.add, OPERATOR, rule)
+
+    def versions(self, name):
+        with self.store.view() as view:
+            return {row.version for row in view.scan(Release, "acme", name)}
+
+    async def run(self):
+        policy = await rules(self.hub, keep=1, only="all")
+        return await job.apply(self.store, policy, self.hub.hub.now())
+
+
+@pytest.fixture
+async def acme(hub):
+    mara = await hub.user("mara", password=PASSWORD)
+    await hub.organization("acme", mara)
+    await mara.publish(package("seed", "1.0.0"), repository="acme")
+    return Acme(hub, mara)
+
+
+async def test_the_preview_equals_the_effect(hub, acme, monkeypatch):
+    monkeypatch.setattr(job, "BATCH", 3)
+    rng, names, deleted = random.Random(1), [], 0
+    pool = [f"{a}.{b}.0{pre}" for a in "12" for b in "012" for pre in ("", "-dev.1", "-rc.1")]
+    for number in range(15):
+        group, required, unusable = [f"p{number}_{n}" for n in range(3)], [], set()
+        for name in group:
+            for version in rng.sample(pool, 8):
+                other = rng.choice([each for each in group if each != name])
+                text = f"{rng.choice(['~>', '==', '<', '>='])} {rng.choice(pool)}"
+                required.append((other, text))
+                state = rng.choice(["retired", "denied", *["usable"] * 6])
+                retirement = RETIRED if state == "retired" else None
+                await acme.add(name, [version], {other: text}, retirement=retirement)
+                if state == "denied":
+                    await acme.deny(f"{name} == {version}")
+                if state != "usable":
+                    unusable.add((name, version))
+        names += group
+        policy = await rules(hub, keep=rng.randint(1, 3), only=rng.choice(["all", "prerelease"]))
+        before = {name: acme.versions(name) for name in names}
+        preview = await job.preview(acme.store, policy, hub.hub.now())
+        assert {name: acme.versions(name) for name in names} == before
+        assert await job.apply(acme.store, policy, hub.hub.now()) == preview
+        for name in names:
+            assert before[name] - acme.versions(name) == set(preview.get(name, ()))
+        for name, text in required:
+            usable = (each for each in before[name] if (name, each) not in unusable)
+            best = latest(Version.parse(each) for each in usable if resolver.satisfies(text, each))
+            assert best is None or str(best) in acme.versions(name)
+        deleted += sum(map(len, preview.values()))
+    assert deleted > 50
+
+
+async def test_a_staged_dependent_protects_the_stable_release(hub, acme):
+    await acme.add("core", ["1.0.0", "1.1.0", "1.2.0-dev.1", "2.0.0"])
+    staged = StagedRelease(
+        repository="acme",
+        package="web",
+        version="1.0.0",
+        release=acme.release("web", "1.0.0", {"core": "~> 1.0"}),
+        meta=acme.package.meta,
+        needed=1,
+        staged_at=hub.hub.now(),
+    )
+    await acme.write([staged])
+    assert await acme.run() == {"core": ["1.2.0-dev.1", "1.0.0"]}
+
+
+@pytest.mark.parametrize("change", ["dependent", "exemption", "policy", "rule", "retire", "revert"])
+async def test_a_change_between_batches_protects_a_previewed_release(hub, acme, change):
+    await acme.add("core", ["1.0.0", "1.1.0", "2.0.0"])
+    policy, now = await rules(hub, keep=1, only="all"), hub.hub.now()
+    expired, state = await acme.store.transact(
+        retention.expire, policy, "core", ["1.1.0"], None, now
+    )
+    assert (expired, state.versions) == (["1.1.0"], {"1.0.0", "1.1.0"})
+    newest = "/api/repos/acme/packages/core/releases/2.0.0"
+    await {
+        "dependent": lambda: acme.add("web", ["1.0.0"], {"core": "~> 1.0"}),
+        "exemption": lambda: rules(hub, "core", only="none"),
+        "policy": lambda: rules(hub, keep=5),
+        "rule": lambda: acme.deny("core == 2.0.0"),
+        "retire": lambda: acme.admin.post(f"{newest}/retire", {"reason": "security"}),
+        "revert": lambda: acme.admin.delete(newest),
+    }[change]()
+    await acme.store.transact(retention.expire, policy, "core", ["1.0.0"], state, now)
+    assert "1.0.0" in acme.versions("core")
+
+
+@pytest.mark.parametrize(
+    ("builds", "dependencies"), [(300, 80), pytest.param(20_000, 6, marks=pytest.mark.release)]
+)
+async def test_a_backlog_is_expired_and_purged_in_batches(hub, acme, builds, dependencies):
+    needs = {f"library_{n}": "~> 1.0" for n in range(dependencies)}
+    await acme.add("core", [f"1.0.0-dev.{n}" for n in range(builds)], needs)
+    assert len((await acme.run())["core"]) == builds - 1
+    assert acme.versions("core") == {f"1.0.0-dev.{builds - 1}"}
+    assert await job.purge(acme.store, hub.hub.now() + timedelta(days=8)) == builds - 1
+    with acme.store.view() as view:
+        assert view.count(ExpiredRelease) == 0
+
+
+async def test_a_failing_package_does_not_stop_the_others(acme, monkeypatch):
+    expire = retention.expire
+
+    def failing(tx, policy, name, *rest):
+        if name == "core":
+            raise Conflict("busy")
+        return expire(tx, policy, name, *rest)
+
+    monkeypatch.setattr(retention, "expire", failing)
+    for name in ("core", "web"):
+        await acme.add(name, ["1.0.0", "2.0.0"])
+    with pytest.raises(Conflict):
+        await acme.run()
+    with acme.store.view() as view:
+        assert retention.of(view, "acme").ran_at is None
+        (mail,) = [each for each in mails.newest(view, 9) if each.template == "releases_expired"]
+    assert mail.values["releases"] == "web 1.0.0"
+
+
+async def test_a_non_members_lock_file_protects_nothing(hub, acme):
+    await acme.add("core", ["1.0.0", "2.0.0"])
+    otto = await hub.user("otto")
+    await hub.organization("other", otto)
+    sums = "0" * 64
+    lock = f'%{{"core": {{:hex, :core, "1.0.0", "{sums}", [:mix], [], "hexpm:acme", "{sums}"}}}}'
+    sent = await otto.put("/api/orgs/other/projects/shop/lock", data=lock.encode())
+    assert sent.status in (200, 201)
+    assert await acme.run() == {"core": ["1.0.0"]}
+
+
+async def test_keeping_all_and_inheriting_are_separate_choices(hub, acme):
+    await acme.add("core", ["1.0.0", "2.0.0"])
+    await rules(hub, keep=1, only="all")
+    browser, page = Browser(hub), "/packages/acme/core?show=manage"
+    await browser.sign_in("mara", PASSWORD)
+    assert "Inherited from the organization acme" in (await browser.get(page)).text
+    await browser.send(page, "/manage/acme/core/retention", act="keep_all")
+    text = (await browser.get(page)).text
+    assert "Package policy: all releases are kept" in text
+    assert "Use organization policy" in text
+    assert await acme.run() == {}
+    await browser.send(page, "/manage/acme/core/retention", act="inherit")
+    shown = (await acme.admin.get("/api/repos/acme/packages/core/retention")).value
+    assert (shown["rules"], shown["effective"]["origin"]) == (None, "organization")
+    assert await acme.run() == {"core": ["1.0.0"]}
