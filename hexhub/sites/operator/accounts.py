@@ -22,6 +22,7 @@ from hexhub.domain import (
 )
 from hexhub.domain.unattended import HUB
 from hexhub.errors import Invalid
+from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Key, KeyUse, Organization, User
@@ -56,7 +57,7 @@ async def create_user(call: Call) -> StreamResponse:
         await _hashed(call),
         call.now,
         verified=True,
-        admin=body.get("admin") is True,
+        admin=parameters.flag(call, "admin"),
     )
     link = (
         None
@@ -229,7 +230,7 @@ async def change_permissions(call: Call) -> StreamResponse:
     hub, body = call.hub, call.body
     with hub.store.view() as view:
         owner = _owner(view, body)
-    change = keys.withdraw if body.get("remove") is True else keys.grant
+    change = keys.withdraw if parameters.flag(call, "remove") else keys.grant
     key = await hub.store.revoke(
         change, audit.OPERATOR, owner, call.path["name"], body.get("permission"), call.now
     )

@@ -8,6 +8,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub.domain import accounts, audit, clients, identities, sessions, two_factor, users
 from hexhub.errors import Invalid
+from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import OauthClient
@@ -75,7 +76,7 @@ async def list_clients(call: Call) -> StreamResponse:
 async def create_client(call: Call) -> StreamResponse:
     """Create a client for a web application; only this response contains its secret."""
     hub, body = call.hub, call.body
-    secret = hub.new_token() if body.get("confidential") is True else None
+    secret = hub.new_token() if parameters.flag(call, "confidential") else None
     client = OauthClient(
         client_id=str(uuid.uuid4()),
         name=_text(body.get("name"), "name"),

@@ -10,7 +10,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub.errors import HubError, Invalid, NotFound, RefusedByRule, TooLarge
 from hexhub.formats.version import Version
-from hexhub.http import blobs
+from hexhub.http import blobs, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.repositories.mirror import Mirror
@@ -61,7 +61,7 @@ async def fetch(call: Call) -> StreamResponse:
     checksum = body.get("checksum")
     results = [await _fetch_package(mirror, name)]
     results.append(await _fetch_tarball(mirror, name, version, checksum))
-    if body.get("docs") is True:
+    if parameters.flag(call, "docs"):
         results.append(await _fetch_docs(mirror, name, version))
     return answer(results)
 
@@ -215,7 +215,7 @@ async def evict(call: Call) -> StreamResponse:
     else:
         raise Invalid({"path": "give a path, a package, or a quota"})
     value = [_row(mirror, row) for row in rows]
-    if body.get("dry_run") is not True:
+    if not parameters.dry_run(call):
         mirror.evict(rows)
         await mirror.copies.flush()
     return answer(value)

@@ -6,6 +6,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub.domain import issuers, publishers
 from hexhub.domain.audit import OPERATOR as BY_OPERATOR
+from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.openid import IssuerAway
@@ -96,7 +97,7 @@ async def remove_publisher(call: Call) -> StreamResponse:
 @routes.post("/publishers/{repository}/{package}/only", allow=OPERATOR)
 async def restrict(call: Call) -> StreamResponse:
     """Accept releases from trusted publishers only, or from owners too."""
-    only = call.body.get("only") is True
+    only = parameters.flag(call, "only")
     await call.hub.store.transact(
         publishers.restrict,
         BY_OPERATOR,

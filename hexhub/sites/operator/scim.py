@@ -7,6 +7,7 @@ from aiohttp.web import StreamResponse
 from hexhub.domain import settings
 from hexhub.domain.audit import OPERATOR as BY_OPERATOR
 from hexhub.errors import BadRequest
+from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import OPERATOR, answer, control
@@ -18,7 +19,7 @@ routes = Routes(control)
 async def renew(call: Call) -> StreamResponse:
     """Make a token, which ends the one before; `remove` only ends it."""
     hub = call.hub
-    if call.body.get("remove") is True:
+    if parameters.flag(call, "remove"):
         await hub.store.revoke(settings.set_scim_token, BY_OPERATOR, None, call.now)
         return answer({"token": None, "url": None})
     if hub.provider.settings is None:

@@ -8,6 +8,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub.domain import objects
 from hexhub.errors import BadRequest
+from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import OPERATOR, answer, control
@@ -53,7 +54,7 @@ async def sweep(call: Call) -> StreamResponse:
     with hub.store.view() as view:
         keep = set(objects.pointed_to(view))
         applied = view.applied
-    if call.body.get("dry_run") is not True:
+    if not parameters.dry_run(call):
         deleted = await hub.storage.sweep(keep, older_than_s=older, applied=applied)
         return answer({"deleted": deleted})
     oldest = call.now - timedelta(seconds=older)
