@@ -10,8 +10,9 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hexhub.domain import expiry, retention, staging
+from hexhub.domain import expiry, staging
 from hexhub.task_runner import Batch, Task
+from hexhub.tasks.retention import purge
 
 if TYPE_CHECKING:
     from cluster import Store
@@ -49,7 +50,6 @@ def task(store: Store, now: Callable[[], datetime]) -> Task:
                 while await store.transact(staging.forget_old, now()):
                     pass
             with batch.item("expired releases"):
-                while await store.transact(retention.forget_old, now()):
-                    pass
+                await purge(store, now())
 
     return Task("expired_rows", step, EVERY_S, leader_only=True)

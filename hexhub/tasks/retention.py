@@ -1,18 +1,17 @@
-"""Takes old releases away once a week, as the rules of their repository or package say."""
+"""Previews and runs retention policies, off the event loop and in batches."""
 
 from __future__ import annotations
 
 import asyncio
-from collections import defaultdict
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import AsyncIterator, Callable
 from datetime import datetime
 from typing import TYPE_CHECKING, TypeAlias
 
 import structlog
 
-from hexhub.derived import table_scans
+from cluster import ClusterError, Conflict, TooLarge
 from hexhub.domain import retention
-from hexhub.schema import Package, Release, Retention
+from hexhub.schema import Package, Retention
 from hexhub.task_runner import Batch, Task
 
 if TYPE_CHECKING:
@@ -22,52 +21,73 @@ LOOK_EVERY_S = 3600.0
 
 Gone: TypeAlias = dict[str, list[str]]
 """Versions by package."""
-
-
-async def wanted(store: Store, repository: str) -> Mapping[str, Collection[str]]:
-    """What other packages of the hub ask of those in a repository: requirements by package."""
-    found: defaultdict[str, set[str]] = defaultdict(set)
-    async for rows in table_scans.rows(store, Release):
-        for release in rows:
-            for each in release.requirements:
-                own = (each.repository, each.package) == (release.repository, release.package)
-                if each.repository == repository and not own:
-                    found[each.package].add(each.requirement)
-    return found
-
-
-def _packages(store: Store, row: Retention) -> list[str]:
-    """The packages that these rules are about: not those with rules of their own."""
-    if row.package:
-        return [row.package]
-    with store.view() as view:
-        own = {each.package for each in view.scan(Retention, row.repository)}
-        return [each.name for each in view.scan(Package, row.repository) if each.name not in own]
+BATCH = 250
+"""Releases per transaction."""
 
 
 async def preview(store: Store, row: Retention, now: datetime) -> Gone:
-    """What would go now."""
-    asked, found = await wanted(store, row.repository), {}
-    for package in _packages(store, row):
+    """Return the versions that the policy would delete now."""
+
+    def select() -> Gone:
         with store.view() as view:
-            going = [
-                each.version
-                for each in retention.going(view, row, package, asked.get(package, ()), now)
-            ]
-        if going:
-            found[package] = going
-        await asyncio.sleep(0)  # others get their turn
-    return found
+            names = [row.package]
+            if not row.package:
+                overridden = {each.package for each in view.scan(Retention, row.repository)}
+                packages = view.scan(Package, row.repository)
+                names = [each.name for each in packages if each.name not in overridden]
+            selected = {name: retention.releases_to_expire(view, row, name, now) for name in names}
+        return {name: versions for name, versions in selected.items() if versions}
+
+    return await asyncio.to_thread(select)
+
+
+async def purge(store: Store, now: datetime) -> int:
+    """Permanently delete releases that were not restored in time. Returns their number."""
+    total = 0
+    while purged := await store.transact_aside(retention.forget_old, now):
+        total += purged
+    return total
+
+
+async def _expire(
+    store: Store, row: Retention, package: str, versions: list[str], now: datetime
+) -> AsyncIterator[list[str]]:
+    """Expire versions of one package, and yield those of each committed batch."""
+    start, size = 0, BATCH
+    selection: retention.Selection | None = None
+    while batch := versions[start : start + size]:
+        try:
+            expired, selection = await store.transact_aside(
+                retention.expire, row, package, batch, selection, now
+            )
+        except TooLarge:
+            if len(batch) == 1:
+                raise
+            size = len(batch) // 2
+            continue
+        start += len(batch)
+        if expired:
+            yield expired
 
 
 async def apply(store: Store, row: Retention, now: datetime) -> Gone:
-    """Take away what the rules say, and tell whose releases went."""
-    asked, gone = await wanted(store, row.repository), {}
-    for package in await preview(store, row, now):
-        versions = await store.transact(retention.expire, row, package, asked.get(package, ()), now)
-        if versions:
-            gone[package] = versions
-    await store.transact(retention.ran, row, gone, now)
+    """Expire the previewed versions and notify the owners.
+
+    A failing package does not hold up the others; its ClusterError is raised at the end.
+    """
+    gone: Gone = {}
+    failure: ClusterError | None = None
+    for package, versions in (await preview(store, row, now)).items():
+        try:
+            async for expired in _expire(store, row, package, versions, now):
+                gone.setdefault(package, []).extend(expired)
+        except ClusterError as error:
+            failure = error
+            if not isinstance(error, Conflict | TooLarge):
+                break  # The store is unavailable for every package.
+    await store.transact(retention.ran, row, gone, now, complete=failure is None)
+    if failure is not None:
+        raise failure
     return gone
 
 

@@ -14,7 +14,7 @@ from hexhub.domain.actors import Actor
 from hexhub.domain.audit import Origin
 from hexhub.errors import BadRequest, HubError, Invalid, Malformed, NotFound
 from hexhub.formats import docs_archive, tarball
-from hexhub.http import bodies
+from hexhub.http import bodies, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Owner, Package, Release, User
@@ -81,7 +81,7 @@ async def release(call: Call) -> StreamResponse:
             return answer(value | {"state": "there"})
         clash = await _clash(call, repository, candidate.name) if new else "none"
         value["clash"] = clash
-        if call.query.get("dry_run") == "true":
+        if parameters.dry_run(call):
             return answer(value | {"state": "would be imported"})
         origin = _publisher(call, repository, candidate.name)
         # Its dependencies may be imported later or never: they were checked where it was published.
@@ -178,7 +178,7 @@ async def documentation(call: Call) -> StreamResponse:
             found = view.get(Release, repository, package, version)
         if found is not None and found.docs_checksum == spooled.checksum:
             return answer({"state": "there"})
-        if call.query.get("dry_run") == "true":
+        if parameters.dry_run(call):
             return answer({"state": "would be imported"})
         if found is None:
             raise NotFound(f"there is no release {package} {version}")
