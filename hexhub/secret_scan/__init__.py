@@ -7,8 +7,8 @@ A search that did not end says so: `Scanned.why_not`. It never counts as one tha
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Mapping
-from dataclasses import dataclass
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Any
 
 from hexhub.rendering.worker import Attached, NotStarted, OutOfTime, Worker
@@ -29,23 +29,28 @@ class Finding:
     file: str
     line: int
     kind: str
+    key: str | None = None
+    """The owner and name of the hub's own API key, if the finding is one."""
 
 
 @dataclass(frozen=True, slots=True)
 class Scanned:
-    """What a search said. `why_not` is set when it did not end, and then the rest means nothing."""
+    """The result of a scan. `why_not` is set when the scan is incomplete."""
 
     found: tuple[Finding, ...] = ()
     ignore: tuple[str, ...] = ()
     """Patterns of files that the package exempts."""
     ignored: int = 0
     why_not: str | None = None
+    candidates: Mapping[str, Mapping[str, int]] = field(default_factory=dict, repr=False)
+    """Possible API keys with their lines, by file. Never stored or logged."""
 
 
 def scanned(answer: Mapping[str, Any]) -> Scanned:
     """What a process answered."""
     found = tuple(Finding(file, line, kind) for file, line, kind in answer["found"])
-    return Scanned(found, tuple(answer["ignore"]), answer["ignored"])
+    why_not = "too many strings have the form of an API key" if answer["overflowed"] else None
+    return Scanned(found, tuple(answer["ignore"]), answer["ignored"], why_not, answer["candidates"])
 
 
 class SecretSearch:
@@ -56,15 +61,18 @@ class SecretSearch:
         self._quick = Worker(stays=True, module=module)
         self._slow = Worker(stays=False, module=module)
 
-    async def scan(self, size: int, pieces: Pieces, account: str) -> Scanned:
+    async def scan(
+        self, size: int, pieces: Pieces, account: str, ignore: Sequence[str] = ()
+    ) -> Scanned:
         """Search a tarball; `pieces` reads it from its beginning. `account`: whose turn it takes."""
+        work: dict[str, object] = {"kind": "scan", "ignore": list(ignore)}
         attached = Attached(size, pieces)
         try:
             async with asyncio.timeout(PATIENCE_S):
                 try:
-                    answer, _ = await self._quick.do(account, {"kind": "scan"}, QUICK_S, attached)
+                    answer, _ = await self._quick.do(account, work, QUICK_S, attached)
                 except OutOfTime:
-                    answer, _ = await self._slow.do(account, {"kind": "scan"}, TIME_S, attached)
+                    answer, _ = await self._slow.do(account, work, TIME_S, attached)
         except (OutOfTime, TimeoutError):
             return Scanned(why_not="it took too long")
         except (NotStarted, OSError):

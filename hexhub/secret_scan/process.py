@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 import re2
@@ -17,13 +18,18 @@ SIZE_MAX = 1 << 30
 """Bytes of a package's contents; more than any publish may have."""
 
 
-def scan(data: bytes) -> dict[str, Any]:
-    """Search a package tarball, except for the files that it exempts. Raises Malformed."""
+def scan(data: bytes, ignore: Sequence[str] = ()) -> dict[str, Any]:
+    """Scan a package tarball. Raises Malformed.
+
+    Files exempted by the package or by `ignore` are scanned for this hub's keys only.
+    """
     outer = {header.name: b"".join(pieces) for header, pieces in read_tar([data])}
-    globs = _exempted(outer.get("metadata.config", b""))
+    metadata = outer.get("metadata.config", b"")
+    globs = tuple(dict.fromkeys((*_exempted(metadata), *ignore)))
     expression = exempt.expression(globs)
     exempted = re2.compile(expression) if expression else None
-    found, ignored = search.Search(), 0
+    found, exempt_files, ignored = search.Search(), search.Search(keys_only=True), 0
+    exempt_files.take("metadata.config", [metadata])
     contents = inflate(
         [outer["contents.tar.gz"]], size_max=SIZE_MAX, too_big="too big (uncompressed)"
     )
@@ -32,12 +38,17 @@ def scan(data: bytes) -> dict[str, Any]:
             continue
         if exempted is not None and exempted.fullmatch(header.name) is not None:
             ignored += 1
+            exempt_files.take(header.name, pieces)
             continue
         found.take(header.name, pieces)
+    findings = found.done()
+    exempt_files.done()
     return {
-        "found": [(each.file, each.line, each.kind) for each in found.done()],
+        "found": [(each.file, each.line, each.kind) for each in findings],
         "ignore": globs,
         "ignored": ignored,
+        "candidates": exempt_files.candidates.by_file | found.candidates.by_file,
+        "overflowed": found.candidates.overflowed,
     }
 
 

@@ -13,12 +13,31 @@ ENTROPY = 2.8
 """Bits for each character: what is random has more, `xxxxxxxx` and `12341234` have less."""
 RANDOM = 3.5
 """For values that only their name tells from other text."""
+GENERIC = 4.2
+"""For values with a generic name, such as `password`."""
+CHOSEN = 1.5
+"""For passwords that a user may have chosen."""
 
 B62 = "[0-9A-Za-z]"
 URL_SAFE = "[0-9A-Za-z_-]"
 B64 = "[0-9A-Za-z+/]"
 HEX = "[0-9a-f]"
 UUID = f"{HEX}{{8}}-{HEX}{{4}}-{HEX}{{4}}-{HEX}{{4}}-{HEX}{{12}}"
+
+_NAME_END = r"""["']?(?:>>)?(?:\(\))?[\])]?(?:[ \t]*(?::|->)[ \t]*String)?"""
+"""Closes a quoted name, a binary or a call, and skips a Gleam type annotation."""
+_OPERATOR = r"(?:=>|:=|=|:|,\s*(?:do|default):|,|\|\||\\\\|->|\{|do\b|\|>\s*[a-z]+\.unwrap\()"
+_FALLBACK = (
+    r"""(?:(?:System\.get_env\(|os:getenv\(|\{:system,)\s*"[0-9A-Za-z_]*"\s*(?:,|\)\s*\|\|)\s*)?"""
+)
+"""The default of an environment variable."""
+_QUOTE = r"""(?:["']|"{3}\s*|<<\s*"|~[sScCbB]?(?:["'(\[{|<]|"{3}\s*))"""
+"""Opens a string, a heredoc, a binary or a sigil."""
+BINDS_STRING = rf"{_NAME_END}(?:\s*{_OPERATOR}\s*|[ \t]+){_FALLBACK}{_QUOTE}"
+"""What stands between a name and its string in Elixir, Erlang, Gleam and configuration files."""
+BINDS = rf"""(?:{BINDS_STRING}|["']?[ \t]*(?:=>|:=|=|:|,)[ \t]*)"""
+"""The same, or an unquoted value on the same line."""
+_STRING_END = r"""(?:["')\]}|>]|\s+"{3})"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,7 +62,7 @@ def _prefixed(kind: str, body: str, *prefixes: str) -> Rule:
     """A value that begins with a word of its own."""
     either = "|".join(re.escape(prefix) for prefix in prefixes)
     keyword = rf"(?-i:\b(?:{either})[0-9A-Za-z_./+=$-]{{14}})"
-    return Rule(kind, (keyword,), rf"\b(?:{either})(?:{body})(?:[^0-9A-Za-z_]|$)")
+    return Rule(kind, (keyword,), rf"\b((?:{either})(?:{body}))(?:[^0-9A-Za-z_]|$)")
 
 
 def _named(kind: str, body: str, *names: str, entropy: float = RANDOM) -> Rule:
@@ -52,8 +71,7 @@ def _named(kind: str, body: str, *names: str, entropy: float = RANDOM) -> Rule:
     return Rule(
         kind,
         (either,),
-        rf"(?i:{either})[0-9A-Za-z_.-]{{0,30}}[\"']?[ \t]{{0,8}}(?:=>|:=|=|:|,)[ \t]{{0,8}}"
-        rf"[\"']?({body})(?:[^0-9A-Za-z_+/-]|$)",
+        rf"(?i:{either})[0-9A-Za-z_.-]{{0,30}}{BINDS}({body})(?:[^0-9A-Za-z_+/-]|$)",
         entropy,
     )
 
@@ -64,9 +82,9 @@ def _address(kind: str, *schemes: str) -> Rule:
     return Rule(
         kind,
         (rf"\b(?:{either})://[^\s/:@]{{0,64}}:[^\s/@]{{4,64}}@",),
-        rf"\b(?:{either})://[^\s:@/\"'`<>{{}}$#]{{0,}}:([^\s:@/\"'`<>{{}}$#]{{4,}})"
+        rf"\b(?:{either})://[^\s:@/\"'`<>{{}}$#]{{0,}}:([^\s:@/\"'`<>{{}}#]{{4,}})"
         r"@[0-9A-Za-z\[][0-9A-Za-z_.:\[\]-]{2,}",
-        1.5,
+        CHOSEN,
     )
 
 
@@ -195,11 +213,11 @@ _SOURCES = (
 )
 
 _REGISTRIES = (
-    _named("Hex API key", f"{HEX}{{32}}", "hex_api_key", "hexpm", "hexhub", entropy=3),
+    _named("Hex API key", f"{HEX}{{32}}", "hex_api_key", "hexpm", "hexhub", "hub_key", entropy=3),
     Rule(
         "key of a Hex configuration",
-        ("auth_key", "write_key", "read_key"),
-        rf"(?:auth_key|write_key|read_key)[\">]{{0,4}}\s{{0,4}}(?:=>|:|,|=)\s{{0,4}}[<\"]{{0,3}}({HEX}{{32}})\b",
+        ("auth[_-]key", "write_key", "read_key", "repo_key"),
+        rf"(?:auth[_-]key|write_key|read_key|repo_key)(?:{BINDS}|[ \t]+)({HEX}{{32}})\b",
         3,
     ),
     _prefixed("npm access token", f"{B62}{{36}}", "npm_"),
@@ -443,25 +461,29 @@ _OFFICE = (
     _named("Intercom token", f"{B64}{{58,62}}={{0,2}}", "intercom"),
 )
 
+GENERIC_KIND = "password or key"
+_GENERIC_NAMES = "password|passwd|secret|(?:api|private)[_-]?key|(?:access|auth|api)[_-]?token"
+
 _OWN = (
     Rule(
         "secret_key_base of Phoenix",
         ("secret_key_base",),
-        rf"secret_key_base\"?[ \t]{{0,4}}(?::|=|=>|,)\s{{0,8}}\"({B64}{{64,}}={{0,2}})\"",
+        rf"(?i:secret_key_base){BINDS}({B64}{{64,}}={{0,2}})",
         4,
     ),
     Rule(
         "signing salt or secret",
         ("signing_secret", "encryption_key", "cloak", "guardian", "joken"),
-        rf"(?i:signing_secret|encryption_key|secret_key|default_signer)\"?[ \t]{{0,4}}(?::|=|=>|,)\s{{0,8}}\"({B64}{{32,}}={{0,2}})\"",
+        rf"(?i:signing_secret|encryption_key|secret_key|default_signer){BINDS_STRING}"
+        rf"({B64}{{32,}}={{0,2}}){_STRING_END}",
         4,
     ),
     Rule(
-        "password or key",
-        ("password", "passwd", "secret", "api_key", "apikey", "access_token", "auth_token"),
-        r"(?i:password|passwd|secret|api_?key|access_?token|auth_?token|private_?key)[0-9A-Za-z_]{0,20}[\"']?"
-        r"[ \t]{0,4}(?::|=|=>)[ \t]{0,4}[\"']([0-9A-Za-z+/_=.!@$%^&*-]{20,200})[\"']",
-        4.2,
+        GENERIC_KIND,
+        (_GENERIC_NAMES,),
+        rf"(?i:{_GENERIC_NAMES})(?:[0-9A-Za-z_]{{0,20}}{BINDS_STRING}|\({_QUOTE})"
+        rf"([0-9A-Za-z+/_=.!@$%^&*-]{{20,200}}){_STRING_END}",
+        GENERIC,
     ),
 )
 

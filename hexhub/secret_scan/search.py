@@ -1,4 +1,4 @@
-"""Searches the files of a package for credentials. What it says never holds a value.
+"""Searches the files of a package for credentials. A finding never contains the value.
 
 Small files are searched together and large ones in windows that overlap, so that memory stays the same
 whatever a package contains.
@@ -6,18 +6,18 @@ whatever a package contains.
 
 from __future__ import annotations
 
-import math
-import re
 from bisect import bisect_right
-from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import cache
+from itertools import chain
 from typing import Any
 
 import re2
 
-from hexhub.secret_scan.rules import FILES, RULES, Rule
+from hexhub.secret_scan.key_candidates import KeyCandidates
+from hexhub.secret_scan.plausibility import is_embedded, is_plausible
+from hexhub.secret_scan.rules import FILES, GENERIC_KIND, RULES, Rule
 
 WINDOW = 1 << 20
 """Bytes that are searched at once."""
@@ -33,15 +33,7 @@ AROUND = 2 << 10
 DFA_SIZE = 64 << 20
 BETWEEN = b"\n\0\n"
 """Between two files, so that nothing matches over an end."""
-
-_PLACEHOLDER = re.compile(
-    rb"example|placeholder|change.?me|your[_-]|my[_-]?(?:secret|token|pass|api|key)|xxxx|\.\.\.|\*\*\*|"
-    rb"redacted|dummy|insert[_-]|replace|fake[_-]|abcdefgh|12345678|00000000|"
-    rb"secret[_-]?(?:key|token)?$|^pass(?:word|wd)?$|^postgres$|^mysql$|^root$|^admin$|^guest$|^test|^user",
-    re.IGNORECASE,
-)
-_UPPER_WORD = re.compile(rb"[A-Z_]+")
-_HERE = re.compile(rb"@(?:localhost|127\.|0\.0\.0\.0|\[::1\]|host\b|hostname|[a-z]*\.?example\.)")
+_HEAD = 16
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -56,20 +48,23 @@ class Found:
 class Search:
     """Takes files one after the other and gathers what is found in them."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, keys_only: bool = False) -> None:
+        """`keys_only` skips the rules, for files that are exempt from them."""
+        self._keys_only = keys_only
+        self.candidates = KeyCandidates()
         self.found: set[Found] = set()
         self._buffer = bytearray()
         self._parts: list[_Part] = []
 
     def take(self, path: str, pieces: Iterable[bytes | memoryview]) -> None:
         """Search a file, given in pieces."""
-        for rule in FILES:
+        for rule in () if self._keys_only else FILES:
             if rule.path.fullmatch(path):
                 self.found.add(Found(path, 0, rule.kind))
                 break
         part = _Part(len(self._buffer), path)
         self._parts.append(part)
-        for piece in pieces:
+        for piece in _narrowed(pieces):
             self._buffer += piece
             if len(self._buffer) >= WINDOW:
                 self._search()
@@ -79,7 +74,9 @@ class Search:
     def done(self) -> tuple[Found, ...]:
         """All findings, in order of their places."""
         self._search()
-        return tuple(sorted(self.found))[:FINDINGS_MAX]
+        specific = (each for each in self.found if each.kind != GENERIC_KIND)
+        duplicates = {Found(each.file, each.line, GENERIC_KIND) for each in specific}
+        return tuple(sorted(self.found - duplicates))[:FINDINGS_MAX]
 
     def _slide(self) -> None:
         """Keep the end of the file that goes on, since a value may stand across it."""
@@ -92,12 +89,18 @@ class Search:
     def _search(self) -> None:
         text = bytes(self._buffer)
         starts = [part.start for part in self._parts]
+        for part, end in zip(self._parts, [*starts[1:], len(text)], strict=False):
+            self.candidates.collect(part.path, text[part.start : end], part.lines + 1)
+        if self._keys_only:
+            return
         for rule, expression, start, end in _wanted(text):
             for match in expression.finditer(text[start:end]):
                 if len(self.found) >= 10 * FINDINGS_MAX:
                     break
                 group = 1 if expression.groups else 0
-                if not _looks_real(match.group(group), match.group(0), rule.entropy):
+                if not is_plausible(match.group(group), match.group(0), rule.entropy):
+                    continue
+                if is_embedded(text, start + match.start(), start + match.end(group)):
                     continue
                 at = start + match.start(group)
                 part = self._parts[bisect_right(starts, at) - 1]
@@ -114,17 +117,15 @@ class _Part:
     lines: int = 0
 
 
-def _looks_real(value: bytes, whole: bytes, entropy: float) -> bool:
-    """Whether this is no placeholder, and no password for this machine."""
-    if _PLACEHOLDER.search(value) or _HERE.search(whole) or _UPPER_WORD.fullmatch(value):
-        return False
-    return _entropy(value) >= entropy
-
-
-def _entropy(value: bytes) -> float:
-    """Bits of information in each character (Shannon)."""
-    size = len(value)
-    return -sum(count / size * math.log2(count / size) for count in Counter(value).values())
+def _narrowed(pieces: Iterable[bytes | memoryview]) -> Iterator[bytes | memoryview]:
+    """Drop the zero bytes of a UTF-16 or UTF-32 file, which leaves its ASCII text intact."""
+    rest, head = iter(pieces), b""
+    while len(head) < _HEAD and (piece := next(rest, None)) is not None:
+        head += piece
+    has_mark = head.startswith((b"\xff\xfe", b"\xfe\xff", b"\0\0\xfe\xff"))
+    wide = has_mark or {head[0:_HEAD:2].count(0), head[1:_HEAD:2].count(0)} == {0, _HEAD // 2}
+    for each in chain([head], rest):
+        yield bytes(each).replace(b"\0", b"") if wide else each
 
 
 @cache
