@@ -11,6 +11,7 @@ from cluster import Record
 from hexhub.backup import reencryption, secret, write
 from hexhub.domain import encryption, large_set_ups, secret_rotation
 from hexhub.errors import Invalid
+from hexhub.http import parameters
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -32,7 +33,7 @@ async def create(call: Call) -> StreamResponse:
     pieces = write.stream(
         call.hub.backup_source(),
         passphrase=passphrase,
-        tables_only=call.body.get("tables_only") is True,
+        tables_only=parameters.flag(call, "tables_only"),
     )
     first = await anext(pieces)  # errors get a status, instead of a broken-off response
     return Streamed(200, {"Content-Type": "application/gzip"}, _all(first, pieces))
