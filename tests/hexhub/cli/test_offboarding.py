@@ -1,0 +1,173 @@
+"""Offboarding, access reviews, and revocations that a handler cannot forget."""
+
+from __future__ import annotations
+
+import json
+import shlex
+
+import msgspec
+import pytest
+
+from hexhub.domain import accounts, audit, keys, organizations, publishing_rules, suspension, users
+from hexhub.domain.audit import OPERATOR
+from hexhub.schema import Delivery, Hook, Invitation, Mail, StagedRelease
+from tests.hexhub.browser import Browser
+from tests.hexhub.cli.commands import operated
+from tests.hexhub.hubs import Person
+from tests.hexhub.packages import package
+
+ORG = "/api/orgs/acme"
+PASSWORD = "a good password"
+INVITED = {"email": "home@example.net", "role": "admin"}
+
+
+@pytest.fixture
+async def node(tmp_path):
+    """A hub where vera, an administrator of acme, has created one grant of each kind."""
+    async with operated(tmp_path, hexhub_hook_hosts="127.0.0.1") as node:
+        hub = node.hub
+        node.mara = await hub.user("mara", admin=True, password=PASSWORD)
+        vera = await hub.user("vera")
+        await hub.organization("acme", node.mara, vera="admin")
+        requests = {
+            f"{ORG}/keys": {"name": "<b>ci", "permissions": [{"domain": "organization"}]},
+            f"{ORG}/invitations": INVITED,
+            f"{ORG}/hooks": {"url": f"{hub.url}/receiver", "events": ["release.retire"]},
+            "/api/repos/acme/packages/core/publishers": {
+                "issuer": "github",
+                "claims": {"repository": "vera/core"},
+            },
+        }
+        key, *others = [(await vera.post(path, body)).value for path, body in requests.items()]
+        assert [each.get("created_by") for each in others] == ["user:vera"] * 3, others
+        node.key, node.link = Person(hub, None, key["secret"]), others[0]["link"]
+        yield node
+        assert not hub.undocumented()
+
+
+async def operate(node, change, *arguments):
+    hub = node.hub.hub
+    return await hub.store.transact(change, OPERATOR, *arguments, hub.now())
+
+
+def rows(node, table):
+    with node.hub.hub.store.view() as view:
+        return list(view.scan(table))
+
+
+async def link_works(node, link):
+    return (await Browser(node.hub).get(link.removeprefix(node.hub.hub.url))).status == 200
+
+
+async def review(node):
+    findings = json.loads((await node("doctor", "--json")).out)["findings"]
+    return [each for each in findings if each["about"] == "grants"]
+
+
+@pytest.mark.parametrize(
+    "departure",
+    [
+        (organizations.remove_member, "acme", "vera"),
+        (suspension.suspend, "vera"),
+        (users.disable, "vera"),
+        (accounts.delete, "vera"),
+    ],
+    ids=lambda departure: departure[0].__name__,
+)
+async def test_every_departure_offboards(node, departure):
+    await node.key.post(f"{ORG}/invitations", INVITED | {"email": "by-key@example.net"})
+    await node.mara.post(f"{ORG}/invitations", INVITED | {"email": "kept@example.net"})
+    await operate(node, publishing_rules.change, "acme", "", {"approvals": 1})
+    await node.mara.publish(package("core"), repository="acme")
+    approved = msgspec.structs.replace(*rows(node, StagedRelease), approvals=("vera",), needed=2)
+    await node.hub.hub.store.transact(lambda tx: tx.put(approved))
+
+    await operate(node, *departure)
+
+    assert [row.address for row in rows(node, Invitation)] == ["kept@example.net"]
+    assert rows(node, StagedRelease)[0].approvals == ()
+    (mail,) = [row for row in rows(node, Mail) if row.template == "member_keys_left"]
+    assert mail.to == "mara@example.org"
+    report = json.loads((await node("user", "access", "vera", "--json")).out)
+    assert [grant["kind"] for grant in report["grants"]] == ["key", "publisher", "webhook"]
+    assert all(grant["name"] in mail.values["name"] for grant in report["grants"])
+    assert (await node.key.get(f"{ORG}/members")).status == 200
+
+
+async def test_an_invitation_needs_its_senders_current_authority(node):
+    assert await link_works(node, node.link)
+    await operate(node, organizations.set_role, "acme", "vera", "write")
+    assert not await link_works(node, node.link)
+    link = (await node.key.post(f"{ORG}/invitations", INVITED)).value["link"]
+    assert await link_works(node, link)
+    await operate(node, keys.revoke, "org:acme", "<b>ci")
+    assert not await link_works(node, link)
+    assert (await node.mara.get(f"{ORG}/invitations")).value == []
+
+
+async def test_doctor_lists_remaining_grants_until_the_printed_commands_are_run(node):
+    assert await review(node) == []
+    removed = await node("org", "member", "remove", "acme", "vera")
+    assert "Canceled invitations: home@example.net" in removed.out
+    await node.key.post(f"{ORG}/invitations", INVITED)
+    findings = await review(node)
+    assert len(findings) == 4
+    for finding in reversed(findings):
+        assert "vera is no longer a member" in finding["said"]
+        command = finding["fix"].partition(": hexhub ")[2]
+        assert command in removed.out or "invitation" in command
+        words = shlex.split(command)
+        confirm = ["--yes"] if "--yes" in (await node(*words, "--help")).out else []
+        done = await node(*words, *confirm)
+        assert done.code == 0, done
+    assert await review(node) == []
+
+
+async def test_the_command_and_the_page_list_a_users_access(node):
+    await node.mara.publish(package("acorn"))
+    await node.mara.put("/api/packages/acorn/owners/acme", {"transfer": True})
+    browser = Browser(node.hub)
+    await browser.sign_in("mara", PASSWORD)
+    page = (await browser.open("/admin/users/vera/access")).text
+    printed = (await node("user", "access", "vera")).out
+    for expected in ("hexpm/acorn", "repositories", "vera/core", "home@example.net as admin"):
+        assert expected in page
+        assert expected in printed
+    assert "<b>ci" not in page
+    assert "browser" in (await node("user", "access", "mara")).out
+    assert (await node("user", "access", "unknown")).code == 3
+    assert (await browser.open("/admin/users/unknown/access")).status == 404
+
+
+async def test_a_plain_transaction_waits_exactly_when_it_revokes(node):
+    store, waits = node.hub.hub.store, []
+    store.on_revoked = waits.append
+    for expected, *change in (
+        (1, organizations.set_role, "acme", "vera", "read"),
+        (0, organizations.set_role, "acme", "vera", "write"),
+        (0, users.set_admin, "vera", True),
+        (1, users.set_admin, "vera", False),
+        (0, keys.grant, "org:acme", "<b>ci", {"domain": "api"}),
+        (1, keys.withdraw, "org:acme", "<b>ci", {"domain": "api"}),
+        (1, keys.revoke, "org:acme", "<b>ci"),
+        (1, organizations.remove_member, "acme", "vera"),
+    ):
+        await operate(node, *change)
+        assert len(waits) == expected, change
+        waits.clear()
+    for run in (store.transact, store.transact_aside, store.revoke):
+        await run(lambda tx: tx.mark_revocation())
+    assert len(waits) == 3
+
+
+async def test_webhook_events_of_one_transaction_keep_their_order(node):
+    (hook,) = rows(node, Hook)
+
+    def queued(tx, origin, now):
+        tx.put(msgspec.structs.replace(hook, events=("*",)))
+        origins = [origin, audit.Origin()] * 10
+        written = [audit.record(tx, each, "notice.clear", {}, now, organization="acme") for each in origins]
+        return written, list(tx.find(Delivery, "due", "acme", hook.id))
+
+    written, due = await operate(node, queued)
+    assert [(row.by, row.n) for row in due] == [(row.by, row.n) for row in written]

@@ -1,0 +1,173 @@
+"""Tokens, keys and CI jobs never exceed their source, and inherit its accountable users."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from hexhub.domain import access_review, issuers, job_keys, principals
+from hexhub.schema import Key, Publisher, Token
+from tests.hexhub.grants import bearer, exchange
+from tests.hexhub.hubs import Person
+from tests.hexhub.packages import package
+from tests.hexhub.sites.api.test_trusted_publishing import PUBLISHERS, TOKEN, ci, operate
+
+__all__ = ["ci"]
+TARBALL = "/repos/acme/tarballs/core-1.0.0.tar"
+
+
+async def add_publisher(person, name, source="acme/core", status=201, **more):
+    repository, _, name = name.partition("/")
+    path = f"/api/repos/{repository}/packages/{name}/publishers"
+    added = await person.post(path, {"issuer": "ci", "claims": {"repository": source}} | more)
+    assert added.status == status, added.body
+    return f"{path}/{added.value.get('id')}"
+
+
+async def rewrite(hub, table, *prefix, **fields):
+    """Give rows the values that an earlier release stored."""
+
+    def change(tx):
+        for row in list(tx.scan(table, *prefix)):
+            tx.put(msgspec.structs.replace(row, **fields))
+
+    await hub.hub.store.transact(change)
+
+
+def principal(hub, person):
+    with hub.hub.store.view() as view:
+        rows = job_keys.rows_of_secret(view, hub.hub.secret_hash(person.authorization)[:32])
+        return principals.of_key(view, rows, hub.hub.now())
+
+
+@pytest.fixture
+async def published(mara, ci):
+    assert (await mara.publish(package("core"), repository="acme")).status == 201
+    assert (await mara.publish(package("acorn"))).status == 201
+    assert (await mara.put("/api/repos/acme/packages/core/owners/mara", {})).status == 204
+
+
+async def test_listings_hide_private_names_from_narrow_credentials(hub, mara, ci, published):
+    await add_publisher(mara, "hexpm/acorn", "community/acorn")
+    job = await ci.key(repository="community/acorn")
+    for path in ("/api/users/me", "/api/users/mara", "/api/packages"):
+        assert b"acme" in (await mara.get(path)).body
+        listed = await job.get(path)
+        assert (listed.status, b"acme" in listed.body) == (200, False)
+    for permission in ("mcp", "project:acme/shop"):
+        key = await hub.key("mara", permission)
+        assert list((await key.get("/api/users/mara")).value["owned_packages"]) == ["acorn"]
+
+
+async def test_a_package_key_cannot_grant_fetch_access(hub, ci, published):
+    public = await hub.key("mara", "package:acorn")
+    await add_publisher(public, "hexpm/acorn", status=403, repositories=["acme"])
+    await add_publisher(await hub.key("mara", "package:acme/core"), "acme/core", "other/core")
+    job = await ci.key(repository="other/core")
+    assert (await job.get(TARBALL)).status == 404
+    assert (await job.publish(package("core", "1.1.0"), repository="acme")).status == 201
+
+
+async def test_an_existing_publisher_loses_what_its_key_could_not_grant(hub, ci, published):
+    await add_publisher(await hub.key("mara", "package:acorn"), "hexpm/acorn", "other/acorn")
+    await rewrite(hub, Publisher, "hexpm", fetches=("acme",))
+    job = await ci.key(repository="other/acorn")
+    assert (await job.get(TARBALL)).status == 404
+    assert (await job.publish(package("acorn", "1.1.0"))).status == 201
+    with hub.hub.store.view() as view:
+        (concern,) = access_review.concerns(view, hub.hub.now())
+    assert concern.reason.startswith("cannot fetch from acme")
+
+
+@pytest.mark.parametrize("hub_admin", [False, True])
+async def test_fetching_from_another_organization_ends_with_the_creators_membership(
+    hub, mara, ci, published, hub_admin
+):
+    vera = await hub.user("vera", admin=hub_admin)
+    await mara.post("/api/orgs/acme/members", {"name": "vera", "role": "read"})
+    await hub.organization("abc", vera)
+    await add_publisher(vera, "abc/tool", "abc/tool", repositories=["acme"])
+    job = await ci.key(repository="abc/tool")
+    credentials = [job, bearer(hub, "job", await exchange(hub, job, "repositories"))] * 2
+    assert [(await each.get(TARBALL)).status for each in credentials] == [200] * 4
+    await mara.delete("/api/orgs/acme/members/vera")
+    assert [(await each.get(TARBALL)).status for each in credentials] == [404] * 4
+    assert (await job.publish(package("tool"), repository="abc")).status == 201
+
+
+async def test_a_job_publishes_a_public_package_of_an_organization(hub, mara, ci, published):
+    await mara.put("/api/packages/acorn/owners/acme", {"transfer": True})
+    await add_publisher(mara, "hexpm/acorn", "acme/acorn")
+    job = await ci.key(repository="acme/acorn")
+    assert (await job.publish(package("acorn", "1.1.0"))).status == 201
+    assert (await job.get("/api/repos/acme/packages")).status == 404
+    await rewrite(hub, Publisher, "hexpm", acts_for="user:mara")
+    job = await ci.key(repository="acme/acorn", jti="2")
+    assert (await job.publish(package("acorn", "1.2.0"))).status == 201
+
+
+async def test_another_organizations_publisher_cannot_affect_a_job(hub, mara, ci, published):
+    vera = await hub.user("vera")
+    await hub.organization("abc", vera)
+    foreign = await add_publisher(vera, "abc/tool", "shared/source")
+    await add_publisher(mara, "acme/core", "shared/source")
+    await add_publisher(mara, "hexpm/acorn", "shared/source")
+    job = await ci.key(repository="shared/source")
+    token = bearer(hub, "job", await exchange(hub, job, "repositories"))
+    assert (await job.publish(package("core", "1.1.0"), repository="acme")).status == 201
+    assert (await job.publish(package("acorn", "1.1.0"))).value["publisher"]["username"] == "mara"
+    assert principal(hub, job).acting_on("acme", "core").accountable == ("mara",)
+    for page in ("keys", "audit-logs"):
+        seen = (await vera.get(f"/api/orgs/abc/{page}")).body
+        assert (b"abc/tool" in seen, b"acme" in seen, b"acorn" in seen) == (True, False, False)
+    only = await hub.nobody.post(
+        TOKEN, {"jwt": ci.token(repository="shared/source", jti="2"), "repository": "acme"}
+    )
+    assert only.value["packages"] == ["acme/core"]
+
+    assert (await vera.delete(foreign)).status == 204
+    assert (await job.publish(package("tool"), repository="abc")).status == 401
+    assert (await job.publish(package("core", "1.2.0"), repository="acme")).status == 201
+    assert (await token.get(TARBALL)).status == 200
+    assert (await job.delete(TOKEN)).status == 204
+    assert principal(hub, job) is None
+    assert (await token.get(TARBALL)).status == 404
+
+
+async def test_removing_a_publisher_withdraws_only_its_own_permissions(hub, mara, ci):
+    lock = "/api/orgs/acme/projects/shop/lock"
+    stored = await hub.key("acme", "project:acme/shop", organization=True)
+    publisher = await add_publisher(mara, "acme/project:shop")
+    job = await ci.key()
+    assert (await job.put(lock, data=b"%{}")).status == 200
+    assert (await mara.delete(publisher)).status == 204
+    assert (await job.put(lock, data=b"%{}")).status == 401
+    assert (await job.publish(package("core"), repository="acme")).status == 201
+    assert (await stored.put(lock, data=b"%{}")).status == 200
+    assert (await stored.delete("/api/orgs/acme/projects/shop")).status == 401
+
+
+async def test_removing_an_issuer_revokes_job_keys_of_both_releases(hub, mara, ci, published):
+    jobs = [await ci.key()]
+    await rewrite(hub, Key, publishers=())
+    jobs.append(await ci.key(jti="2"))
+    assert [(await job.get(TARBALL)).status for job in jobs] == [200, 200]
+    await operate(hub, issuers.remove, "ci")
+    assert [(await job.get(TARBALL)).status for job in jobs] == [404, 404]
+    assert (await mara.get("/api/orgs/acme/keys")).value == []
+
+
+async def test_the_creator_stays_accountable_through_every_derivation(hub, mara, ci):
+    body = {"name": "k", "permissions": [{"domain": "api"}, {"domain": "organization"}]}
+    first = Person(hub, None, (await mara.post("/api/orgs/acme/keys", body)).value["secret"])
+    token = bearer(hub, "acme", await exchange(hub, first))
+    second = Person(hub, None, (await token.post("/api/orgs/acme/keys", body)).value["secret"])
+    await add_publisher(second, "acme/core", "other/core")
+    job = await ci.key(repository="other/core")
+    assert {principal(hub, each).accountable for each in (first, second, job)} == {("mara",)}
+    with hub.hub.store.view() as view:
+        (row,) = view.scan(Token)
+        assert principals.of_token(view, row, hub.hub.now()).accountable == ("mara",)
+    assert [row["created_by"] for row in (await mara.get(PUBLISHERS)).value] == ["user:mara"] * 2
+    await rewrite(hub, Publisher, created_by="org:acme")
+    assert principal(hub, job).accountable == ("mara",)
