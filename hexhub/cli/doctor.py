@@ -30,6 +30,7 @@ def examine(options: Options) -> Iterator[Finding]:
     yield from around.node(options)
     yield from around.signing(options)
     yield from organization_keys(options)
+    yield from grants(options)
     yield from administrators(options)
     yield from checks_sso.deprovisioning(options)
     yield from checks_sso.encrypted_values(options)
@@ -52,6 +53,19 @@ def organization_keys(options: Options) -> Iterator[Finding]:
             "by an access token, and can no longer do so"
         )
         yield Finding("keys", "note", said, f"if it should: {key['allow_again']}")
+
+
+def grants(options: Options) -> Iterator[Finding]:
+    """Keys, trusted publishers, webhooks and invitations that their creator could not grant today."""
+    try:
+        found = options.ask("GET", "/grants/review")
+    except Failed as error:
+        yield Finding("grants", "note", f"not checked: {error}", "run doctor on a running node")
+        return
+    for grant in found:
+        owner = f" of {grant['organization']}" if grant["organization"] else ""
+        problem = f'{grant["kind"]} "{grant["name"]}"{owner} {grant["reason"]}'
+        yield Finding("grants", "note", problem, f"replace or remove it: {grant['command']}")
 
 
 def administrators(options: Options) -> Iterator[Finding]:

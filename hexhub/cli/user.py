@@ -7,6 +7,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.access_review import format_report
 from hexhub.cli.deleting import Consent, deletes
 from hexhub.cli.node import Options, as_json, segment, show, table
 
@@ -78,6 +79,16 @@ def verify_email(options: Options, name: str, email: str | None, as_json: bool) 
     """
     value = options.ask("POST", f"/users/{segment(name)}/verify-email", body={"email": email})
     show(value, as_json, f"Verified {value['email']} for {name}")
+
+
+@user.command("access")
+@click.argument("name")
+@as_json
+@click.pass_obj
+def user_access(options: Options, name: str, as_json: bool) -> None:
+    """List everything that a user can reach or has granted. Also works for a deleted user."""
+    value = options.ask("GET", f"/users/{segment(name)}/access")
+    show(value, as_json, format_report(value))
 
 
 @user.command("disable")

@@ -4,7 +4,6 @@ lines. The HTML is made from the same paragraphs, so that both always say the sa
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from functools import cache, partial
@@ -15,13 +14,13 @@ from jinja2 import Environment, PackageLoader, StrictUndefined, TemplateError
 from hexhub import snippets
 from hexhub.domain import mails
 from hexhub.formats.control_characters import without_controls
+from hexhub.formats.defang import defang
 from hexhub.schema import PUBLIC
 
 SUBJECT_PREFIX = "HexHub - "
 VALUE_LENGTH_MAX = 2_000
 ADDRESSES = frozenset({"address", "link", "provider"})
 """Values that are addresses. All others are names and words that somebody chose."""
-_ADDRESS = re.compile(r"[a-z][a-z0-9+.-]*://\S+|(?<!\S)[\w-]+(?:\.[\w-]+)+/\S*", re.IGNORECASE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +55,7 @@ def write(template: str, values: Mapping[str, str], url: str) -> Written:
     `lines` all whose name begins with `line`, in the order of their names.
     """
     clean = {
-        name: _one_line(value) if name in ADDRESSES else _ADDRESS.sub(_unlinked, _one_line(value))
+        name: _one_line(value) if name in ADDRESSES else defang(_one_line(value))
         for name, value in values.items()
     }
     lines = [clean[name] for name in sorted(clean) if name.startswith("line")]
@@ -82,11 +81,6 @@ def _snippet(url: str, name: str, organization: str, package: str, version: str)
 
 def _one_line(value: object) -> str:
     return without_controls(str(value)).strip()[:VALUE_LENGTH_MAX]
-
-
-def _unlinked(address: re.Match[str]) -> str:
-    """`http[:]//example[.]org`, of which no mail program makes a link."""
-    return address[0].replace("://", "[:]//").replace(".", "[.]")
 
 
 def _html(text: str, subject: str, url: str) -> str:

@@ -80,6 +80,7 @@ def shown(row: Hook) -> dict[str, object]:
         "events": list(row.events),
         "active": row.off is None,
         "off_because": row.off,
+        "created_by": row.made_by,
         "inserted_at": row.created_at,
         "updated_at": row.updated_at,
     }

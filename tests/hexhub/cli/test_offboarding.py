@@ -166,7 +166,9 @@ async def test_webhook_events_of_one_transaction_keep_their_order(node):
     def queued(tx, origin, now):
         tx.put(msgspec.structs.replace(hook, events=("*",)))
         origins = [origin, audit.Origin()] * 10
-        written = [audit.record(tx, each, "notice.clear", {}, now, organization="acme") for each in origins]
+        written = [
+            audit.record(tx, each, "notice.clear", {}, now, organization="acme") for each in origins
+        ]
         return written, list(tx.find(Delivery, "due", "acme", hook.id))
 
     written, due = await operate(node, queued)

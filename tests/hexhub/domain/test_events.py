@@ -77,7 +77,8 @@ HOSTILE = "<!channel> [a](http://x) *b* @everyone `c` & d"
 
 def test_names_stay_text_in_chat_rooms() -> None:
     slack = chat.message("slack", HOSTILE, "https://hub.example/x")
-    assert slack["text"] == HOSTILE.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
+    defanged = HOSTILE.replace("://", "[:]//")
+    assert slack["text"] == defanged.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
     assert "'type': 'plain_text'" in str(slack)
 
     discord = chat.message("discord", HOSTILE, "https://hub.example/x")
@@ -129,7 +130,7 @@ NOT_CHANGES = {
     "memberships.forget_user": "follows from a change",
     "memberships.set_by_groups": "a part of a change",
     "memberships.set_by_hand": "a part of a change",
-    "organization_keys.tell_left": "follows from a change",
+    "job_keys.delete_publisher": "a part of a change",
     "project_alerts.checked": "what is known of a lock file",
     "project_alerts.note": "what is known of a lock file",
     "project_alerts.send": "the queue",
