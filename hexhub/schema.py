@@ -644,6 +644,8 @@ class Publisher(Record, kw_only=True):
     pinned: dict[str, str] = msgspec.field(default_factory=dict)
     acts_for: str
     created_by: str = ""
+    privileged: bool = False
+    """Added with operator authority, as when a hub administrator applies the configuration."""
     created_at: datetime
 
     @property

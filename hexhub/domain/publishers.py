@@ -137,6 +137,7 @@ def add(
         if exists or repository != PUBLIC
         else "",
         created_by=origin.creator,
+        privileged=origin.operator,
         created_at=now,
     )
     tx.put(row)

@@ -19,8 +19,9 @@ from urllib.parse import urlencode
 from aiohttp import ClientSession
 
 from hexhub.local import control_socket
-from tests.hexhub.grants import MIX
+from tests.hexhub.grants import DEVICE, MIX
 from tests.hexhub.packages import docs, package
+from tests.support.issuer import issuing
 
 PASSWORD = "correct horse battery"
 ROLES = ("read", "write", "admin")
@@ -43,6 +44,8 @@ class Caller:
     """A key of `acme`, or a token for one."""
     grants: frozenset[str] = frozenset()
     """What was given to the credential: permissions as `domain` or `domain:resource`."""
+    job: bool = False
+    """A CI job: it has its grants and no role."""
     token: bool = False
     password: bool = False
     alive: bool = True
@@ -51,7 +54,7 @@ class Caller:
 
     @property
     def nobody(self) -> bool:
-        return self.person is None and not self.organization
+        return self.person is None and not self.organization and not self.job
 
     @property
     def browser(self) -> bool:
@@ -107,6 +110,10 @@ class Site:
                 answer.close()
             cookies = "; ".join(f"{name}={each.value}" for name, each in answer.cookies.items())
             return Answer(answer.status, answer.headers.get("Location", ""), cookies, body)
+
+    def stay_on_node(self) -> None:
+        """Send the next request to the same node as the last one."""
+        self._asked -= 1
 
     async def send(self, path: str, caller: Caller, fields: Mapping[str, str]) -> Answer:
         """A form, as the browser of this caller sends it."""
@@ -176,7 +183,9 @@ class World:
         for owner in (*PEOPLE, *OTHERS, "acme"):
             await self.key(owner, "api:read", name="spare")
         await self._clients()
+        await self._jobs()
         await self._browsers()
+        await self._from_browser()
 
     async def boss(
         self, method: str, path: str, value: object = None, data: bytes | None = None
@@ -222,6 +231,8 @@ class World:
             ("repositories",),
             ("repository:acme",),
             ("docs:acme",),
+            ("mcp",),
+            ("project:acme/x",),
             ("package:pub",),
             ("package:acme/sec",),
         ):
@@ -271,6 +282,57 @@ class World:
             "POST", "/api/oauth/revoke", {}, value={"token": ended, "client_id": MIX}
         )
         add("revoked token", ended, "boss", *ALL, token=True, alive=False)
+
+    async def _jobs(self) -> None:
+        """CI jobs of publishers that boss added, and a token for the key of one."""
+        ask, base = self.site.ask, "/api/trusted-publishing"
+        async with issuing() as issuer:
+            await self.site.operator("POST", "/issuers", name="ci", url=issuer.url, kind="github")
+            for repository, name, *grants in (
+                ("hexpm", "pub", "publish:pub"),
+                ("acme", "project:x", "project:acme/x", "repository:acme"),
+                ("acme", "sec", "publish:acme/sec", "repository:acme"),
+            ):
+                claims = {"repository": f"source/{name}"}
+                path = f"/api/repos/{repository}/packages/{name}/publishers"
+                await self.boss("POST", path, {"issuer": "ci", "claims": claims})
+                audience = json.loads((await ask("GET", f"{base}/audience", {})).body)["audience"]
+                self.site.stay_on_node()
+                jwt = issuer.sign(audience, repository_id="1", repository_owner_id="2", **claims)
+                answer = await ask("POST", f"{base}/token", {}, value={"jwt": jwt})
+                assert answer.status == 200, answer
+                secret = json.loads(answer.body)["token"]
+                headers = {"Authorization": secret}
+                self.callers.append(
+                    Caller(f"job of {name}", headers, grants=frozenset(grants), job=True)
+                )
+        headers = {"Authorization": f"Bearer {await self._exchange(secret, 'repositories')}"}
+        fetching = frozenset({"repository:acme"})
+        self.callers.append(
+            Caller("token of a job", headers, grants=fetching, job=True, token=True)
+        )
+
+    async def _from_browser(self) -> None:
+        """A signed-in client, and the key of a feed link, which is valid in no header."""
+        boss = next(each for each in self.browsers if each.name == "boss")
+        page = await self.site.send("/follow/acme/sec", boss, {"kind": "feed"})
+        headers = {"Authorization": re.findall(r"\?key=(\w+)", page.body.decode())[0]}
+        self.callers.append(Caller("feed link", headers, person="boss", alive=False))
+
+        async def oauth(step: str, **value: str) -> Any:
+            value["client_id"] = MIX
+            return json.loads(
+                (await self.site.ask("POST", f"/api/oauth/{step}", {}, value=value)).body
+            )
+
+        scopes = frozenset({"api:read", "repositories"})
+        device = await oauth("device_authorization", scope=" ".join(scopes))
+        consent = {"user_code": device["user_code"], "decision": "approve"}
+        consent |= {f"scope:{scope}": "on" for scope in scopes}
+        await self.site.send("/oauth/device/authorize", boss, consent)
+        tokens = await oauth("token", grant_type=DEVICE, device_code=device["device_code"])
+        headers = {"Authorization": f"Bearer {tokens['access_token']}"}
+        self.callers.append(Caller("signed-in client", headers, "boss", grants=scopes, token=True))
 
     async def _exchange(self, secret: str, scope: str) -> str:
         asked = {

@@ -8,7 +8,7 @@ back (`again`) for the next caller.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, TypeAlias
 
@@ -66,7 +66,9 @@ def writes(caller: Caller, package: str = "", *, administration: bool = False) -
 def fetches(caller: Caller, *also: str) -> bool:
     """Whether it opens the repository of `acme` to a member."""
     enough = {"repositories", "repository:acme", *also}
-    return caller.alive and caller.is_at_least("read") and bool(enough & caller.grants)
+    return (
+        caller.alive and (caller.job or caller.is_at_least("read")) and bool(enough & caller.grants)
+    )
 
 
 def downloads(caller: Caller) -> bool:
@@ -268,7 +270,9 @@ API = (
         "POST /users/{who}/reset": ask(anyone, path={"who": "nobody_by_this_name"}),
         "GET /trusted-publishing/audience": ask(anyone),
         "POST /trusted-publishing/token": ask(anyone, {}),
-        "DELETE /trusted-publishing/token": ask(account_of_any_kind, found=False),
+        "DELETE /trusted-publishing/token": ask(
+            account_of_any_kind, found=False, tried_by=lambda caller: not caller.job
+        ),
         "POST /short_url": ask(anyone, {}),
         "POST /oauth/device_authorization": ask(no_one, {}),
         "POST /oauth/token": ask(anyone, {}),
@@ -346,6 +350,37 @@ API = (
     }
 )
 """Below `/api`, and again at the root for clients."""
+
+
+def _also(grant: str, prefix: str, *names: str) -> None:
+    """Open these routes to callers with this grant, who have no general access to the API."""
+    for name in names:
+        route = name.replace(" ", f" {prefix}")
+        others = API[route].who
+        API[route] = replace(
+            API[route], who=lambda caller, others=others: grant in caller.grants or others(caller)
+        )
+
+
+BUILD_READS = ["GET "] + [
+    f"GET {OF_RELEASE}{rest}"
+    for rest in ("", "/docs", "/download", "/docs/download", "/provenance")
+]
+UPLOADS = ["POST /releases", f"POST {OF_RELEASE}/docs"]
+_also("publish:pub", "", "GET /users/me", "GET /packages", "POST /check", "POST /publish")
+_also("publish:pub", "/packages/{name}", *BUILD_READS, *UPLOADS)
+_also("publish:acme/sec", "", "GET /packages", "POST /check")
+_also("publish:acme/sec", "/packages/{name}", *BUILD_READS)
+_also("publish:acme/sec", "/repos/{repository}", "GET /packages", "GET /staged", "POST /publish")
+_also("publish:acme/sec", "/repos/{repository}/packages/{name}", *BUILD_READS, *UPLOADS)
+_also(
+    "project:acme/x",
+    "/orgs/{organization}/projects/{project}",
+    "GET ",
+    "PUT /lock",
+    "GET /lock",
+    "GET /sbom",
+)
 
 API_AGAIN = {
     # A key of the organization that reaches beyond its repository.
