@@ -173,8 +173,7 @@ def queue(tx: Transaction, record: AuditRecord, announcement: Announcement | Non
     for owner in dict.fromkeys(("", record.organization or "")):
         for hook in list(tx.scan(Hook, owner)):
             if hook.off is None and wanted(hook, record.action):
-                position = tx.count(AuditRecord, record.moment)
-                tx.put(delivery(hook, record, announcement, position))
+                tx.put(delivery(hook, record, announcement))
 
 
 def wanted(hook: Hook, kind: str) -> bool:
@@ -187,17 +186,15 @@ def matching(pattern: str) -> list[str]:
     return [kind for kind in KINDS if fnmatchcase(kind, pattern)]
 
 
-def delivery(
-    hook: Hook, record: AuditRecord, announcement: Announcement | None = None, position: int = 0
-) -> Delivery:
-    """A delivery of a record. IDs sort by time, then by `position` within one transaction."""
+def delivery(hook: Hook, record: AuditRecord, announcement: Announcement | None = None) -> Delivery:
+    """A delivery of a record. IDs sort by time."""
     digits = "".join(filter(str.isdigit, record.moment))
     # `n` comes first, so that the events of one transaction are delivered in their order.
     unique = record.n[:6] + hashlib.sha256(f"{record.by}\0{record.n}".encode()).hexdigest()[:6]
     return Delivery(
         organization=hook.organization,
         hook=hook.id,
-        id=f"msg_{digits}_{position:04x}{unique}",
+        id=f"msg_{digits}_{unique}",
         event=record.action,
         moment=record.moment,
         by=record.by,

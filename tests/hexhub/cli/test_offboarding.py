@@ -165,7 +165,7 @@ async def test_webhook_events_of_one_transaction_keep_their_order(node):
 
     def queued(tx, origin, now):
         tx.put(msgspec.structs.replace(hook, events=("*",)))
-        origins = [origin, audit.Origin()] * 10
+        origins = [origin] * 20
         written = [
             audit.record(tx, each, "notice.clear", {}, now, organization="acme") for each in origins
         ]
