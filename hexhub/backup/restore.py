@@ -18,10 +18,11 @@ from pathlib import Path
 
 from cluster import Node, NodeSettings, restore as restore_tables
 from hexhub import __version__
-from hexhub.backup import OBJECTS, TABLES, Header, NotWhole, read, reencryption
+from hexhub.backup import OBJECTS, TABLES, Header, NotWhole, copied_tables, read, reencryption
 from hexhub.domain import settings
 from hexhub.schema import schema
-from hexhub.storage import Spooled, Storage
+from hexhub.storage import Spooled, Storage, ownership
+from hexhub.storage.backends import backend_of
 from hexhub.storage.local import sync_folder
 
 RESTORING = "restoring"
@@ -36,6 +37,8 @@ class Target:
     node: str
     storage: Storage
     root: bytes
+    shared_storage: bool = False
+    """Whether the storage is outside the data directory, and so needs an ownership marker."""
 
 
 def unfinished(data_dir: Path) -> bool:
@@ -81,11 +84,17 @@ async def restore(
     """
     read.prove(header, old)
     made = begin(target.data_dir)
+    backend = backend_of(target.storage)
+    writes_shared = target.shared_storage and not header.tables_only
+    claims = writes_shared and await ownership.is_unused(backend)
     checked = await _unpack(path, made, target.storage, progress)
     await asyncio.to_thread(
         restore_tables, made / CLUSTER, made / TABLES.rstrip("/"), name=target.node
     )
-    await _own(made / CLUSTER, target, header, old)
+    cluster = await _own(made / CLUSTER, target, header, old)
+    copied_tables.mark(made / CLUSTER)
+    if claims and not await backend.list_markers():
+        await ownership.write_claim(backend, ownership.Marker(cluster, target.node))
     with contextlib.suppress(FileNotFoundError):
         (target.data_dir / CLUSTER).rmdir()
     (made / CLUSTER).rename(target.data_dir / CLUSTER)
@@ -124,9 +133,9 @@ def _write(path: Path, pieces: Iterator[bytes]) -> Spooled:
     return Spooled(path, size, digest.digest())
 
 
-async def _own(folder: Path, target: Target, header: Header, old: bytes) -> None:
+async def _own(folder: Path, target: Target, header: Header, old: bytes) -> str:
     """Open the restored tables once, to check that they match
-    the header and open with the new root.
+    the header and open with the new root. Returns the new cluster ID.
     """
     node = await Node.open(
         NodeSettings(name=target.node, directory=folder, version=__version__), schema
@@ -138,5 +147,6 @@ async def _own(folder: Path, target: Target, header: Header, old: bytes) -> None
             raise NotWhole("the tables hold another signing key than the header of the backup")
         if old != target.root:
             await reencryption.rotate(node.store, old, target.root)
+        return node.status().cluster
     finally:
         await node.close()

@@ -160,6 +160,8 @@ def restore(
     """Restore FILE into the empty DATA_DIR of these settings, while no node runs there.
 
     Objects go where STORAGE_TYPE says: a backup of local storage can be restored to S3.
+    If a bucket or shared STORAGE_PATH already holds objects, the restored hub deletes nothing
+    there until you run `hexhub storage claim`.
     """
     try:
         value = asyncio.run(_restore(options, file, _passphrase(passphrase_file), dry_run))
@@ -176,7 +178,7 @@ def restore(
 async def _restore(
     options: Options, file: Path, passphrase: str | None, dry_run: bool
 ) -> dict[str, Any]:
-    from hexhub.node import components, keyring
+    from hexhub.node import components, keyring, storage_ownership
 
     config = options.config
     header, wrapped = read.beginning(file)
@@ -208,7 +210,11 @@ async def _restore(
 
     try:
         target = restoring.Target(
-            data_dir=config.data_dir, node=config.node_name, storage=storage, root=given or old
+            data_dir=config.data_dir,
+            node=config.node_name,
+            storage=storage,
+            root=given or old,
+            shared_storage=not storage_ownership.is_private(config),
         )
         await restoring.restore(file, header, old, target, progress)
     finally:

@@ -189,6 +189,7 @@ def recover(options: Options, discard_others: bool, names: tuple[str, ...], as_j
     NAME...: every other member. Writes that only they acknowledged are lost.
     """
     from cluster import ClusterError, members_on_disk, recover as keep
+    from hexhub.backup import copied_tables
 
     directory, me = options.config.data_dir / "cluster", options.config.node_name
     if not directory.is_dir():
@@ -200,6 +201,7 @@ def recover(options: Options, discard_others: bool, names: tuple[str, ...], as_j
             raise Failed(
                 f"name every other member and nobody else; according to this disk: {listed}", 5
             )
+        copied_tables.mark(directory)
         index, term = keep(directory, name=me)
     except ClusterError as error:
         raise Failed(str(error), 5) from None
@@ -209,7 +211,8 @@ def recover(options: Options, discard_others: bool, names: tuple[str, ...], as_j
         {"index": index, "term": term, "discarded": others},
         as_json,
         f"kept everything up to index {index}, term {term}. Writes that only "
-        f"{', '.join(others)} acknowledged are lost. Start this node, and have fresh nodes join.",
+        f"{', '.join(others)} acknowledged are lost. Start this node, and have fresh nodes join. "
+        "With a bucket or a shared STORAGE_PATH, then run `hexhub storage claim`.",
     )
 
 

@@ -271,6 +271,13 @@ class Config:
     s3_kms_key: str | None = _setting(
         v.text, None, "Key id for aws:kms", shown="the account's", bare=False
     )
+    scrub_days: int = _setting(
+        v.number(0, 3650),
+        30,
+        "Period in which the scrub verifies every object's checksum; 0 checks only that objects exist",
+        unit="days",
+        bare=False,
+    )
     s3_cache_size: int = _setting(
         v.size(1 << 20, 999_999_999_999),
         10 << 30,

@@ -71,7 +71,7 @@ async def listed(store: Store, record: type[R], *prefix: str, index: str | None 
         await asyncio.sleep(0)
 
 
-async def pointed_to(store: Store, *, settle_s: float = SETTLE_S) -> set[bytes]:
+async def pointed_to(store: Store, *, settle_s: float | None = None) -> set[bytes]:
     """The checksums of all objects that the tables refer to when this returns, and perhaps more.
 
     A reference may move from a row that was not read yet to one that was: rows that changed during
@@ -95,7 +95,7 @@ async def pointed_to(store: Store, *, settle_s: float = SETTLE_S) -> set[bytes]:
             async for found in rows(store, carrier):
                 for row in found:
                     keep.update(objects.of(row))
-        await asyncio.sleep(settle_s)
+        await asyncio.sleep(SETTLE_S if settle_s is None else settle_s)
     finally:
         end()
     with store.view() as view:

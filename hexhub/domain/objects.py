@@ -28,6 +28,17 @@ def of(record: Record | None) -> tuple[bytes, ...]:
     return ()
 
 
+def describe(record: Record, checksum: bytes) -> str:
+    """Name the use of an object in a record, for an operator."""
+    if isinstance(record, CachedFile):
+        return f"mirror {record.path}"
+    release = getattr(record, "release", record)
+    if not isinstance(release, Release):
+        return type(record).__name__
+    part = "tarball" if checksum == release.outer_checksum else "docs"
+    return f"{release.repository}/{release.package} {release.version} {part}"
+
+
 def pointed_to(view: View) -> Iterator[bytes]:
     """Every checksum in any record; some more than once."""
     for carrier in CARRIERS:

@@ -9,9 +9,8 @@ from pathlib import Path
 
 from aiohttp.web import BaseRequest, Response, StreamResponse
 
-from hexhub.errors import NotFound, Unavailable
 from hexhub.http import conditional, sendfile
-from hexhub.storage import Blob, Storage
+from hexhub.storage import Blob, Storage, open_referenced
 from hexhub.storage.memory import SmallBlobs
 
 SMALL = 256 * 1024
@@ -82,10 +81,7 @@ async def answer(
         if address is not None:
             found = {"Location": address, "Cache-Control": "no-store"}
             return Response(status=302, headers=found)
-    try:
-        blob = await storage.open(checksum)
-    except NotFound:  # the tables say that it exists, so 404 would be wrong
-        raise Unavailable("this object is missing from the storage of this node") from None
+    blob = await open_referenced(storage, checksum)
     if blob.size <= SMALL:
         body = await blob.read()
         small.put(checksum, body)

@@ -110,7 +110,7 @@ def streamed(
             headers = {"Content-Type": "application/json"}
             connection.request("POST", path, json.dumps(body).encode(), headers)
             response = connection.getresponse()
-            yield response.status, iter(lambda: response.read(1 << 20), b"")
+            yield response.status, iter(lambda: response.read1(1 << 20), b"")
         except http.client.HTTPException as error:
             raise ConnectionError(f"the answer broke off: {error!r}") from error
         finally:

@@ -15,19 +15,31 @@ def network_file_system(folder: Path, mounts: Path = MOUNTS) -> str | None:
     """The kind of file system, when it is one of the network; None for others and where no
     system tells. LMDB maps its tables into memory, which such file systems do not keep in step.
     """
+    kind = _mount(folder, mounts)[1]
+    return kind if OVER_THE_NETWORK.fullmatch(kind) else None
+
+
+def mount_point(folder: Path, mounts: Path = MOUNTS) -> Path:
+    """The mount point of a directory. Bind mounts are detected only on Linux."""
+    place = folder.resolve()
+    return _mount(place, mounts)[0] or next(p for p in (place, *place.parents) if p.is_mount())
+
+
+def _mount(folder: Path, mounts: Path) -> tuple[Path | None, str]:
     try:
         lines = mounts.read_text("utf-8", errors="surrogateescape").splitlines()
         place = folder.resolve()
     except OSError:
-        return None
-    found, depth = "", -1
+        return None, ""
+    found: tuple[Path | None, str] = (None, "")
+    depth = -1
     for line in lines:
         # Fields: proc(5). A later mount covers an earlier one of the same place.
         before, _, after = line.partition(" - ")
         point = Path(_unescaped(before.split()[4]))
         if place.is_relative_to(point) and len(point.parts) >= depth:
-            found, depth = after.split()[0], len(point.parts)
-    return found if OVER_THE_NETWORK.fullmatch(found) else None
+            found, depth = (point, after.split()[0]), len(point.parts)
+    return found
 
 
 def _unescaped(text: str) -> str:

@@ -27,7 +27,7 @@ from hexhub.repositories.upstream import KEY_LINE, KEY_UNKNOWN, Upstream, Upstre
 from hexhub.storage import Storage
 from hexhub.storage.backfill import Backfill
 from hexhub.storage.hybrid import HybridStorage
-from hexhub.storage.local import LocalStorage
+from hexhub.storage.local import MARKERS, LocalStorage
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.s3 import Bucket, S3Storage
@@ -68,7 +68,10 @@ async def open_storage(config: Config) -> LocalStorage | S3Storage | HybridStora
 
 async def _open_local(config: Config) -> LocalStorage:
     journals = config.data_dir / "arriving"  # there, since one process at most uses DATA_DIR
-    return await asyncio.to_thread(LocalStorage, config.storage_path, journals=journals)
+    folder = config.storage_path
+    if config.storage_type == "hybrid" and (folder / MARKERS).exists():
+        folder /= "cache"  # a cluster stores its objects here, and cache eviction would delete them
+    return await asyncio.to_thread(LocalStorage, folder, journals=journals)
 
 
 def bucket_of(config: Config) -> Bucket:

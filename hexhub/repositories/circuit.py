@@ -29,6 +29,7 @@ class Circuit:
         self._until: datetime | None = None
         self._failing_since: datetime | None = None
         self._probing = False
+        self._retry_after: datetime | None = None
         self.last_error: str | None = None
         self.last_answer: datetime | None = None
         """When the upstream last answered."""
@@ -38,6 +39,12 @@ class Circuit:
         if self._until is None:
             return "closed"
         return "open" if self._now() < self._until else "half-open"
+
+    @property
+    def needs_probe(self) -> bool:
+        """Whether to test for recovery. A pause that the upstream requested is respected."""
+        paused = self._retry_after is not None and self._now() < self._retry_after
+        return self._until is not None and not paused
 
     def again_in(self, seconds: float) -> int:
         """The seconds after which a client may try again (`hexhub/limits/retry_after.py`)."""
@@ -86,6 +93,7 @@ class Circuit:
         self._failing_since = self._failing_since or self._now()
         if hold_s is not None:
             self._until = self._now() + min(HOLD_MAX, timedelta(seconds=hold_s))
+            self._retry_after = self._until
             return
         self._until = self._now() + self._open_for
         self._open_for = min(OPEN_MAX, 2 * self._open_for)

@@ -49,6 +49,7 @@ STALL_S = 15.0
 """The longest silence in the middle of a response."""
 BUILD_S = 600.0
 """Least bound of a request for a build: OTP is some 100 MB. Silence ends it sooner."""
+PROBE_TIMEOUT_S = 4.0
 DELAY_MAX_S = 30.0
 PIECE = 256 * 1024
 SMALL = 256 * 1024
@@ -185,6 +186,23 @@ class Upstream:
                     ) from None
             attempt += 1
             await asyncio.sleep(pause)
+
+    async def probe(self) -> None:
+        """Close the circuit breaker if the upstream responds again, without waiting for a client."""
+        if self.settings.offline or not self.circuit.needs_probe:
+            return
+        try:
+            async with asyncio.timeout(PROBE_TIMEOUT_S), AsyncExitStack() as stack:
+                await self._request("repo", "public_key", stack, SMALL, {})
+        except TimeoutError:
+            return
+        except _Failed as failed:
+            if failed.after_s is not None:
+                self.circuit.open(str(failed), failed.after_s)
+            return
+        except (NotFound, BadUpstreamResponse):
+            pass  # the upstream responded
+        self.circuit.succeeded()
 
     def _pause(self, attempt: int, failed: _Failed, elapsed_s: float) -> float | None:
         """The wait before the next attempt; None to give up."""

@@ -24,6 +24,7 @@ from hexhub.repositories.file_cache import FileCache, Kind
 from hexhub.repositories.upstream import Fetched
 from hexhub.repositories.upstream_removals import UpstreamRemovals
 from hexhub.schema import CachedFile
+from hexhub.storage import open_referenced
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
@@ -169,11 +170,11 @@ class VerifiedFiles:
             raise BadUpstreamResponse(f"{path}: not a document of the API") from None
 
     async def read(self, row: CachedFile) -> bytes:
-        """The bytes of a cached file. Raises NotFound, Damaged."""
+        """The bytes of a cached file. Raises Unavailable."""
         known = self._small.get(row.checksum)
         if known is not None:
             return known
-        blob = await self._storage.open(row.checksum)
+        blob = await open_referenced(self._storage, row.checksum)
         return await blob.read()
 
     async def payload(self, row: CachedFile) -> bytes:

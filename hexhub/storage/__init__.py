@@ -8,6 +8,9 @@ from datetime import datetime
 from pathlib import Path
 from typing import Protocol
 
+from hexhub.errors import NotFound
+from hexhub.storage.damage import Damage, Damaged
+
 
 @dataclass(frozen=True, slots=True)
 class Spooled:
@@ -44,6 +47,11 @@ class Blob(Protocol):
 
 class Storage(Protocol):
     """Immutable objects under their own SHA-256."""
+
+    @property
+    def damage(self) -> Damage:
+        """The objects that are known to be missing or corrupt."""
+        ...
 
     @property
     def damaged(self) -> int:
@@ -88,7 +96,7 @@ class Storage(Protocol):
         """Delete objects that are not to be kept and not young; returns how many.
 
         `applied` is the log index at which `keep` was read: nothing is deleted while a member has
-        not come that far.
+        not come that far. Raises DeletionRefused unless this cluster owns the storage.
         """
         ...
 
@@ -99,8 +107,17 @@ class Storage(Protocol):
     async def erase(self, checksum: bytes) -> None:
         """Delete this object here, and in the bucket where there is one; no error when it is gone.
 
-        Only for what the tables no longer point to, for good.
+        Only for what the tables no longer point to, for good. Raises DeletionRefused, as `sweep`.
         """
         ...
 
     async def close(self) -> None: ...
+
+
+async def open_referenced(storage: Storage, checksum: bytes) -> Blob:
+    """Open an object that a row references. A missing object is damage (503), never a 404."""
+    try:
+        return await storage.open(checksum)
+    except NotFound:
+        storage.damage.record(checksum, "missing")
+        raise Damaged("this object is missing from the storage of this node") from None

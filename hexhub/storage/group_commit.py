@@ -12,7 +12,7 @@ import asyncio
 import itertools
 import os
 from collections.abc import Callable
-from concurrent.futures import Future, ThreadPoolExecutor, wait
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
@@ -81,6 +81,14 @@ class GroupCommit:
         self._thread = Thread(target=self._work, name="small objects", daemon=True)
         self._thread.start()
 
+    @property
+    def accepts(self) -> bool:
+        """Whether to journal a new object. While both journals are full, it is synced on its own."""
+        return self.works and not (self._journal_is_full() and self._is_emptying())
+
+    def _is_emptying(self) -> bool:
+        return self._emptying is not None and not self._emptying.done()
+
     async def put(self, checksum: bytes, data: bytes) -> None:
         """Return when this object is durable and has its file. Raises OSError."""
         stored = asyncio.get_running_loop().create_future()
@@ -125,7 +133,7 @@ class GroupCommit:
             ended = first is None
             if together and (not self._store(together) or self._journal_is_full()):
                 self._begin_emptying()  # on a full disk that makes room
-        self._begin_emptying()
+        self._begin_emptying(closing=True)
 
     def _journal_is_full(self) -> bool:
         written = self._journal
@@ -154,14 +162,13 @@ class GroupCommit:
             together[0].stored.get_loop().call_soon_threadsafe(_tell, together, outcomes)
         return not outcomes
 
-    def _begin_emptying(self) -> None:
+    def _begin_emptying(self, *, closing: bool = False) -> None:
         full = self._journal
-        if full is None:
+        # Never wait for the previous sync: it also flushes the writes of every other program.
+        if full is None or (self._is_emptying() and not closing):
             return
         self._journal = None
         full.close()
-        if self._emptying is not None:
-            wait([self._emptying])
         self._emptying = self._emptier.submit(self._empty, full.path)
 
     def _empty(self, path: Path) -> None:
@@ -172,7 +179,7 @@ class GroupCommit:
             except OSError:
                 # A lost write is told once, and what was lost may still be read from memory. So
                 # everything is written again; what was swept meanwhile is swept again.
-                self._restore(path, anew=True)
+                self._restore(path)
                 self._file_system.sync()
             path.unlink(missing_ok=True)
         except OSError as error:
@@ -181,25 +188,26 @@ class GroupCommit:
     def _empty_after_crash(self, path: Path) -> None:
         """As `_empty`, after bringing back what the crash took.
 
+        Every object is rewritten: after a failed sync, a file can be readable from the page cache
+        without being on the disk.
+
         What was swept or dropped while the journal had it comes back too, young, and goes again.
         """
         try:
-            self._restore(path, anew=False)
+            self._restore(path)
         except OSError as error:
             self._give_up(path, error)
         else:
             self._empty(path)
 
-    def _restore(self, path: Path, *, anew: bool) -> None:
+    def _restore(self, path: Path) -> None:
         for record in journal.read(path):
             checksum, data = record.checksum, record.data
             if checksum is None:
                 self._log.warning("a part of a journal of small objects is damaged", at=record.at)
-            elif (data is None or not anew) and self._sound(checksum):
-                continue
             elif data is not None:
                 self._place(checksum, data)
-            else:
+            elif not self._sound(checksum):
                 self._log.warning(
                     "a small object is lost: its journal is damaged", object=checksum.hex()
                 )

@@ -9,7 +9,8 @@ from datetime import datetime
 
 from hexhub.errors import NotFound, StorageFull
 from hexhub.storage import Blob, Spooled
-from hexhub.storage.local import Damaged, LocalStorage
+from hexhub.storage.damage import Damaged
+from hexhub.storage.local import LocalStorage
 from hexhub.storage.s3 import S3Storage
 from hexhub.storage.spool import Spool
 
@@ -19,6 +20,7 @@ class HybridStorage:
 
     def __init__(self, bucket: S3Storage, local: LocalStorage, spool: Spool, size_max: int) -> None:
         self.bucket = bucket
+        self.damage = bucket.damage
         self._local = local
         self._spool = spool
         self.size_max = size_max
@@ -92,6 +94,13 @@ class HybridStorage:
             await self._local.put(spooled)
         self._note(checksum, blob.size)
         await self._evict()
+
+    async def upload_cached(self, checksum: bytes) -> None:
+        """Repair an object in the bucket from the cache. Raises NotFound, Damaged."""
+        await self._local.verify(checksum)
+        blob = await self._local.open(checksum)
+        async with self._spool.take(blob.chunks(0, blob.size), blob.size) as spooled:
+            await self.bucket.put(spooled)
 
     async def _copy(self, spooled: Spooled) -> None:
         try:

@@ -11,6 +11,7 @@ import errno
 import hashlib
 import os
 import re
+import secrets
 import shutil
 import threading
 import time
@@ -26,23 +27,23 @@ from typing import ParamSpec, Protocol, TypeVar
 from cluster import DataInUse
 from hexhub.errors import NotFound, StorageFull, Unavailable
 from hexhub.storage import Spooled
+from hexhub.storage.damage import Damage, Damaged as Damaged
 from hexhub.storage.group_commit import OBJECT_MAX, GroupCommit
+from hexhub.storage.guard import Guard
 
 P = ParamSpec("P")
 T = TypeVar("T")
 
 CHUNK = 1 << 20
 OBJECT_NAME = re.compile(r"[0-9a-f]{64}")
+MARKERS = ".hexhub"
+"""The directory or key prefix of the ownership markers."""
 PARTIAL = ".partial"
 """What the name of an object ends with while it is copied from another file system."""
 ARRIVING = ".arriving"
 """What it ends with while a small object is written."""
 VERIFIED_MAX = 100_000
 """How many checksums are remembered as verified by this process."""
-
-
-class Damaged(Unavailable):
-    """A stored object that no longer has its checksum, or is gone."""
 
 
 class _Run(Protocol):
@@ -84,10 +85,10 @@ class LocalStorage:
         self._verified: OrderedDict[bytes, None] = OrderedDict()
         # A sweep must not take an object between "it is here already" and its first reference.
         self._lock = threading.Lock()
-        self._damaged: set[bytes] = set()
+        self.damage = Damage()
+        self.guard = Guard()
         self._moving: set[bytes] = set()
         """Objects that may have their file already, but not durably."""
-        self.repaired = 0
         self.behind = 0
         folder.mkdir(parents=True, exist_ok=True)
         self._together: GroupCommit | None = None
@@ -98,17 +99,22 @@ class LocalStorage:
                     folder,
                     place=self._place,
                     sound=lambda checksum: self._sound(self._path(checksum), checksum),
-                    lost=self._damaged.add,
+                    lost=lambda checksum: self.damage.record(checksum, "missing"),
                 )
 
     @property
     def damaged(self) -> int:
-        return len(self._damaged)
+        return len(self.damage)
+
+    @property
+    def repaired(self) -> int:
+        return self.damage.repaired
 
     async def put(self, spooled: Spooled) -> None:
         together, data = self._together, spooled.data
         try:
-            if together is None or data is None or len(data) > OBJECT_MAX or not together.works:
+            await self.guard.before_write(spooled.checksum)
+            if together is None or data is None or len(data) > OBJECT_MAX or not together.accepts:
                 await self._run(self._put, spooled)
             else:
                 await together.put(spooled.checksum, data)
@@ -120,6 +126,7 @@ class LocalStorage:
 
     async def renew(self, checksum: bytes, size: int) -> bool:
         """Whether this object is here and sound; if so it is young again."""
+        await self.guard.before_write(checksum)
         return await self._run(self._renew, checksum, size)
 
     def _renew(self, checksum: bytes, size: int) -> bool:
@@ -152,7 +159,7 @@ class LocalStorage:
             sync_folder(self._folder)  # a small object may have made the folder, without a sync
         finally:
             self._moving.discard(spooled.checksum)
-        self._note_whole(spooled.checksum)
+        self.damage.mark_intact(spooled.checksum)
 
     def _move(self, path: Path, target: Path) -> None:
         """Give a file its place, on another file system too."""
@@ -184,13 +191,7 @@ class LocalStorage:
         except OSError:
             os.unlink(arriving)
             raise
-        self._note_whole(checksum)
-
-    def _note_whole(self, checksum: bytes) -> None:
-        """Somebody put a good copy here, perhaps in place of a damaged one."""
-        if checksum in self._damaged:
-            self._damaged.discard(checksum)
-            self.repaired += 1
+        self.damage.mark_intact(checksum)
 
     def _touch(self, target: Path, size: int) -> bool:
         """Whether an object is here; it counts as young again, so that no sweep takes it now."""
@@ -213,8 +214,15 @@ class LocalStorage:
             if checksum not in self._verified:
                 self._verify(path, checksum)
         except FileNotFoundError:
+            self._verified.pop(checksum, None)
             raise NotFound from None
+        self.damage.mark_present(checksum)
         return LocalBlob(path, size, self._run)
+
+    async def verify(self, checksum: bytes) -> int:
+        """Hash an object again and return its size. Raises NotFound, Damaged."""
+        self._verified.pop(checksum, None)
+        return (await self.open(checksum)).size
 
     def _sound(self, path: Path, checksum: bytes) -> bool:
         """Whether what is here may stay: a damaged object gives way to a good copy."""
@@ -228,15 +236,16 @@ class LocalStorage:
     def _verify(self, path: Path, checksum: bytes) -> None:
         with path.open("rb") as file:
             if hashlib.file_digest(file, "sha256").digest() != checksum:
-                self._damaged.add(checksum)
+                self.damage.record(checksum, "corrupt")
                 raise Damaged(f"{path.name} does not have its checksum any more")
-        self._note_whole(checksum)
+        self.damage.mark_intact(checksum)
         self._verified[checksum] = None
         while len(self._verified) > VERIFIED_MAX:
             self._verified.popitem(last=False)
 
     async def sweep(self, keep: Iterable[bytes], *, older_than_s: float, applied: int = 0) -> int:
-        return await self._run(self._sweep, {name.hex() for name in keep}, older_than_s)
+        await self.guard.before_sweep()
+        return await self._run(lambda: self._sweep({name.hex() for name in keep}, older_than_s))
 
     def _sweep(self, keep: set[str], older_than_s: float) -> int:
         deleted = 0
@@ -251,7 +260,7 @@ class LocalStorage:
                 if path.stat().st_mtime < oldest:
                     path.unlink()
                     self._verified.pop(bytes.fromhex(name), None)
-                    self._damaged.discard(bytes.fromhex(name))
+                    self.damage.discard(bytes.fromhex(name))
                     deleted += 1
         return deleted
 
@@ -260,32 +269,68 @@ class LocalStorage:
 
     async def names(self) -> AsyncIterator[tuple[bytes, int, datetime]]:
         """Checksum, size and time of every object here."""
-        for found in await self._run(self._names):
-            yield found
+        for folder in await self._run(lambda: list(self._folder.glob("??"))):
+            for found in await self._run(self._names, folder):
+                yield found
 
-    def _names(self) -> list[tuple[bytes, int, datetime]]:
+    def _names(self, folder: Path) -> list[tuple[bytes, int, datetime]]:
         found = []
-        for path in self._folder.glob("??/*"):
-            if OBJECT_NAME.fullmatch(path.name):
+        for path in folder.glob("*"):
+            if not OBJECT_NAME.fullmatch(path.name):
+                continue
+            with suppress(FileNotFoundError):  # deleted since the directory was listed
                 state = path.stat()
                 moment = datetime.fromtimestamp(state.st_mtime, UTC)
                 found.append((bytes.fromhex(path.name), state.st_size, moment))
         return found
 
+    async def is_empty(self) -> bool:
+        paths = self._folder.glob("??/*")
+        return not await self._run(any, (OBJECT_NAME.fullmatch(path.name) for path in paths))
+
+    async def list_markers(self) -> list[str]:
+        try:
+            return await self._run(lambda: os.listdir(self._folder / MARKERS))
+        except FileNotFoundError:
+            return []
+
+    async def read_marker(self, name: str) -> bytes | None:
+        try:
+            return await self._run((self._folder / MARKERS / name).read_bytes)
+        except FileNotFoundError:
+            return None
+
+    async def write_marker(self, name: str, content: bytes) -> None:
+        await self._run(self._write_marker, name, content)
+
+    def _write_marker(self, name: str, content: bytes) -> None:
+        folder = self._folder / MARKERS
+        folder.mkdir(exist_ok=True)
+        temporary = folder / f"{secrets.token_hex(8)}{PARTIAL}"  # several nodes may write at once
+        _write(temporary, content, os.O_EXCL | os.O_SYNC)
+        temporary.rename(folder / name)
+        sync_folder(folder)
+        sync_folder(self._folder)
+
+    async def delete_marker(self, name: str) -> None:
+        await self._run((self._folder / MARKERS / name).unlink, missing_ok=True)
+
     async def erase(self, checksum: bytes) -> None:
+        await self.guard.before_erase(checksum)
         if self._together is not None:
             await self._run(self._together.erase, checksum)
-        await self.drop(checksum)
+        await self._run(self._drop, checksum)
 
     async def drop(self, checksum: bytes) -> None:
         """Delete an object that can be had again; a file that is being read stays readable."""
+        await self.guard.before_erase(checksum)
         await self._run(self._drop, checksum)
 
     def _drop(self, checksum: bytes) -> None:
         with self._lock:
             self._path(checksum).unlink(missing_ok=True)
             self._verified.pop(checksum, None)
-            self._damaged.discard(checksum)
+            self.damage.discard(checksum)
 
     async def writable(self) -> bool:
         return not is_read_only(self._folder)

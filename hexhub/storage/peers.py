@@ -76,6 +76,7 @@ class PeerStorage:
         self, local: LocalStorage, spool: Spool, streams: Streams, me: str, members: Members
     ) -> None:
         self._local = local
+        self.damage = local.damage
         self._spool = spool
         self._streams = streams
         self._me = me
@@ -89,6 +90,10 @@ class PeerStorage:
         self._log = structlog.get_logger()
         self._pool = StreamPool(streams, SERVICE)
         streams.serve(SERVICE, self._serve)
+
+    @property
+    def local(self) -> LocalStorage:
+        return self._local
 
     @property
     def damaged(self) -> int:

@@ -10,7 +10,9 @@ from dataclasses import dataclass
 
 from cluster import ClusterError
 from hexhub.errors import HubError
+from hexhub.formats.checksum import sha256
 from hexhub.storage import Storage
+from hexhub.storage.guard import scratch_object
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.spool import Spool
 
@@ -36,6 +38,11 @@ async def probe(storage: Storage, spool: Spool) -> list[Step]:
     """
     real = storage.bucket if isinstance(storage, HybridStorage) else storage
     body = MARK + secrets.token_bytes(SIZE - len(MARK))
+    with scratch_object(sha256(body)):
+        return await _round_trip(real, spool, body)
+
+
+async def _round_trip(real: Storage, spool: Spool, body: bytes) -> list[Step]:
     steps: list[Step] = []
     try:
         async with spool.take(_whole(body), SIZE) as spooled:

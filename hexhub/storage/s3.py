@@ -10,15 +10,17 @@ import asyncio
 import base64
 import hashlib
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
-from contextlib import AsyncExitStack
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable
+from contextlib import AsyncExitStack, aclosing
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, TypeVar
 
 from hexhub.errors import CannotStart, NotFound, Unavailable
 from hexhub.storage import Spooled
-from hexhub.storage.local import OBJECT_NAME, Damaged
+from hexhub.storage.damage import Damage, Damaged
+from hexhub.storage.guard import Guard
+from hexhub.storage.local import MARKERS, OBJECT_NAME
 from hexhub.storage.s3_client import HOPELESS, MISSING, Bucket, code_of, new_client
 from hexhub.storage.s3_versions import erase_versions, is_delete_marker
 
@@ -34,10 +36,12 @@ UPLOADS = 4
 READ_TRIES = 4
 LOOK_AGAIN_S, LOOK_S = 3.0, 2.0
 RETRY_S = 0.2
-YOUNG = timedelta(hours=1)
+YOUNG = timedelta(minutes=30)
 """An object at least this old is put again, so that no sweep takes it before it is pointed to."""
 URL_GOOD_FOR_S = 300
-DELETE_AT_ONCE = 500
+DELETE_AT_ONCE = 100
+"""A sweep checks ownership again after this many objects."""
+WRITE_PROBE = "write-probe"
 NOBODYS = bytes(32)
 """A checksum that no object has."""
 
@@ -70,8 +74,9 @@ class S3Blob:
         if not whole:
             return
         if digest.digest() != self._checksum:
-            self._storage.found_damaged(self._checksum)
+            self._storage.damage.record(self._checksum, "corrupt")
             raise Damaged(f"{self._checksum.hex()} does not have its checksum any more")
+        self._storage.damage.mark_intact(self._checksum)
         if held:
             yield held
 
@@ -83,8 +88,9 @@ class S3Storage:
         self._bucket = bucket
         self._client = client
         self._stack = stack
-        self._damaged: set[bytes] = set()
-        self.repaired = 0
+        self.damage = Damage()
+        self.guard = Guard()
+        self._write_failed = False
         self._uploads = asyncio.Semaphore(UPLOADS)
         self.bucket_name = bucket.name
         self.may_sweep: Callable[[int], bool] = lambda applied: True
@@ -155,22 +161,30 @@ class S3Storage:
 
     @property
     def damaged(self) -> int:
-        return len(self._damaged)
+        return len(self.damage)
 
-    def found_damaged(self, checksum: bytes) -> None:
-        """Count an object whose bytes are not those of its name."""
-        self._damaged.add(checksum)
+    @property
+    def repaired(self) -> int:
+        return self.damage.repaired
 
     # writing
 
     async def put(self, spooled: Spooled) -> None:
         """Upload a file, which stays where it is; the spool deletes it."""
+        try:
+            await self.guard.before_write(spooled.checksum)
+            await self._put(spooled)
+        except Unavailable:
+            self._write_failed = True
+            raise
+
+    async def _put(self, spooled: Spooled) -> None:
         head = await self._head(spooled.checksum)
         if (
             head is not None
             and head["ContentLength"] == spooled.size
             and datetime.now(UTC) - head["LastModified"] < YOUNG  # noqa: TID251 - S3's clock
-            and spooled.checksum not in self._damaged
+            and spooled.checksum not in self.damage
         ):
             return
         async with self._uploads:
@@ -181,9 +195,8 @@ class S3Storage:
         head = await self._head(spooled.checksum)
         if head is None or head["ContentLength"] != spooled.size:
             raise Unavailable("the bucket does not hold what was put into it")
-        if spooled.checksum in self._damaged:
-            self._damaged.discard(spooled.checksum)
-            self.repaired += 1
+        self._write_failed = False
+        self.damage.mark_intact(spooled.checksum)
 
     async def keep(self, spooled: Spooled) -> None:
         await self.put(spooled)
@@ -259,7 +272,15 @@ class S3Storage:
         head = await self._head(checksum)
         if head is None:
             raise NotFound
+        self.damage.mark_present(checksum)
         return S3Blob(self, checksum, head["ContentLength"])
+
+    async def verify(self, checksum: bytes) -> int:
+        """Download and hash an object, and return its size. Raises NotFound, Damaged."""
+        blob = await self.open(checksum)
+        async for _ in blob.chunks(0, blob.size):
+            pass
+        return blob.size
 
     async def pieces(self, checksum: bytes, start: int, end: int) -> AsyncIterator[bytes]:
         """The bytes of a range, taken up again where a connection broke. Raises Unavailable."""
@@ -281,7 +302,8 @@ class S3Storage:
                 raise
             except Exception as error:
                 if code_of(error) in MISSING:
-                    raise NotFound from None
+                    self.damage.record(checksum, "missing")
+                    raise Damaged(f"{checksum.hex()} is missing from the bucket") from None
                 failed += 1
                 if failed >= READ_TRIES or code_of(error) in HOPELESS:
                     raise self._error(error) from error
@@ -290,7 +312,7 @@ class S3Storage:
 
     async def redirect(self, checksum: bytes) -> str | None:
         """An address at which anybody can fetch this object for five minutes; None without them."""
-        if not self.redirects:
+        if not self.redirects or checksum in self.damage:
             return None
         url: str = await self._client.generate_presigned_url(
             "get_object",
@@ -303,22 +325,63 @@ class S3Storage:
         """Which of these objects are not in the bucket."""
         return [each for each in checksums if await self._head(each) is None]
 
-    async def names(self) -> AsyncIterator[tuple[bytes, int, datetime]]:
+    async def names(self) -> AsyncGenerator[tuple[bytes, int, datetime]]:
         """Checksum, size and time of every object."""
+        async with aclosing(self._list(self._prefix)) as items:
+            async for item in items:
+                name = item["Key"].rpartition("/")[2]
+                if OBJECT_NAME.fullmatch(name) and item["Key"] == self._key_of_name(name):
+                    yield bytes.fromhex(name), item["Size"], item["LastModified"]
+
+    async def is_empty(self) -> bool:
+        async with aclosing(self.names()) as names:
+            return await anext(names, None) is None
+
+    async def _list(self, prefix: str) -> AsyncGenerator[dict[str, Any]]:
         start: dict[str, str] = {}
         while True:
             page = await self._do(
                 lambda start=start: self._client.list_objects_v2(  # type: ignore[misc]
-                    Bucket=self._bucket.name, Prefix=self._prefix, **start
+                    Bucket=self._bucket.name, Prefix=prefix, **start
                 )
             )
             for item in page.get("Contents", ()):
-                name = item["Key"].rpartition("/")[2]
-                if OBJECT_NAME.fullmatch(name) and item["Key"] == self._key_of_name(name):
-                    yield bytes.fromhex(name), item["Size"], item["LastModified"]
+                yield item
             if not page.get("IsTruncated"):
                 return
             start = {"ContinuationToken": page["NextContinuationToken"]}
+
+    # ownership markers
+
+    async def list_markers(self) -> list[str]:
+        prefix = self._marker_key("")
+        names = [item["Key"].removeprefix(prefix) async for item in self._list(prefix)]
+        return [name for name in names if name != WRITE_PROBE]
+
+    async def read_marker(self, name: str) -> bytes | None:
+        try:
+            found = await self._client.get_object(**self._named(self._marker_key(name)))
+            return bytes(await found["Body"].read())
+        except Exception as error:
+            if code_of(error) in MISSING:
+                return None
+            raise self._error(error) from error
+
+    async def write_marker(self, name: str, content: bytes) -> None:
+        named = self._named(self._marker_key(name))
+        await self._do(
+            lambda: self._client.put_object(
+                **named, Body=content, ContentMD5=_md5(content), **self._encryption()
+            )
+        )
+
+    async def delete_marker(self, name: str) -> None:
+        await self._do(lambda: self._client.delete_object(**self._named(self._marker_key(name))))
+
+    def _marker_key(self, name: str) -> str:
+        return self._key_of(f"{MARKERS}/{name}")
+
+    # deleting
 
     async def sweep(self, keep: Iterable[bytes], *, older_than_s: float, applied: int = 0) -> int:
         if not self.may_sweep(applied):
@@ -330,20 +393,27 @@ class S3Storage:
             async for checksum, _, moment in self.names()
             if checksum not in kept and moment < oldest
         ]
+        deleted = 0
         for start in range(0, len(stale), DELETE_AT_ONCE):
+            await self.guard.before_sweep()
             for checksum in stale[start : start + DELETE_AT_ONCE]:
-                await self._delete(checksum)
-        return len(stale)
+                # A large listing takes minutes, and the object may have been published again since.
+                times = [item["LastModified"] async for item in self._list(self._key(checksum))]
+                if times and max(times) < oldest:
+                    await self._delete(checksum)
+                    deleted += 1
+        return deleted
 
     async def _delete(self, checksum: bytes) -> dict[str, Any]:
         """Delete an object; a bucket that keeps versions keeps it as an older one."""
         named = self._named(self._key(checksum))
         deleted: dict[str, Any] = await self._do(lambda: self._client.delete_object(**named))
-        self._damaged.discard(checksum)
+        self.damage.discard(checksum)
         return deleted
 
     async def erase(self, checksum: bytes) -> None:
         """Raises CannotStart when the bucket keeps an older version that may not be deleted."""
+        await self.guard.before_erase(checksum)
         key = self._key(checksum)
         try:
             await self._client.head_object(**self._named(key))
@@ -357,18 +427,25 @@ class S3Storage:
             await self._erase_versions(key)
 
     async def writable(self) -> bool:
-        """What the last request told; after one that failed, and now and then, a cheap one more."""
+        """Probe the bucket at most every few seconds, so that recovery needs no client traffic."""
         now = time.monotonic()
         if now - self._looked_at > LOOK_AGAIN_S:
             self._looked_at = now
             try:
                 async with asyncio.timeout(LOOK_S):
-                    await self._head(NOBODYS)
+                    await self._probe()
             except TimeoutError:
                 self.last_error = "TimeoutError"
             except Unavailable:
                 pass
-        return self.last_error is None
+        return self.last_error is None and not self._write_failed
+
+    async def _probe(self) -> None:
+        if self._write_failed:  # a full or read-only bucket still answers reads
+            await self.write_marker(WRITE_PROBE, b"hexhub")
+            self._write_failed = False
+        else:
+            await self._head(NOBODYS)
 
     async def close(self) -> None:
         await self._stack.aclose()
@@ -382,6 +459,7 @@ class S3Storage:
             )
         except Exception as error:
             if code_of(error) in MISSING:
+                self.last_error = None
                 return None
             raise self._error(error) from error
         self.last_error = None

@@ -9,10 +9,13 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING
 
+import structlog
+
 from cluster import Change
-from hexhub.domain import objects
+from hexhub.derived import table_scans
 from hexhub.errors import CannotStart
 from hexhub.schema import Removed
+from hexhub.storage.ownership import DeletionRefused
 from hexhub.task_runner import Batch, Task
 
 if TYPE_CHECKING:
@@ -41,15 +44,21 @@ class Eraser:
         """
         with self._store.view() as view:
             wanted = {checksum for row in view.scan(Removed) for checksum in row.objects}
-            wanted -= self._done
-            if wanted:
-                wanted -= set(objects.pointed_to(view))
+        wanted -= self._done
+        if wanted:
+            await self._store.barrier()  # stale tables lack the newest references
+            wanted -= await table_scans.pointed_to(self._store)
         refused = None
         with Batch() as batch:
             for checksum in wanted:
                 with batch.item(checksum.hex()):
                     try:
                         await self._storage.erase(checksum)
+                    except DeletionRefused as error:  # retried until this cluster is the owner
+                        structlog.get_logger().warning(
+                            "removed objects are not erased", reason=str(error)
+                        )
+                        return 0
                     except CannotStart as error:
                         refused = error
                     else:

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Literal, TypeAlias
 
 from hexhub.errors import Malformed, NotFound, Unavailable
-from hexhub.storage import Storage
+from hexhub.storage import Storage, open_referenced
 from hexhub.storage.memory import SmallBlobs
 from hexhub.unpacked import archives
 from hexhub.unpacked.pack import File, Pack, PackedFile
@@ -104,7 +104,7 @@ class Unpacked:
             # a small file of the upstream is in memory before it is on the disk
             archive = self._small.get(checksum)
             if archive is None:
-                archive = await (await self._storage.open(checksum)).read()
+                archive = await (await open_referenced(self._storage, checksum)).read()
             return await loop.run_in_executor(self._threads, self._unpack, kind, archive, path)
         except Malformed as error:
             problem = self._refused[kind, checksum] = f"This archive cannot be read: {error}"

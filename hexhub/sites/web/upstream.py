@@ -14,6 +14,7 @@ from hexhub.http.call import Call
 from hexhub.repositories import upstream_rows
 from hexhub.repositories.mirror import Mirror
 from hexhub.schema import PUBLIC, Package, PackageMeta, Release
+from hexhub.storage import open_referenced
 
 
 async def find(call: Call, name: str) -> tuple[Package, list[Release], wire.RegistryPackage]:
@@ -71,7 +72,9 @@ async def _document(call: Call, mirror: Mirror, name: str) -> dict[str, Any]:
 async def _bytes(call: Call, checksum: bytes) -> bytes:
     """A cached file; a small one can be in memory before it is on the disk."""
     known = call.hub.small_blobs.get(checksum)
-    return known if known is not None else await (await call.hub.storage.open(checksum)).read()
+    if known is not None:
+        return known
+    return await (await open_referenced(call.hub.storage, checksum)).read()
 
 
 def _meta(document: dict[str, Any]) -> PackageMeta:

@@ -482,3 +482,30 @@ def test_a_journal_is_read_whatever_lies_in_it(tmp_path: Path) -> None:
         path.write_bytes(content)
         for record in journal.read(path):
             assert record.data is None or record.data in bodies
+
+
+async def test_recovery_rewrites_files_that_are_still_readable(tmp_path: Path) -> None:
+    storage = opened(tmp_path / "before")
+    (checksum,) = await put(storage, tmp_path, b"perhaps only in the page cache")
+    after = crashed(tmp_path / "before", tmp_path / "after")
+    await storage.close()
+    inode = own_file(after, checksum).stat().st_ino
+    await opened(after).close()
+    assert own_file(after, checksum).stat().st_ino != inode
+
+
+async def test_slow_file_system_sync_does_not_block_writes(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    storage, released = opened(tmp_path), threading.Event()
+    monkeypatch.setattr(group_commit, "JOURNAL_OBJECTS_MAX", 1)
+    monkeypatch.setattr(FileSystem, "sync", lambda _: released.wait())
+    try:
+        async with asyncio.timeout(120):
+            for body in BODIES:
+                assert await read(storage, *await put(storage, tmp_path, body)) == body
+        assert [len(list(journal.read(path))) for path in journals(tmp_path)] == [2, 2]
+    finally:
+        released.set()
+        await storage.close()
+    assert journals(tmp_path) == []

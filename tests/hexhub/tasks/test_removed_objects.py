@@ -19,6 +19,11 @@ from tests.support.packages import tarball
 TARBALL = tarball("acorn", "1.0.0", {"src/a.erl": b"-module(a).\n"})
 
 
+@pytest.fixture(autouse=True)
+def fast_scans(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("hexhub.derived.table_scans.SETTLE_S", 0)
+
+
 async def published(hub: TestHub, mara: Person, repository: str | None = None) -> bytes:
     """The checksum of a tarball that was published."""
     assert (await mara.publish(TARBALL, repository=repository)).status == 201

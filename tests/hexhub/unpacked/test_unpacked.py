@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.errors import Malformed, NotFound
+from hexhub.errors import Malformed
+from hexhub.storage.damage import Damaged
 from hexhub.unpacked import File, Pack, archives
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import docs_archive, tarball
@@ -165,6 +166,6 @@ async def test_a_package_of_many_files_is_unpacked_when_it_is_published(
     await hub.settled(lambda: len(list(packs.glob("*.pack"))) == 1)
 
 
-async def test_an_archive_that_is_not_stored_is_not_found(hub: TestHub) -> None:
-    with pytest.raises(NotFound):
+async def test_an_archive_that_is_not_stored_is_reported_as_damage(hub: TestHub) -> None:
+    with pytest.raises(Damaged):
         await hub.hub.unpacked.get("docs", bytes(32))

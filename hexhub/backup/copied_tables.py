@@ -1,0 +1,35 @@
+"""Marks tables that `backup restore` or `cluster recover` copied from another cluster.
+
+Such tables reference the original cluster's objects, so these references do not prove that the
+storage is theirs. Both commands run offline and leave a file. The first start turns the file into a
+row, which members that join later receive too.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+
+from cluster import ClusterError, Node
+from cluster.files import replace_file
+from hexhub.domain import settings
+
+NAME = "copied_tables"
+
+
+def mark(cluster_directory: Path) -> None:
+    replace_file(cluster_directory / NAME, b"")
+
+
+async def replicate(node: Node) -> None:
+    """Move the mark into the tables. On a full disk the file stays until the next start."""
+    path = node.settings.directory / NAME
+    if path.exists():
+        with suppress(ClusterError):
+            await node.store.transact(settings.put_once, NAME, b"true")
+            path.unlink()
+
+
+def is_copy(node: Node) -> bool:
+    with node.store.view() as view:
+        return settings.get(view, NAME) is not None or (node.settings.directory / NAME).exists()

@@ -1,0 +1,52 @@
+"""Connects the storage ownership rules to this node's cluster and data directory."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import datetime
+from itertools import islice
+
+from cluster import Node
+from hexhub.backup.copied_tables import is_copy
+from hexhub.config import Config
+from hexhub.domain import objects
+from hexhub.local.mounts import mount_point
+from hexhub.storage import Storage
+from hexhub.storage.backends import backend_of
+from hexhub.storage.ownership import Ownership
+
+SAMPLE_SIZE = 10
+
+
+class _Tenant:
+    def __init__(self, node: Node) -> None:
+        self._node = node
+        self.cluster = node.status().cluster
+        self.node = node.settings.name
+
+    def is_member(self) -> bool:
+        return not self._node.removed
+
+    def own_objects(self) -> list[bytes]:
+        if is_copy(self._node):
+            return []
+        with self._node.store.view() as view:
+            return list(islice(objects.pointed_to(view), SAMPLE_SIZE))
+
+
+def enforce(config: Config, node: Node, storage: Storage, now: Callable[[], datetime]) -> Ownership:
+    """Apply the ownership rules to every write and deletion in `storage`."""
+    backend = backend_of(storage)
+    ownership = Ownership(backend, _Tenant(node), now, private=is_private(config))
+    backend.guard.policy = ownership
+    return ownership
+
+
+def is_private(config: Config) -> bool:
+    """Whether the objects are stored inside DATA_DIR and on the same volume."""
+    folder, data_dir = config.storage_path.resolve(), config.data_dir.resolve()
+    return (
+        config.storage_type == "local"
+        and folder.is_relative_to(data_dir)
+        and mount_point(folder) == mount_point(data_dir)
+    )

@@ -1,0 +1,51 @@
+"""Tracks the objects that are known to be missing or corrupt."""
+
+from __future__ import annotations
+
+from typing import Literal, TypeAlias
+
+from hexhub.errors import Unavailable
+
+Problem: TypeAlias = Literal["missing", "corrupt"]
+
+
+class Damaged(Unavailable):
+    """A referenced object is missing or does not match its checksum."""
+
+
+class Damage:
+    """The damaged objects of one storage. Storage threads and the event loop both update it."""
+
+    def __init__(self) -> None:
+        self._problems: dict[bytes, Problem] = {}
+        self.repaired = 0
+
+    def __len__(self) -> int:
+        return len(self._problems)
+
+    def __contains__(self, checksum: bytes) -> bool:
+        return checksum in self._problems
+
+    @property
+    def missing(self) -> int:
+        return list(self._problems.values()).count("missing")
+
+    def snapshot(self) -> dict[bytes, Problem]:
+        return self._problems.copy()
+
+    def record(self, checksum: bytes, problem: Problem) -> None:
+        self._problems[checksum] = problem
+
+    def mark_intact(self, checksum: bytes) -> None:
+        """Record that the stored object matches its checksum."""
+        if self._problems.pop(checksum, None) is not None:
+            self.repaired += 1
+
+    def mark_present(self, checksum: bytes) -> None:
+        """Record that the object exists. A corrupt object stays damaged."""
+        if self._problems.get(checksum) == "missing":
+            self.mark_intact(checksum)
+
+    def discard(self, checksum: bytes) -> None:
+        """Stop tracking an object that was deleted or is no longer referenced."""
+        self._problems.pop(checksum, None)

@@ -1,0 +1,210 @@
+"""Verifies and repairs referenced objects, for `hexhub storage verify` and the background scrub."""
+
+from __future__ import annotations
+
+import asyncio
+import random
+from collections import defaultdict
+from collections.abc import Awaitable, Callable, Collection
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import partial
+
+import structlog
+
+from cluster import Node, Record
+from hexhub.derived import table_scans
+from hexhub.domain import objects
+from hexhub.errors import HubError, NotFound, Unavailable
+from hexhub.schema import CachedFile
+from hexhub.storage import Storage
+from hexhub.storage.backends import backend_of
+from hexhub.storage.damage import Damaged, Problem
+from hexhub.storage.hybrid import HybridStorage
+from hexhub.storage.peers import PeerStorage
+from hexhub.storage.s3 import S3Storage
+
+SCRUB_INTERVAL_S = 3600
+SCRUB_BYTES_PER_S = 4 << 20
+SCRUB_OBJECTS_PER_S = 50
+RECHECK_MAX = 20
+REPAIR_MAX = 100
+"""Damaged objects per background repair. The hourly scrub handles all of them."""
+
+
+@dataclass(slots=True)
+class Finding:
+    """A damaged object. `error` is the reason that its repair failed."""
+
+    object: str
+    problem: Problem
+    used_by: list[str]
+    error: str | None = None
+
+
+@dataclass(slots=True)
+class Report:
+    """The progress of a verification, and finally its result."""
+
+    total: int = 0
+    checked: int = 0
+    damaged: list[Finding] = field(default_factory=list)
+    repaired: list[Finding] = field(default_factory=list)
+
+
+class StorageIntegrity:
+    """`refetch` downloads a path of the mirror again; it is None without an upstream."""
+
+    def __init__(
+        self,
+        node: Node,
+        storage: Storage,
+        refetch: Callable[[str], Awaitable[None]] | None,
+        now: Callable[[], datetime],
+    ) -> None:
+        self._node = node
+        self._storage = storage
+        self._backend = backend_of(storage)
+        self._damage = storage.damage
+        self._refetch = refetch
+        self._now = now
+        self._scrubbed_hour: int | None = None
+        self.writable = True
+        """The result of the last probe."""
+
+    async def verify(self, report: Report, *, deep: bool, repair: bool) -> None:
+        """Check every referenced object. Raises Unavailable or OSError if the storage fails."""
+        suspects = await self._scan(report, lambda _: deep, throttled=False)
+        await self._resolve(suspects, report, repair=repair)
+
+    async def scrub(self, period_days: int) -> None:
+        """Check that every object exists, hash those that are due, and repair the damage.
+
+        An object's checksum assigns it an hour of the period, so no position has to be stored.
+        """
+        hour, period = int(self._now().timestamp()) // SCRUB_INTERVAL_S, period_days * 24
+        elapsed = 1 if self._scrubbed_hour is None else hour - self._scrubbed_hour
+        hashes = period > 0 and (self._node.leading or not isinstance(self._backend, S3Storage))
+
+        def is_due(checksum: bytes) -> bool:
+            return hashes and (hour - int.from_bytes(checksum[:4])) % period < elapsed
+
+        report = Report()
+        await self._resolve(await self._scan(report, is_due, throttled=True), report, repair=True)
+        self._scrubbed_hour = hour
+        for finding in report.damaged[:REPAIR_MAX]:
+            structlog.get_logger().error(
+                "damaged object could not be repaired",
+                object=finding.object,
+                problem=finding.problem,
+                used_by=finding.used_by,
+                reason=finding.error,
+            )
+
+    async def repair_known(self) -> None:
+        """Repair objects that a request or an earlier check found damaged."""
+        await self._resolve(_sample(self._damage.snapshot(), REPAIR_MAX), Report(), repair=True)
+
+    async def probe(self) -> None:
+        """Detect that the storage, or a missing object, is available again."""
+        self.writable = await self._storage.writable()
+        if not self.writable:
+            return
+        missing = [key for key, problem in self._damage.snapshot().items() if problem == "missing"]
+        for checksum in _sample(missing, RECHECK_MAX):
+            with suppress(NotFound, Unavailable):
+                await self._backend.open(checksum)
+
+    async def _scan(
+        self, report: Report, should_hash: Callable[[bytes], bool], *, throttled: bool
+    ) -> set[bytes]:
+        """Return the objects that appear damaged. One listing replaces a request per object."""
+        unseen = await table_scans.pointed_to(self._node.store, settle_s=0)
+        report.total = len(unseen)
+        suspects = set(self._damage.snapshot())
+        async for checksum, size, _ in self._backend.names():
+            if checksum not in unseen:
+                continue
+            unseen.remove(checksum)
+            if should_hash(checksum):
+                if await self._inspect(checksum):
+                    suspects.add(checksum)
+                if throttled:
+                    await asyncio.sleep(max(size / SCRUB_BYTES_PER_S, 1 / SCRUB_OBJECTS_PER_S))
+            report.checked += 1
+        report.checked = report.total
+        return suspects | unseen
+
+    async def _inspect(self, checksum: bytes) -> Problem | None:
+        try:
+            await self._backend.verify(checksum)
+        except NotFound:
+            return "missing"
+        except (Damaged, OSError):  # one unreadable file must not end the scan
+            return "corrupt"
+        return None
+
+    async def _resolve(self, suspects: set[bytes], report: Report, *, repair: bool) -> None:
+        """Confirm each suspect: it may have arrived, or lost its last reference, since the scan."""
+        if not suspects:
+            return
+        references = await self._references(suspects)
+        for checksum in sorted(suspects):
+            rows = references.get(checksum)
+            if rows is None:
+                self._damage.discard(checksum)
+            elif problem := await self._inspect(checksum):
+                self._damage.record(checksum, problem)
+                used_by = [objects.describe(row, checksum) for row in rows]
+                finding = Finding(checksum.hex(), problem, used_by)
+                if repair:
+                    finding.error = await self._repair(checksum, rows)
+                repaired = repair and finding.error is None
+                (report.repaired if repaired else report.damaged).append(finding)
+
+    async def _references(self, checksums: set[bytes]) -> dict[bytes, list[Record]]:
+        found = defaultdict(list)
+        for carrier in objects.CARRIERS:
+            async for rows in table_scans.rows(self._node.store, carrier):
+                for row in rows:
+                    for checksum in checksums.intersection(objects.of(row)):
+                        found[checksum].append(row)
+        return found
+
+    async def _repair(self, checksum: bytes, rows: list[Record]) -> str | None:
+        """Try each source of a good copy. Returns the reason if the object is still damaged."""
+        sources: list[Callable[[], Awaitable[None]]] = []
+        if isinstance(self._storage, PeerStorage):
+            sources.append(partial(self._storage.fetch, checksum))
+        if isinstance(self._storage, HybridStorage):
+            sources.append(partial(self._storage.upload_cached, checksum))
+        if (refetch := self._refetch) is not None:
+            sources += [partial(refetch, row.path) for row in rows if isinstance(row, CachedFile)]
+        reason = "no peer, cache or upstream has a copy"
+        for source in sources:
+            try:
+                await source()
+            except NotFound:
+                continue
+            except (HubError, OSError) as error:
+                reason = str(error) or type(error).__name__
+                continue
+            if self._is_superseded(checksum, rows) or not await self._inspect(checksum):
+                structlog.get_logger().warning("repaired a damaged object", object=checksum.hex())
+                return None
+        return reason
+
+    def _is_superseded(self, checksum: bytes, rows: list[Record]) -> bool:
+        """Whether the upstream returned a newer file, so that the object is no longer needed."""
+        with self._node.store.view() as view:
+            return all(
+                isinstance(row, CachedFile)
+                and checksum not in objects.of(view.get(CachedFile, row.path))
+                for row in rows
+            )
+
+
+def _sample(checksums: Collection[bytes], limit: int) -> set[bytes]:
+    """A random subset, so that objects which stay damaged do not starve the others."""
+    return set(random.sample(list(checksums), min(limit, len(checksums))))
