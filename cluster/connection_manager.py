@@ -79,13 +79,13 @@ class ConnectionManager:
         streams: Streams,
         book: Book,
         discovery: Discovery | None,
-        on_hello: Callable[[Hello], None],
+        admit: Callable[[Hello], bool],
     ) -> None:
         self._raft = raft
         self._streams = streams
         self._book = book
         self._discovery = discovery
-        self._on_hello = on_hello
+        self._admit = admit
         self._tries: dict[str, _Try] = {}
 
     async def run(self) -> None:
@@ -137,8 +137,10 @@ class ConnectionManager:
     def take(self, link: Link) -> None:
         """Hand a connection to the Raft log after its handshake, whichever side opened it."""
         self._book.note({link.peer.member: link.peer.address})
-        self._on_hello(link.peer)
-        self._raft.adopt(link)
+        if self._admit(link.peer):
+            self._raft.adopt(link)
+        else:
+            link.close()
 
     async def _where(self, member: str, failures: int) -> list[Address]:
         known = self._book.addresses.get(member)

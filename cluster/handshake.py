@@ -59,8 +59,8 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True):
 
     protocol: int = OLDEST
     """The oldest protocol it speaks; the first release accepts only 1 here."""
-    speaks: int = 1
-    """The newest protocol it speaks."""
+    speaks: int = 0
+    """The newest protocol it speaks. The first release omits this, and speaks only `protocol`."""
     words: int = 1
     """The newest version of log entries that it reads."""
     cluster: str
@@ -169,7 +169,7 @@ class Link:
     @property
     def protocol(self) -> int:
         """The protocol version that both ends speak."""
-        return min(PROTOCOL, self.peer.speaks)
+        return min(PROTOCOL, self.peer.speaks or self.peer.protocol)
 
     async def read(self, longest: int = FRAME_BYTES_MAX) -> bytes | None:
         """The next frame; None at a regular end. Raises LinkRefused, ConnectionError."""
@@ -249,7 +249,7 @@ async def _greeting(link: Link) -> Hello:
         hello = _hello.decode(frame or b"")
     except msgspec.MsgspecError:
         raise LinkRefused("the other end begins in a way that this version does not know") from None
-    if hello.protocol > PROTOCOL or hello.speaks < OLDEST:
+    if hello.protocol > PROTOCOL or (hello.speaks or hello.protocol) < OLDEST:
         raise LinkRefused(
             f"{hello.name} speaks protocol {hello.protocol} (version {hello.version}), this node "
             f"{PROTOCOL}: run the same version on both"

@@ -64,6 +64,9 @@ class Migrate(msgspec.Struct, frozen=True, array_like=True, tag=3):
     parts: int
     number: int
     shape: bytes
+    unchanged: tuple[Range, ...] = ()
+    """The migration conflicts if one of these changed. Programs at schema 1 ignore this field,
+    and never apply an entry that has it: they are not members by then."""
 
 
 Word = Commit | Stage | Migrate

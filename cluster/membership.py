@@ -73,6 +73,8 @@ class Here(Protocol):
     @property
     def schema_number(self) -> int: ...
     @property
+    def drained(self) -> bool: ...
+    @property
     def words(self) -> int: ...
     @property
     def addresses(self) -> dict[str, Address]: ...
@@ -241,7 +243,7 @@ class Membership:
             return Stands(True, 0, {}, "", False)
         known = {one: here.addresses[one] for one in raft.members if one in here.addresses}
         out = peer is not None and peer.member not in raft.members and raft.applied >= index > 0
-        return Stands(False, raft.applied, known, name_of(raft.leader or ""), out)
+        return Stands(False, raft.applied, known, name_of(raft.leader or ""), out, here.drained)
 
     def _promise(self, peer: Hello | None) -> Reply:
         """A node that has promised once never promises to another."""

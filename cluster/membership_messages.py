@@ -27,6 +27,7 @@ class Stands(msgspec.Struct, frozen=True, tag=True):
     members: dict[str, Address]
     leader: str
     out: bool
+    drained: bool = False
 
 
 class Promise(msgspec.Struct, frozen=True, tag=True):

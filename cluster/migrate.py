@@ -10,13 +10,14 @@ import msgspec
 
 from cluster import log_entries
 from cluster.disk import State
-from cluster.errors import Damaged, SchemaTooNew
+from cluster.errors import Conflict, SchemaTooNew
 from cluster.state_machine import Outcome
 from cluster.store import DEADLINE_SECONDS, Store
-from cluster.table import Schema
+from cluster.table import SEPARATOR, Schema, after
 from cluster.view import Transaction
 
 PART_BYTES_MAX = 512 * 1024
+ATTEMPTS_MAX = 10
 
 _encode_shape = msgspec.msgpack.Encoder(order="sorted").encode
 
@@ -51,6 +52,7 @@ async def migrate(store: Store, state: State, snapshot: Callable[[], Awaitable[o
     """Run the missing migrations and rebuild changed indexes.
 
     All of it becomes visible at once; after a crash before that the old rows are still there.
+    Other members keep writing meanwhile, so it runs again if a table that it used has changed.
     """
     schema = store.schema
     stored, shape = state.read_schema()
@@ -58,16 +60,31 @@ async def migrate(store: Store, state: State, snapshot: Callable[[], Awaitable[o
     wanted = _encode_shape(schema.shape)
     if (stored, shape) == (schema.number, wanted):
         return
-    writes: tuple[log_entries.Write, ...] = ()
     if stored:
         await snapshot()
-        with Transaction(state.read, schema) as tx:
-            numbers, indexed = steps(stored, shape, schema)
-            for number in numbers:
-                schema.migrations[number](tx)
-            _index_anew(tx, schema, indexed)
-            writes = tx.writes()
-    await _propose(store, writes, schema.number, wanted)
+    for _ in range(ATTEMPTS_MAX):
+        writes, unchanged = await asyncio.to_thread(_convert, state, schema)
+        if await _propose(store, writes, unchanged, schema.number, wanted):
+            return
+    raise Conflict(f"concurrent writes interrupted the migration to schema {schema.number}")
+
+
+def _convert(
+    state: State, schema: Schema
+) -> tuple[tuple[log_entries.Write, ...], tuple[log_entries.Range, ...]]:
+    """The writes of the migration, and the revision of every table that it used."""
+    numbers, indexed = steps(*state.read_schema(), schema)
+    with Transaction(state.read, schema) as tx:
+        for number in numbers:
+            schema.migrations[number](tx)
+        _index_anew(tx, schema, indexed)
+        # Whole tables, because a list of all rows that were read may not fit into one entry.
+        used = {key.partition(SEPARATOR)[0].partition(b".")[0].decode() for key in tx.used_keys()}
+        return tx.writes(), tuple(
+            log_entries.Range(table.prefix, after(table.prefix), *tx.revision(table.record))
+            for table in schema
+            if table.name in used
+        )
 
 
 def _index_anew(tx: Transaction, schema: Schema, indexed: tuple[str, ...]) -> None:
@@ -78,17 +95,22 @@ def _index_anew(tx: Transaction, schema: Schema, indexed: tuple[str, ...]) -> No
 
 
 async def _propose(
-    store: Store, writes: tuple[log_entries.Write, ...], number: int, shape: bytes
-) -> None:
+    store: Store,
+    writes: tuple[log_entries.Write, ...],
+    unchanged: tuple[log_entries.Range, ...],
+    number: int,
+    shape: bytes,
+) -> bool:
     migration = secrets.token_bytes(16)
     words: list[log_entries.Word] = [
         log_entries.Stage(migration, at, part) for at, part in enumerate(_parts(writes))
     ]
-    words.append(log_entries.Migrate(migration, len(words), number, shape))
+    words.append(log_entries.Migrate(migration, len(words), number, shape, unchanged))
     deadline = asyncio.get_running_loop().time() + DEADLINE_SECONDS * len(words)
     for word in words:
         if await store.propose(word, deadline) is not Outcome.COMMITTED:
-            raise Damaged(f"the log refused the migration to schema {number}")
+            return False
+    return True
 
 
 def _parts(writes: tuple[log_entries.Write, ...]) -> Iterator[tuple[log_entries.Write, ...]]:

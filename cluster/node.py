@@ -13,7 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from cluster import log_entries, recovery
+from cluster import log_entries, markers, recovery
 from cluster.configuration import REMOVE, MemberChange, name_of
 from cluster.connection_manager import ADDRESSES, LOOK_SECONDS, Book, ConnectionManager
 from cluster.discovery import Peer
@@ -64,6 +64,10 @@ class Node:
         self.store.members = self.members
         self.closed = False
         self.removed = False
+        self.former_member = markers.read(settings.directory, markers.FORMER_MEMBER) is not None
+        """It left or was removed, and has not joined a cluster or started a new one since."""
+        self.drained = markers.read(settings.directory, markers.DRAINED) is not None
+        """It avoids leadership, but still votes and serves."""
         self.waits_for = ""
         self.lacks = 0
         self._raft: Raft | None = None
@@ -81,6 +85,7 @@ class Node:
         self._membership: Membership | None = None
         self._mesh: ConnectionManager | None = None
         self._left = False
+        self._starting_over = False
 
     @classmethod
     async def open(cls, settings: NodeSettings, schema: Schema) -> Node:
@@ -198,6 +203,10 @@ class Node:
         raft, seconds = self._raft, self.settings.believe_seconds
         return raft is not None and not self.removed and raft.cut_off and raft.believes(seconds)
 
+    def in_sync_within(self, seconds: float) -> bool:
+        """Whether this node was up to date with a leader at most this long ago."""
+        return self._raft is not None and (self.lease_valid() or self._raft.believes(seconds))
+
     def late(self, index: int) -> dict[str, float]:
         """Who may still go by rows older than entry `index`, by name, and for how many seconds."""
         seconds = self.settings.believe_seconds
@@ -230,7 +239,17 @@ class Node:
             version, schema = ("", 0) if hello is None else (hello.version, hello.schema)
             lag = max(0, raft.commit - at)
             others.append(
-                Member(name_of(member), role, member in reachable, at, lag, where, version, schema)
+                Member(
+                    name_of(member),
+                    role,
+                    member in reachable,
+                    at,
+                    lag,
+                    where,
+                    version,
+                    schema,
+                    first_release=hello is not None and not hello.speaks,
+                )
             )
         return (own, *others)
 
@@ -264,7 +283,52 @@ class Node:
             raise NotJoined(f"{self.settings.name} is the only member of its cluster")
         if not self.removed:
             await self._members_of().remove(self.settings.name)
-        self.removed = self._left = True
+        self._left = True
+        self._mark_removed()
+
+    def start_new_cluster(self) -> bool:
+        """Make a former member an empty cluster of one. Returns whether it must be reopened.
+
+        Raises NotJoined unless it is a former member.
+        """
+        if not self.former_member:
+            raise NotJoined(f"{self.settings.name} has not left a cluster or been removed from one")
+        if self.removed:  # it still has the old cluster's data, which `close` moves aside
+            self._left = self._starting_over = True
+            return True
+        markers.clear(self.settings.directory, markers.FORMER_MEMBER)
+        self.former_member = False
+        return False
+
+    async def drain(self) -> None:
+        """Hand over leadership now and after every election, until `undrain`. Raises OSError."""
+        await asyncio.to_thread(markers.write, self.settings.directory, markers.DRAINED)
+        self.drained = True
+        await self._yield_leadership()
+
+    async def undrain(self) -> None:
+        """Allow this node to lead again. Raises OSError."""
+        await asyncio.to_thread(markers.clear, self.settings.directory, markers.DRAINED)
+        self.drained = False
+
+    async def _yield_leadership(self) -> None:
+        """Transfer leadership to a member that is not drained; a drained one would pass it back."""
+        for member in sorted(self.members()[1:], key=lambda each: each.lag):
+            address = self._resolve(member.name)
+            if not (self.leading and member.reachable and address):
+                continue
+            with suppress(ClusterError, OSError):
+                _, stands = await self._members_of().standing(address)
+                if not stands.drained and self.leading:
+                    await self.transfer(member.name)
+
+    def _mark_removed(self) -> None:
+        self.removed = self.former_member = True
+        try:
+            markers.write(self.settings.directory, markers.FORMER_MEMBER, self.raft.member)
+        except OSError as error:
+            log.error("cannot record that this node is no longer a member: %s", error)
+        self.store.installed(self.store.applied)  # subscribers drop what they have cached
 
     async def remove(self, name: str) -> None:
         """Remove another member. Raises NotJoined, NoLeader."""
@@ -399,9 +463,17 @@ class Node:
                 with suppress(DiskReadOnly):  # what was acknowledged is durable already
                     (self._opened or self._rows).close()
                 if self._left:
-                    recovery.abandon(self.settings.directory)
+                    self._abandon()
             finally:
                 os.close(self._lock)
+
+    def _abandon(self) -> None:
+        directory = self.settings.directory
+        # Without the marker, the empty cluster of the next start would look healthy.
+        markers.write(directory, markers.FORMER_MEMBER, self.raft.member)
+        recovery.abandon(directory)
+        if self._starting_over:
+            markers.clear(directory, markers.FORMER_MEMBER)
 
     # Connections of other nodes
 
@@ -439,6 +511,11 @@ class Node:
             return f"{own.name} is not part of a cluster yet", False
         if peer.cluster != own.cluster:
             return f"{peer.name} is not part of the cluster of {own.name}", False
+        if peer.schema < self.store.schema_number:
+            return (
+                f"the cluster is at schema {self.store.schema_number}, {peer.name} (version "
+                f"{peer.version}) at {peer.schema}: upgrade {peer.name}"
+            ), False
         return "", False
 
     def _resolve(self, who: str) -> Address | None:
@@ -450,8 +527,10 @@ class Node:
         else:
             self._mesh.take(link)
 
-    def _note_hello(self, hello: Hello) -> None:
+    def _admit(self, hello: Hello) -> bool:
+        """Record a member's version. One that was downgraded must not receive migrated rows."""
         self._hellos[hello.member] = hello
+        return hello.schema >= self.store.schema_number
 
     async def begin(self) -> None:
         """Start with what is in the directory now: a copy, or nothing."""
@@ -481,14 +560,15 @@ class Node:
         opened.snapshots.addresses = lambda: dict(self._book.addresses)
         for change in opened.journal.changes.values():
             self._on_members(change)
-        if raft.standing:
-            self.removed = False
+        former = markers.read(settings.directory, markers.FORMER_MEMBER)
+        self.removed = former == raft.member or (self.removed and not raft.standing)
+        self.former_member = self.removed or former is not None
         self._raft = raft
         store.attach(raft, opened.state)
         if self._streams is not None:
             self._book.note({raft.member: self._at})
             self._mesh = ConnectionManager(
-                raft, self._streams, self._book, settings.discovery, self._note_hello
+                raft, self._streams, self._book, settings.discovery, self._admit
             )
             self._spawn(self._mesh.run())
         raft.start()
@@ -512,6 +592,8 @@ class Node:
             return
         if change.kind == REMOVE:
             own = self._opened is not None and change.member == self._opened.journal.identity.member
+            if own and self._raft is not None and not self.closed:
+                self._mark_removed()
             self.removed = self.removed or own
         else:
             self._book.note({change.member: (change.host, change.port)})
@@ -520,7 +602,7 @@ class Node:
         """While this is no member, ask to become one; while
         nobody leads, ask whether it still is one.
         """
-        lost_since = self._loop.time()
+        lost_since = outside_at = self._loop.time()
         while True:
             await asyncio.sleep(WATCH_SECONDS)
             now = self._loop.time()
@@ -528,12 +610,25 @@ class Node:
             if raft.quorum or raft.leading:
                 lost_since = now
                 await self._raise_numbers(raft)
+            if self.drained and raft.ready:
+                await self._yield_leadership()
+            if not (self.removed and raft.standing and raft.quorum) or self._left:
+                outside_at = now
+            elif now - outside_at > LOST_SECONDS:
+                self._reinstate()
             if not raft.standing and not self.removed:
                 with suppress(NoLeader, OSError, TimeoutError, LinkRefused):
                     await self._knock(raft)
             elif now - lost_since > LOST_SECONDS and not self.removed:
                 lost_since = now
                 await self._ask_standing(raft)
+
+    def _reinstate(self) -> None:
+        """A leader still counts this member: its removal was misreported or never committed."""
+        with suppress(OSError):
+            markers.clear(self.settings.directory, markers.FORMER_MEMBER)
+            self.removed = self.former_member = False
+            log.warning("%s is still a member of its cluster", self.settings.name)
 
     async def _knock(self, raft: Raft) -> None:
         try:
@@ -551,7 +646,7 @@ class Node:
                 _, stands = await self._members_of().standing(address, raft.applied)
                 if stands.out:
                     log.warning("%s was removed from its cluster", self.settings.name)
-                    self.removed = True
+                    self._mark_removed()
                     return
 
     async def _raise_numbers(self, raft: Raft) -> None:
@@ -562,7 +657,8 @@ class Node:
             return
         async with self._members_of().agreeing:
             known = [self._hellos[member] for member in raft.others if member in self._hellos]
-            if len(known) < len(raft.others):
+            # An unreachable member may have been downgraded since it last connected.
+            if len(known) < len(raft.others) or not raft.others <= raft.peers.reachable():
                 return
             try:
                 await self.store.raise_words(min([words, *(one.words for one in known)]))
@@ -599,6 +695,10 @@ class _Here:
     @property
     def schema_number(self) -> int:
         return self._node.store.schema_number
+
+    @property
+    def drained(self) -> bool:
+        return self._node.drained
 
     @property
     def words(self) -> int:

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import msgspec
 
-from cluster import log_entries, snapshots as copies
+from cluster import log_entries, markers, snapshots as copies
 from cluster.configuration import name_of
 from cluster.disk import DATA, MARK, Log, State, check_structure
 from cluster.errors import Damaged, DataInUse, SchemaTooNew
@@ -73,7 +73,7 @@ def adopt(directory: Path) -> None:
                 shutil.rmtree(directory / part)
             os.rename(made / part, directory / part)
             sync_directory(directory)
-    for mark in (PROMISE, ALONE):
+    for mark in (PROMISE, ALONE, markers.FORMER_MEMBER):
         (directory / mark).unlink(missing_ok=True)
     shutil.rmtree(made)
 
@@ -85,6 +85,7 @@ def abandon(directory: Path) -> None:
         shutil.rmtree(left)
     left.mkdir()
     replace_file(directory / ALONE, b"")
+    markers.clear(directory, markers.DRAINED)
     for part in (RAFT, STATE, SNAPSHOTS):
         if (directory / part).is_dir():
             os.rename(directory / part, left / part)
@@ -198,6 +199,7 @@ def recover(directory: Path, name: str) -> tuple[int, int]:
         term = journal.term_at(index)
     finally:
         journal.close()
+    markers.clear(directory, markers.FORMER_MEMBER)
     return index, term or 0
 
 

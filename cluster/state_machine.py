@@ -170,10 +170,10 @@ def _apply_word(
             if part == 0:
                 _clear_staged(rows)
             rows.put(Space.STAGED, _u32(part), migration + log_entries.encode_writes(writes))
-        case log_entries.Migrate(migration, parts, number, shape):
+        case log_entries.Migrate(migration, parts, number, shape, unchanged):
             staged = list(rows.scan(Space.STAGED, _u32(0), _u32(parts)))
             whole = len(staged) == parts and all(value[:16] == migration for _, value in staged)
-            if not whole or schema_of(rows)[0] > number:
+            if not whole or schema_of(rows)[0] > number or not _holds((), unchanged, rows):
                 return Outcome.CONFLICT
             for _, value in staged:
                 for write in log_entries.decode_writes(value[16:]):
@@ -236,8 +236,10 @@ def _well_formed(proposal: log_entries.Proposal) -> bool:
             if len(migration) != 16 or not 0 <= part < 1 << 32:
                 return False
             keys = _keys(writes)
-        case log_entries.Migrate(_, parts, number, _):
-            return 0 <= parts < 1 << 32 and 0 < number < 1 << 63
+        case log_entries.Migrate(_, parts, number, _, unchanged):
+            if not (0 <= parts < 1 << 32 and 0 < number < 1 << 63):
+                return False
+            keys = [one.start for one in unchanged]
     return all(0 < len(key) <= KEY_BYTES_MAX for key in keys)
 
 

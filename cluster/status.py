@@ -20,6 +20,8 @@ class Member:
     version: str = ""
     schema: int = 0
     """The schema number of the member's program; 0 until this node has connected to it."""
+    first_release: bool = False
+    """Whether it runs the first release, which has the same version and schema as the second."""
 
 
 @dataclass(frozen=True, slots=True)

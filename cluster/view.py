@@ -45,7 +45,7 @@ class View:
         self._open = open_reading
         self._schema = schema
         self.members = members
-        """Lists the members, for error messages. Not replicated: never base a write on it."""
+        """Lists the members as this node sees them now. A change causes no conflict."""
         self._rows: Reading
 
     def __enter__(self) -> View:
@@ -294,6 +294,10 @@ class Transaction(View):
             log_entries.Write(key, put.value, put.index_keys)
             for key, put in self._writes.by_key.items()
         )
+
+    def used_keys(self) -> list[bytes]:
+        """The packed keys that were read or written; for a scan, the start of its range."""
+        return [*self._points, *(one.start for one in self._ranges), *self._writes.by_key]
 
     def commit(self) -> log_entries.Commit | None:
         """The proposal of this transaction; None when it wrote nothing."""

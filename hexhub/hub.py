@@ -204,6 +204,8 @@ class Hub:
     """Where `name@host[:port]` listens for members. Raises errors.Invalid."""
     assistants: Counter[str] = field(default_factory=Counter)
     """Requests of assistants, by what they call themselves."""
+    stopping: asyncio.Event = field(default_factory=asyncio.Event)
+    """Set shortly before this node stops accepting connections."""
     reopen: asyncio.Event = field(default_factory=asyncio.Event)
     """Set when this node's tables were replaced: everything that uses them is then built again."""
 
@@ -213,7 +215,8 @@ class Hub:
     @cached_property
     def tasks(self) -> TaskRunner:
         """The supervisor of this node's background tasks."""
-        return TaskRunner(lambda: self.node.leading)
+        # A former member leads an empty hub, whose backups would displace the cluster's.
+        return TaskRunner(lambda: self.node.leading and not self.node.former_member)
 
     @property
     def anonymous_read(self) -> str:

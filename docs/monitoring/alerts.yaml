@@ -87,3 +87,13 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.instance }} runs out of file descriptors"}
+      - alert: HexHubTaskFailing
+        expr: hexhub_task_consecutive_failures{job="hexhub"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations: {summary: "Task {{ $labels.task }} fails on {{ $labels.instance }}: run hexhub doctor"}
+      - alert: HexHubNodeOutOfService
+        expr: hexhub_node_drained{job="hexhub"} + hexhub_node_former_member{job="hexhub"} > 0
+        for: 2h
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} is drained or no longer a cluster member"}

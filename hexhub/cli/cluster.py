@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 import time
-from typing import Any
 
 import click
 
+from hexhub.cli.cluster_state import REJOIN, read_state
 from hexhub.cli.node import Failed, Options, as_json, segment, show, table
-from hexhub.local import control_socket
 from hexhub.local.ownership import give_to_owner
 
 JOIN_S = 300.0
 """A node that joins first copies the data of the cluster."""
+REOPEN_S = 60.0
 
 
 @click.group("cluster")
@@ -25,7 +25,7 @@ def cluster() -> None:
 @click.pass_obj
 def status(options: Options, as_json: bool) -> None:
     """The members as this node sees them. Exit code 6: this node does not accept writes."""
-    value = _state(options)
+    value = read_state(options)
     rows = [
         (
             member["name"],
@@ -33,6 +33,7 @@ def status(options: Options, as_json: bool) -> None:
             "yes" if member["reachable"] else "no",
             str(member["applied"]),
             str(member["lag"]),
+            member.get("version") or "unknown",
         )
         for member in value["members"]
     ]
@@ -43,24 +44,21 @@ def status(options: Options, as_json: bool) -> None:
     )
     if value.get("removed"):
         words += "it was removed from its cluster and refuses writes: it must join again\n"
+    if value.get("former_member"):
+        words += f"this node is no longer a member and does not serve clients: {REJOIN}\n"
+    if value.get("drained"):
+        words += "this node is drained: `hexhub cluster undrain` returns it to service\n"
     if value.get("waits_for"):
         words += f"it waits for {value['waits_for']}\n"
     for address, why in value.get("refused", {}).items():
         words += f"no link with the node at {address}: {why}\n"
-    show(value, as_json, words + table(rows, ("MEMBER", "ROLE", "REACHABLE", "APPLIED", "LAG")))
-    if not value["quorum"]:
+    show(
+        value,
+        as_json,
+        words + table(rows, ("MEMBER", "ROLE", "REACHABLE", "APPLIED", "LAG", "VERSION")),
+    )
+    if not value["quorum"] or value.get("former_member"):
         raise click.exceptions.Exit(6)
-
-
-def _state(options: Options) -> dict[str, Any]:
-    """The state of the cluster; the node answers it with 503 while there is no quorum."""
-    try:
-        _, value = control_socket.ask(options.node_dir, "GET", "/cluster")
-    except OSError:
-        value = options.ask("GET", "/cluster")  # the answer says what to do
-    if not isinstance(value, dict) or "members" not in value:
-        raise Failed("the node did not report its state", 6)
-    return value
 
 
 @cluster.command("join")
@@ -87,7 +85,7 @@ def _wait_until_counted(options: Options) -> None:
     waits_for = "the other members"
     while time.monotonic() < deadline:
         try:
-            value = _state(options)
+            value = read_state(options)
         except Failed:  # while the node restarts with other data
             value = {"role": "joining", "members": [], "quorum": False}
         if value["quorum"] and value["role"] != "joining" and len(value["members"]) > 1:
@@ -103,9 +101,58 @@ def _wait_until_counted(options: Options) -> None:
 @as_json
 @click.pass_obj
 def leave(options: Options, as_json: bool) -> None:
-    """Make this node leave its cluster."""
+    """Leave the cluster. This node then serves no clients until `join` or `init`."""
     value = options.ask("POST", "/cluster/leave", timeout_s=JOIN_S)
     show(value, as_json, f"{value['left']} has left")
+
+
+@cluster.command("init")
+@as_json
+@click.pass_obj
+def init(options: Options, as_json: bool) -> None:
+    """Start a node that left or was removed as a new, empty hub.
+
+    Remove the node from the old cluster's load balancer first: it passes health checks again.
+    """
+    value = options.ask("POST", "/cluster/init")
+    deadline = time.monotonic() + REOPEN_S
+    while not _serves_again(options):
+        if time.monotonic() > deadline:
+            raise Failed("the node did not reopen as a new hub; check its log", 6)
+        time.sleep(0.1)
+    show(value, as_json, f"{value['node']} is now a separate hub")
+
+
+def _serves_again(options: Options) -> bool:
+    try:
+        return not options.ask("GET", "/cluster")["former_member"]
+    except Failed:  # the node is reopening
+        return False
+
+
+@cluster.command("drain")
+@as_json
+@click.pass_obj
+def drain(options: Options, as_json: bool) -> None:
+    """Take this node out of the load balancer for maintenance.
+
+    The node fails /health/read and /health/ready and hands over leadership, but keeps serving and
+    voting. It stays drained after a restart, until `hexhub cluster undrain`.
+    """
+    value = options.ask("POST", "/cluster/drain", timeout_s=REOPEN_S)
+    text = f"{value['node']} is drained"
+    if value["leader"] == value["node"]:
+        text += ", but remains the leader: no other member is available to take over"
+    show(value, as_json, text)
+
+
+@cluster.command("undrain")
+@as_json
+@click.pass_obj
+def undrain(options: Options, as_json: bool) -> None:
+    """Return a drained node to the load balancer."""
+    value = options.ask("POST", "/cluster/undrain")
+    show(value, as_json, f"{value['node']} is no longer drained")
 
 
 @cluster.command("remove")
@@ -142,7 +189,7 @@ def snapshot(options: Options, as_json: bool) -> None:
 @click.pass_obj
 def restart_plan(options: Options, as_json: bool) -> None:
     """Print the order in which to restart the members without failing a request."""
-    value = _state(options)
+    value = read_state(options)
     names = [m["name"] for m in value["members"] if m["name"] != value["leader"]]
     # a single node has nobody to hand over to
     leader = [value["leader"]] if value["leader"] else []

@@ -10,7 +10,7 @@ from string import Template
 import click
 
 from hexhub import snippets
-from hexhub.cli import checks_around as around, checks_here as here, checks_sso
+from hexhub.cli import checks_around as around, checks_cluster, checks_here as here, checks_sso
 from hexhub.cli.checks_here import Finding, now
 from hexhub.cli.node import Failed, Options, as_json, show
 
@@ -35,7 +35,9 @@ def examine(options: Options) -> Iterator[Finding]:
     yield from checks_sso.deprovisioning(options)
     yield from checks_sso.encrypted_values(options)
     yield from set_up_file(options)
+    yield from checks_cluster.membership(options)
     yield from around.members(options)
+    yield from checks_cluster.background_tasks(options)
     yield from around.bucket(config)
     yield from around.mail(config)
     yield from around.upstream(config)

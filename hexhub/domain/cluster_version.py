@@ -35,3 +35,14 @@ def require(view: View, release: str, control: str) -> None:
         f"Cannot enable {control} until every cluster member runs HexHub {release} or later: "
         f"{', '.join(older)}. Upgrade or remove {'them' if older[1:] else 'that member'} first."
     )
+
+
+def require_after_first_release(view: View, control: str) -> None:
+    """Raise MemberTooOld unless every member enforces a control that the second release added.
+
+    The first two releases are both version 0.1.0 at schema 1. Only their handshakes differ.
+    """
+    if not all_members_run(view, "0.2.0") and any(
+        member.first_release or not member.schema for member in view.members()
+    ):
+        require(view, "0.2.0", control)

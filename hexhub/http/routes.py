@@ -47,6 +47,9 @@ class Access:
     verified: bool = True
 
 
+OPERATOR_SOCKET = Access("who owns the data directory")
+
+
 @dataclass(frozen=True, slots=True)
 class Route:
     method: str

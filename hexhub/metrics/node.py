@@ -21,6 +21,7 @@ from cluster import Figures
 from cluster.files import used_bytes
 from hexhub.backup.schedule import Schedule
 from hexhub.derived import table_scans
+from hexhub.metrics.tasks import task_metrics
 from hexhub.schema import PUBLIC, CachedFile, Mail, Release
 from hexhub.storage.hybrid import HybridStorage
 
@@ -85,6 +86,8 @@ class NodeCollector(Collector):
         if self.hub is None:
             return
         yield from _raft(self.hub)
+        yield from _membership(self.hub)
+        yield from task_metrics(self.hub.tasks)
         yield from _disk(self.hub)
         yield from _storage(self.hub)
         if self._summed:
@@ -125,6 +128,15 @@ class NodeCollector(Collector):
         family.add_metric(["objects"], hub.storage.behind)
         family.add_metric(["upstream"], hub.mirror.mirrored.under_way if hub.mirror else 0)
         yield family
+
+
+def _membership(hub: Hub) -> Iterator[Metric]:
+    yield _gauge("hexhub_node_drained", "1 while this node is drained.", hub.node.drained)
+    yield _gauge(
+        "hexhub_node_former_member",
+        "1 after this node left its cluster or was removed.",
+        hub.node.former_member,
+    )
 
 
 def _assistants(hub: Hub) -> Metric:

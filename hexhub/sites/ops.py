@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+import re
+
 import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
 from hexhub.domain import permissions, upstream_names
 from hexhub.domain.actors import Actor
-from hexhub.errors import Forbidden, HubError, Unauthenticated
+from hexhub.errors import BadRequest, Forbidden, HubError, Unauthenticated
 from hexhub.formats import addresses
 from hexhub.http import auth, otp, responses
 from hexhub.http.call import Call
@@ -51,10 +53,16 @@ async def live(call: Call) -> StreamResponse:
 
 @routes.get("/health/read", allow=ANYONE)
 async def read(call: Call) -> StreamResponse:
-    """Local reads can be answered."""
+    """This node serves reads; with `max_stale`, from data at most that many seconds old."""
+    reason = cluster_members.out_of_service(call.hub)
+    if (max_stale := call.query.get("max_stale")) is not None:
+        if not re.fullmatch(r"[0-9]{1,9}", max_stale):
+            raise BadRequest("max_stale must be a whole number of seconds")
+        if not call.hub.node.in_sync_within(int(max_stale)):
+            reason = reason or "stale"
     with call.hub.store.view() as view:
         applied = view.applied
-    return _json({"status": "ok", "applied": applied})
+    return _json({"status": reason or "ok", "applied": applied}, 503 if reason else 200)
 
 
 @routes.get("/health/ready", allow=ANYONE)
@@ -66,6 +74,8 @@ async def ready(call: Call) -> StreamResponse:
 
 async def _missing_for_writes(hub: Hub) -> str | None:
     """What stands against a write here; None when nothing does."""
+    if reason := cluster_members.out_of_service(hub):
+        return reason
     state = hub.node.status()
     if state.disk_read_only:
         return "disk read-only"
@@ -110,7 +120,7 @@ async def health(call: Call) -> StreamResponse:
             **({"reason": missing} if missing else {}),
             "parts": {
                 "cluster": {
-                    "ok": state.quorum,
+                    "ok": state.quorum and not call.hub.node.former_member,
                     "role": state.role,
                     **({"refused": cluster_members.refusals(state)} if state.refused else {}),
                 },
@@ -133,7 +143,7 @@ async def cluster_status(call: Call) -> StreamResponse:
     """The members as this node sees them; addresses, versions and disk only for an administrator."""
     insider = await _is_administrator(call)
     value = cluster_members.state(call.hub.node, call.hub.storage.behind, insider=insider)
-    return _json(value, 200 if value["quorum"] else 503)
+    return _json(value, 200 if value["quorum"] and not call.hub.node.former_member else 503)
 
 
 @routes.post("/api/cluster/join", allow=ADMINISTRATOR)

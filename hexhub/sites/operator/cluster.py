@@ -1,4 +1,4 @@
-"""The operator's routes for the cluster: status, join, leave, remove a member, transfer leadership."""
+"""The operator's routes for the cluster: status, membership, draining, background tasks."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import OPERATOR, answer, control
-from hexhub.sites.shared import cluster_members
+from hexhub.sites.shared import cluster_members, task_status
 
 routes = Routes(control)
 
@@ -38,6 +38,30 @@ async def join(call: Call) -> StreamResponse:
 async def leave(call: Call) -> StreamResponse:
     """Leave the cluster."""
     return answer(await cluster_members.leave(call.hub))
+
+
+@routes.post("/cluster/init", allow=OPERATOR)
+async def init(call: Call) -> StreamResponse:
+    """Start a former member as a new hub."""
+    return answer(cluster_members.start_new_hub(call.hub))
+
+
+@routes.post("/cluster/drain", allow=OPERATOR)
+async def drain(call: Call) -> StreamResponse:
+    """Fail the health checks and hand over leadership, but keep serving."""
+    return answer(await cluster_members.set_drained(call.hub, drained=True))
+
+
+@routes.post("/cluster/undrain", allow=OPERATOR)
+async def undrain(call: Call) -> StreamResponse:
+    """Pass the health checks again."""
+    return answer(await cluster_members.set_drained(call.hub, drained=False))
+
+
+@routes.get("/tasks", allow=OPERATOR)
+async def tasks(call: Call) -> StreamResponse:
+    """The status of this node's background tasks."""
+    return answer(task_status.report(call.hub.tasks))
 
 
 @routes.post("/cluster/members/{name}/remove", allow=OPERATOR)

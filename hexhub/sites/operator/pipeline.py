@@ -12,10 +12,10 @@ from cluster import ClusterError
 from hexhub.errors import HubError
 from hexhub.http import responses
 from hexhub.http.call import Call
-from hexhub.http.routes import Access, Handler
+from hexhub.http.routes import OPERATOR_SOCKET, Handler
 from hexhub.sites.operator.explaining import explained
 
-OPERATOR = Access("who owns the data directory")
+OPERATOR = OPERATOR_SOCKET
 
 
 async def control(call: Call, handler: Handler) -> StreamResponse:

@@ -30,10 +30,22 @@ def state(node: Node, behind: int, *, insider: bool) -> dict[str, object]:
             "version": seen.version,
             "disk_free": seen.disk_free,
             "removed": seen.removed,
+            "former_member": node.former_member,
+            "drained": node.drained,
+            "schema": node.store.schema_number,
             "waits_for": waits_for(seen),
             "refused": seen.refused,
         }
     return value
+
+
+def out_of_service(hub: Hub) -> str | None:
+    """Why a load balancer must not use this node, whatever its health; None if it may."""
+    if hub.node.former_member:
+        return "not a cluster member"
+    if hub.stopping.is_set():
+        return "stopping"
+    return "drained" if hub.node.drained else None
 
 
 def waits_for(seen: Status) -> str:
@@ -106,6 +118,29 @@ async def leave(hub: Hub) -> dict[str, object]:
     structlog.get_logger().warning("left the cluster")
     hub.reopen.set()
     return {"left": me}
+
+
+def start_new_hub(hub: Hub) -> dict[str, object]:
+    """Return a former member to service as a separate hub. Raises StateConflict."""
+    try:
+        if hub.node.start_new_cluster():
+            hub.reopen.set()
+    except ClusterError as error:
+        raise StateConflict(str(error)) from error
+    except OSError as error:
+        raise Unavailable(f"cannot write to the data directory: {error.strerror}") from error
+    structlog.get_logger().warning("former member started as a new hub")
+    return {"node": hub.node.settings.name}
+
+
+async def set_drained(hub: Hub, *, drained: bool) -> dict[str, object]:
+    """Take this node out of the load balancer, or put it back."""
+    try:
+        await (hub.node.drain() if drained else hub.node.undrain())
+    except OSError as error:
+        raise Unavailable(f"cannot write to the data directory: {error.strerror}") from error
+    structlog.get_logger().warning("node drained" if drained else "node undrained")
+    return {"node": hub.node.settings.name, "drained": drained, "leader": hub.node.status().leader}
 
 
 async def remove(hub: Hub, name: str) -> dict[str, object]:

@@ -15,6 +15,7 @@ from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Job
+from hexhub.sites.shared import task_status
 from hexhub.sites.web import pages
 from hexhub.sites.web.admin import gate
 from hexhub.sites.web.formatting import counted, size
@@ -36,10 +37,15 @@ KINDS = {
 
 @routes.get("/jobs", allow=gate.LOOKS)
 async def list_jobs(call: Call) -> StreamResponse:
-    """The newest jobs of all nodes."""
+    """The newest jobs of all nodes, and the background tasks of this node."""
     with call.hub.store.view() as view:
         found = jobs.newest(view)
-    return gate.page("jobs.html", found=[shown(job, call.now) for job in found])
+    return gate.page(
+        "jobs.html",
+        found=[shown(job, call.now) for job in found],
+        tasks=task_status.report(call.hub.tasks),
+        node_name=call.hub.node.settings.name,
+    )
 
 
 @routes.get("/jobs/{id}", allow=gate.LOOKS)

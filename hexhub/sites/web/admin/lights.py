@@ -1,4 +1,4 @@
-"""Three lights that tell at a glance whether somebody has to look: cluster, backup, upstream."""
+"""The status indicators of the overview: cluster, backup, upstream and background tasks."""
 
 from __future__ import annotations
 
@@ -21,7 +21,15 @@ def all_of(hub: Hub) -> dict[str, Light]:
         "light:cluster": _cluster(hub),
         "light:backup": _backup(hub),
         "light:upstream": _upstream(hub),
+        "light:tasks": _tasks(hub),
     }
+
+
+def _tasks(hub: Hub) -> Light:
+    failing = [name for name, each in hub.tasks.statuses.items() if each.consecutive_failures]
+    if failing:
+        return f"{failing[0] if len(failing) == 1 else len(failing)} failing", "badge bad"
+    return "none failing", "badge good"
 
 
 def _cluster(hub: Hub) -> Light:
@@ -31,6 +39,10 @@ def _cluster(hub: Hub) -> Light:
         return "no quorum: writes are refused", "badge bad"
     if away:
         return f"{', '.join(away[:3])} unreachable", "badge warn"
+    if hub.node.drained:
+        return f"{status.node} is drained", "badge warn"
+    if len({member.version for member in status.members}) > 1:
+        return "members run different versions", "badge warn"
     count = len(status.members)
     return ("one node, running" if count < 2 else f"all {count} nodes reachable"), "badge good"
 

@@ -1,0 +1,53 @@
+"""`hexhub doctor` checks of this node's membership, member versions and background tasks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from hexhub.cli.checks_here import Finding
+from hexhub.cli.cluster_state import REJOIN, read_state
+from hexhub.cli.node import Failed, Options
+
+
+def membership(options: Options) -> Iterator[Finding]:
+    """Whether this node is in service, and whether all members run the same version."""
+    try:
+        state = read_state(options)
+    except Failed:
+        return  # the check of the node reports this
+    if state.get("former_member"):
+        yield Finding("membership", "bad", "this node is no longer a cluster member", REJOIN)
+    elif state.get("drained"):
+        yield Finding("membership", "note", "this node is drained", "hexhub cluster undrain")
+    yield _versions(state["members"])
+
+
+def _versions(members: list[dict[str, Any]]) -> Finding:
+    listed = ", ".join(f"{each['name']} {each['version'] or 'unknown'}" for each in members)
+    if len({each["version"] for each in members}) == 1:
+        return Finding("versions", "ok", listed)
+    return Finding("versions", "note", listed, "run the same version on every member")
+
+
+def background_tasks(options: Options) -> Iterator[Finding]:
+    """Each task that has failed since startup, and a summary of the others."""
+    try:
+        tasks = options.ask("GET", "/tasks")
+    except Failed as error:
+        yield Finding("tasks", "note", "background tasks were not checked", str(error))
+        return
+    failed = [task for task in tasks if task["failures"]]
+    for task in failed:
+        about = f"task {task['name']}"
+        summary = f"failures: {task['failures']}, last success: {task['last_success'] or 'none'}"
+        if task["consecutive_failures"]:
+            fix = "fix the cause; the task is retried automatically"
+            yield Finding(about, "bad", f"{task['last_error']} ({summary})", fix)
+        else:
+            yield Finding(about, "ok", summary)
+    yield Finding(
+        "tasks",
+        "ok",
+        f"{len(tasks) - len(failed)} of {len(tasks)} background tasks have no failures",
+    )

@@ -1,0 +1,23 @@
+"""Keeps a former cluster member from serving clients.
+
+Its tables are empty or stale, so it would return false 404 and 401 responses and ignore the
+cluster's rules. Failing the health checks is not enough: load balancers react with a delay.
+"""
+
+from __future__ import annotations
+
+from hexhub.errors import Unavailable
+from hexhub.http.call import Call
+from hexhub.http.routes import OPERATOR_SOCKET
+
+MESSAGE = (
+    "This node is no longer a member of its cluster. Use another node. To return it to service, "
+    "run `hexhub cluster join`, or `hexhub cluster init` to start a new hub."
+)
+MONITORING = ("/health", "/metrics", "/api/cluster/")
+
+
+def refuse_clients(call: Call) -> None:
+    """Raise Unavailable unless the request is for monitoring or comes from the operator."""
+    if not (call.route.allow is OPERATOR_SOCKET or call.route.pattern.startswith(MONITORING)):
+        raise Unavailable(MESSAGE)
