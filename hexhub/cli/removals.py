@@ -36,7 +36,7 @@ def package_remove(
     path = _path(package_name)
     if not consent.dry_run:
         _checked(reason)
-    there = options.ask("GET", path)["versions"]
+    there = options.ask("GET", f"{path}/versions")
     if version and version not in there:
         raise Failed(f"{package_name} has no version {version}", 3)
     what = f"version {version} of {package_name}" if version else package_name

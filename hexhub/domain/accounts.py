@@ -12,8 +12,8 @@ from cluster import Transaction, View
 from hexhub.domain import (
     audit,
     audit_params,
+    lifecycle,
     mails,
-    memberships,
     offboarding,
     organizations,
     owners,
@@ -26,14 +26,7 @@ from hexhub.formats.control_characters import has_controls
 from hexhub.schema import (
     PUBLIC,
     FormerUser,
-    Identity,
-    Key,
-    KeyUse,
-    Membership,
-    Owner,
     Package,
-    ScimAccount,
-    TwoFactor,
     User,
 )
 
@@ -134,24 +127,7 @@ def delete(tx: Transaction, origin: Origin, username: str, now: datetime) -> Non
     users.end_credentials(tx, user.username, now)
     tx.put(msgspec.structs.replace(user, disabled=True))  # excludes the user from the report emails
     offboarding.offboard(tx, origin, user.username, now)
-    for key in list(tx.find(Key, "owner", f"user:{user.username}")):
-        use = tx.get(KeyUse, key.lookup)
-        if use is not None:
-            tx.delete(use)
-        tx.delete(key)
-    for member in list(tx.find(Membership, "user", user.username)):
-        tx.delete(member)
-    memberships.forget_user(tx, user.username)
-    for owner in list(tx.find(Owner, "user", user.username)):
-        tx.delete(owner)
-    factor = tx.get(TwoFactor, user.username)
-    if factor is not None:
-        tx.delete(factor)
-    for identity in list(tx.find(Identity, "user", user.username)):
-        tx.delete(identity)
-    for account in list(tx.find(ScimAccount, "user", user.username)):
-        tx.delete(account)
-    tx.delete(user)
+    lifecycle.delete(tx, user, now)
     tx.put(FormerUser(username=user.username, deleted_at=now))
     audit.record(tx, origin, "user.delete", audit_params.user(user), now, user=user.username)
 

@@ -122,8 +122,10 @@ def is_mutable(package: Package, release: Release, now: datetime) -> bool:
     )
 
 
-def _check_trusted_publisher(view: View, submission: Submission, _: Package | None) -> None:
+def _check_trusted_publisher(view: View, submission: Submission, package: Package | None) -> None:
     release = submission.release
+    if package is None and release.repository == PUBLIC:
+        return  # A CI job cannot create a public package, so the first release is always manual.
     if publishing_rules.trusted_only(view, release.repository, release.package) and not all(
         source is not None and source.kind == provenance.CI for source in submission.sources
     ):
@@ -166,7 +168,7 @@ def _dependency_problem(view: View, submission: Submission, requirement: Require
     if (repository, name) == own or not (must_exist or approving):
         return None
     if view.get(Package, repository, name) is not None:
-        return _version_problem(view, requirement, submission.now) if approving else None
+        return _version_problem(view, submission, requirement) if approving else None
     if view.count(StagedRelease, repository, name):
         if approving:
             return f"{repository}/{name} waits for approval, too: approve it first"
@@ -175,16 +177,18 @@ def _dependency_problem(view: View, submission: Submission, requirement: Require
     return f'package does not exist in repository "{repository}"' if must_exist else None
 
 
-def _version_problem(view: View, requirement: Requirement, now: datetime) -> str | None:
+def _version_problem(view: View, submission: Submission, requirement: Requirement) -> str | None:
     """Why mix could not resolve a required dependency on a package of this hub, or None."""
     repository, name, wanted = requirement.repository, requirement.package, requirement.requirement
-    versions = resolver.for_package(view, repository, name, now)
+    versions = resolver.for_package(view, repository, name, submission.now)
     # Rules are ignored: a cooldown hides the dependency for no longer than its dependent.
     if requirement.optional or versions.select(wanted, among=resolver.is_published):
         return None
     for row in view.scan(StagedRelease, repository, name):
         if resolver.satisfies(wanted, row.version):
             return f"{repository}/{name} {row.version} waits for approval, too: approve it first"
+    if not _must_be_hosted(view, submission, requirement):
+        return None
     return f"no release of {repository}/{name} matches {wanted}: publish or restore one first"
 
 

@@ -1,7 +1,7 @@
 """Checks the metadata of a release that is being published, stage by stage.
 
 Stages and texts are a contract (docs/protocol/api.md#publishing): first the package, then the
-release. Checks that need the tables (owners, dependencies, time limits) are in `releases`.
+release. Checks that need the tables (dependencies, time limits) are in `admission`.
 """
 
 from __future__ import annotations

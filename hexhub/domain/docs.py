@@ -7,56 +7,35 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain import audit, audit_params, packages, permissions, releases
+from hexhub.domain import audit, audit_params, packages
 from hexhub.domain.audit import Origin
 from hexhub.errors import NotFound
 from hexhub.formats.version import Version
 from hexhub.schema import Package, Release
 
 
-def publish(
+def put(
     tx: Transaction,
     origin: Origin,
-    repository: str,
-    name: str,
-    version: str,
-    checksum: bytes,
-    now: datetime,
-) -> Release:
-    """Set the documentation archive of a release, any number of times and without a time limit."""
-    return _point(tx, origin, repository, name, version, checksum, now)
-
-
-def delete(
-    tx: Transaction, origin: Origin, repository: str, name: str, version: str, now: datetime
-) -> Release:
-    """Remove the documentation of a release, if it has any."""
-    return _point(tx, origin, repository, name, version, None, now)
-
-
-def _point(
-    tx: Transaction,
-    origin: Origin,
-    repository: str,
-    name: str,
-    version: str,
+    release: Release,
     checksum: bytes | None,
     now: datetime,
+    details: audit.Params | None = None,
 ) -> Release:
-    parsed = releases.parse_version(version)
-    permissions.require_owner(tx, origin.actor, repository, name, "maintainer")
-    package = tx.get(Package, repository, name)
-    release = tx.get(Release, repository, name, str(parsed))
-    if package is None or release is None:
+    """Attach docs that passed `admission.check` to a published release. None deletes its docs.
+
+    `details` are added to the audit record.
+    """
+    package = tx.get(Package, release.repository, release.package)
+    if package is None:
         raise NotFound
     changed = msgspec.structs.replace(release, docs_checksum=checksum, updated_at=now)
     if release.docs_checksum != checksum:
         tx.put(changed)
         tx.put(packages.touched(package, now))
         action = "docs.publish" if checksum else "docs.revert"
-        audit.record(
-            tx, origin, action, audit_params.release(package, changed), now, package=package
-        )
+        params = audit_params.release(package, changed) | (details or {})
+        audit.record(tx, origin, action, params, now, package=package)
     return changed
 
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import msgspec
 
-from cluster import Record, Transaction, View
-from hexhub.schema import FormerMember, GroupRole, Membership, User, UserGroups
+from cluster import Transaction, View
+from hexhub.schema import FormerMember, GroupRole, Membership, User
 
 ROLES = ("read", "write", "admin")
 """From the least to the greatest; each includes the ones before it."""
@@ -50,15 +50,6 @@ def differs(view: View, row: GroupRole) -> bool:
 def highest(*roles: str | None) -> str | None:
     """The greatest of these roles."""
     return max((role for role in roles if role is not None), key=ROLES.index, default=None)
-
-
-def forget_user(tx: Transaction, username: str) -> None:
-    """Delete what is kept of somebody whose account ends."""
-    rows: list[Record] = [*tx.find(GroupRole, "user", username)]
-    rows += tx.find(FormerMember, "user", username)
-    rows += tx.scan(UserGroups, username)
-    for row in rows:
-        tx.delete(row)
 
 
 def _keep(

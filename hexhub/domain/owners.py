@@ -46,7 +46,7 @@ def put(
     Without `level` an existing owner keeps theirs and a new one becomes `full`. `tell`: whether
     those concerned get a mail.
     """
-    package = _writable(tx, origin.actor, repository, name)
+    package = _writable(tx, origin, repository, name)
     if level not in (None, FULL, MAINTAINER):
         raise Invalid({"level": "is invalid"})
     organization = tx.get(Organization, who)
@@ -84,7 +84,7 @@ def remove(
     tx: Transaction, origin: Origin, repository: str, name: str, who: str, now: datetime
 ) -> None:
     """Remove an owner. A public package keeps a full owner."""
-    package = _writable(tx, origin.actor, repository, name)
+    package = _writable(tx, origin, repository, name)
     username = who if tx.get(Organization, who) else _any_verified(tx, who)
     owner = tx.get(Owner, repository, name, username)
     if owner is None:
@@ -121,8 +121,9 @@ def _audit(
     )
 
 
-def _writable(view: View, actor: Actor, repository: str, name: str) -> Package:
-    permissions.require_owner(view, actor, repository, name, FULL)
+def _writable(view: View, origin: Origin, repository: str, name: str) -> Package:
+    if not origin.operator:
+        permissions.require_owner(view, origin.actor, repository, name, FULL)
     package = view.get(Package, repository, name)
     if package is None:
         raise NotFound

@@ -4,25 +4,25 @@ from __future__ import annotations
 
 from datetime import datetime
 
-import msgspec
-
-from cluster import Record, Transaction, View
-from hexhub.domain import audit, audit_params, organizations, owners, packages, publishers, quotas
+from cluster import Transaction, View
+from hexhub.domain import (
+    audit,
+    audit_params,
+    lifecycle,
+    organizations,
+    owners,
+    packages,
+    publishing_rules,
+    quotas,
+)
 from hexhub.domain.audit import Origin
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import (
     PUBLIC,
-    Downloads,
-    ExpiredRelease,
-    Membership,
     Owner,
     Package,
-    PublishingRules,
     Release,
     Removed,
-    Retention,
-    SecretScan,
-    StagedRelease,
 )
 
 
@@ -40,31 +40,19 @@ def move(
         raise NotFound
     if target != PUBLIC:
         organizations.find(tx, target)
+    lifecycle.clear_unowned_name(tx, target, name, now)
     _check(tx, repository, name, target)
     moved = packages.touched(package, now, repository=target)
-    rows: list[Record] = [
-        *tx.scan(Release, repository, name),
-        *tx.scan(Downloads, repository, name),
-        *tx.scan(SecretScan, repository, name),
-        *tx.scan(PublishingRules, repository, name),
-        *tx.scan(Retention, repository, name),
-        *(
-            owner
-            for owner in tx.scan(Owner, repository, name)
-            if target == PUBLIC or tx.get(Membership, target, owner.username)
-        ),
-    ]
-    for gone in (*rows, *tx.scan(Owner, repository, name), package):
-        tx.delete(gone)
-    tx.put(moved)
-    size = sum(row.size for row in rows if isinstance(row, Release))
+    size = sum(row.size for row in tx.scan(Release, repository, name))
     quotas.charge(tx, repository, size=-size, packages=-1)
     quotas.charge(tx, target, size=size, packages=1)
-    for row in rows:
-        tx.put(msgspec.structs.replace(row, repository=target))
-    if target == PUBLIC and all(row.level != owners.FULL for row in tx.scan(Owner, PUBLIC, name)):
+    tx.delete(package)
+    tx.put(moved)
+    if target == PUBLIC and all(row.level != owners.FULL for row in owners.all_of(tx, package)):
         tx.put(Owner(repository=PUBLIC, package=name, username=repository))
-    publishers.move(tx, repository, name, target, now)
+    lifecycle.cascade_package(tx, "move", repository, name, now, target)
+    if publishing_rules.of(tx, target, name).trusted_only:
+        publishing_rules.set_trusted_only(tx, target, name, True, now)
     params = {"package": audit_params.package(moved), "from": repository, "to": target}
     audit.record(tx, origin, "package.move", params, now, package=package)
     audit.record(tx, origin, "package.move", params, now, package=moved)
@@ -72,14 +60,13 @@ def move(
 
 
 def _check(view: View, repository: str, name: str, target: str) -> None:
-    if view.count(ExpiredRelease, repository, name):
-        raise Invalid({"name": "old releases of it can still be brought back: wait for a week"})
-    if view.count(StagedRelease, repository, name):
-        raise Invalid({"name": "a release waits for approval: approve or reject it first"})
     if view.get(Package, target, name) is not None:
         raise Invalid({"name": "has already been taken"})
     if view.get(Removed, target, name, "") is not None:
         raise Invalid({"name": "is reserved"})
+    for removed in view.scan(Removed, target, name):
+        if view.get(Release, repository, name, removed.version) is not None:
+            raise Invalid({"version": f"{removed.version} is reserved in {target}"})
     dependants = {
         f"{each.repository}/{each.package}"
         for each in view.find(Release, "requires", f"{repository}/{name}")

@@ -24,6 +24,7 @@ from hexhub.domain import (
     owners,
     permissions,
     projects,
+    publishing_rules,
     validation,
 )
 from hexhub.domain.actors import NOBODY, Actor
@@ -262,14 +263,22 @@ def restrict(
     if not origin.operator:
         permissions.require_owner(tx, origin.actor, repository, package, "full")
     row = tx.get(Package, repository, package)
-    if row is None:
+    current = publishing_rules.trusted_only(tx, repository, package)
+    # The restriction belongs to the name: it can precede the first release and outlive the last.
+    if row is None and not (current or of_package(tx, repository, package)):
+        raise NotFound
+    if row is None and repository == PUBLIC and not origin.operator:
         raise NotFound
     if only and not of_package(tx, repository, package):
         raise Invalid({"only": "add a publisher first, or nobody could publish"})
-    if row.trusted_only != only:
-        tx.put(msgspec.structs.replace(row, trusted_only=only, updated_at=now))
-        params = {"package": audit_params.package(row), "only": only}
-        audit.record(tx, origin, "publisher.only", params, now, package=row)
+    if current != only:
+        publishing_rules.set_trusted_only(tx, repository, package, only, now)
+        subject = audit_params.package(row) if row else {"name": package, "repository": repository}
+        organization = None if repository == PUBLIC else repository
+        params = {"package": subject, "only": only}
+        audit.record(
+            tx, origin, "publisher.only", params, now, package=row, organization=organization
+        )
 
 
 def provenance(issuer: Issuer, claims: Mapping[str, Any]) -> Provenance:

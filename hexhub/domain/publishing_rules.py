@@ -1,4 +1,4 @@
-"""What a repository or one of its packages asks of a publish, where that differs from the hub's settings."""
+"""Publishing protections of an organization or package: approvals, secret scan, trusted publishers."""
 
 from __future__ import annotations
 
@@ -8,15 +8,15 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain import audit, expected_members, organizations, permissions
+from hexhub.domain import audit, expected_members, organizations, packages, permissions
+from hexhub.domain.approvals import approvers, still_valid
 from hexhub.domain.audit import Origin
 from hexhub.errors import Errors, Forbidden, Invalid, NotFound
 from hexhub.formats.spelling import one_of, suggestion
-from hexhub.schema import PUBLIC, Membership, Organization, Owner, Package, PublishingRules
+from hexhub.schema import PUBLIC, Package, PublishingRules
 
 SECRET_SCANS = ("warn", "block", "off")
 APPROVALS = (0, 1, 2)
-FULL = "full"
 
 
 def of(view: View, repository: str, package: str = "") -> PublishingRules:
@@ -36,23 +36,27 @@ def secret_scan(view: View, repository: str, usual: str) -> str:
 
 
 def approvals(view: View, repository: str, package: str) -> int:
-    """How many people approve a release of a package: what it asks, or more if its repository does."""
+    """The approvals that a release needs: the higher of the package's and organization's number."""
+    if repository == PUBLIC and view.get(Package, repository, package) is None:
+        return 0  # The package has no owner yet who could approve.
     return max(of(view, repository).approvals, of(view, repository, package).approvals)
 
 
-def approvers(view: View, repository: str, package: str) -> set[str]:
-    """The people who may approve releases: full owners and administrators of the organization."""
-    found = {
-        owner.username for owner in view.scan(Owner, repository, package) if owner.level == FULL
-    }
-    organizations_ = {name for name in (*found, repository) if view.get(Organization, name)}
-    admins = {
-        member.username
-        for name in organizations_
-        for member in view.scan(Membership, name)
-        if member.role == "admin"
-    }
-    return (found - organizations_) | admins
+def trusted_only(view: View, repository: str, package: str) -> bool:
+    """Whether only trusted publishers may publish under this name, even if it has no release."""
+    row = view.get(Package, repository, package)
+    return (row is not None and row.trusted_only) or of(view, repository, package).trusted_only
+
+
+def set_trusted_only(
+    tx: Transaction, repository: str, package: str, only: bool, now: datetime
+) -> None:
+    """Store the restriction on the package, where 0.1.0 nodes enforce it, or else in its rules."""
+    row = tx.get(Package, repository, package)
+    if row is not None:
+        tx.put(packages.touched(row, now, trusted_only=only))
+    rules = of(tx, repository, package)
+    _store(tx, msgspec.structs.replace(rules, trusted_only=only and row is None))
 
 
 def change(
@@ -62,17 +66,20 @@ def change(
     package: str,
     given: Mapping[str, object],
     now: datetime,
+    *,
+    expected: bool = False,
 ) -> PublishingRules:
     """Change the given rules of an organization, or of a package.
 
-    Fewer approvals count once as many others want them as approve a release now; until then those
-    who do are `agreed`. Raises NotFound, Forbidden, Invalid.
+    Lowering the number of approvals must itself be approved; `agreed` collects the votes. With
+    `expected`, the package need not exist yet. Raises NotFound, Forbidden, Invalid.
     """
     if not origin.operator and package:
         permissions.require_owner(tx, origin.actor, repository, package, "full")
     elif not origin.operator:
         permissions.require_access(tx, origin.actor, repository, "admin")
-    rules = _existing(tx, repository, package)
+    pending = expected and bool(package) and tx.get(Package, repository, package) is None
+    rules = of(tx, repository, package) if pending else _existing(tx, repository, package)
     known = tuple(shown(rules))
     wrong: dict[str, str | Errors] = {
         key[:100]: f"is unknown{suggestion(key, known)}"
@@ -85,7 +92,7 @@ def change(
     wanted = given.get("approvals", rules.approvals)
     if not isinstance(wanted, int) or isinstance(wanted, bool) or wanted not in APPROVALS:
         wrong["approvals"] = one_of(map(str, APPROVALS))
-    elif wanted > rules.approvals and _able(tx, repository, package) < wanted:
+    elif wanted > rules.approvals and not pending and _able(tx, repository, package) < wanted:
         wrong["approvals"] = "too few people could approve: add an administrator or a full owner"
     if wrong:
         raise Invalid(wrong)
@@ -93,9 +100,9 @@ def change(
         rules, secret_scan=given.get("secret_scan", rules.secret_scan)
     )
     if "approvals" in given:
-        changed = _with_approvals(changed, origin, int(str(wanted)))
+        changed = _with_approvals(tx, changed, origin, int(str(wanted)))
     if changed != rules:
-        _keep(tx, changed)
+        _store(tx, changed)
         params = {"repository": repository, "package": package or None, **shown(changed)}
         organization = None if repository == PUBLIC else repository
         audit.record(tx, origin, "publishing.change", params, now, organization=organization)
@@ -116,29 +123,39 @@ def number(typed: str) -> object:
 
 def _existing(view: View, repository: str, package: str) -> PublishingRules:
     if package and view.get(Package, repository, package) is None:
-        raise NotFound
+        # The rules of a private package outlive its last release, and can still be changed.
+        rules = view.get(PublishingRules, repository, package)
+        if rules is None or repository == PUBLIC:
+            raise NotFound
+        return rules
     return of(view, repository, package) if package else find(view, repository)
 
 
-def _with_approvals(rules: PublishingRules, origin: Origin, wanted: int) -> PublishingRules:
+def _with_approvals(
+    view: View, rules: PublishingRules, origin: Origin, wanted: int
+) -> PublishingRules:
     """The rules with another number of approvals, or with one more person who wants a lower one."""
     if wanted < rules.approvals and not origin.operator:
         user = origin.actor.user
         if user is None:
             raise Forbidden("only people lower the number of approvals")
         others = rules.agreed if rules.lower_to == wanted else ()
+        others = still_valid(view, rules.repository, rules.package, others)
         agreed = tuple(dict.fromkeys((*others, user.username)))
         if len(agreed) <= rules.approvals:
             return msgspec.structs.replace(rules, lower_to=wanted, agreed=agreed)
     return msgspec.structs.replace(rules, approvals=wanted, lower_to=None, agreed=())
 
 
-def _keep(tx: Transaction, rules: PublishingRules) -> None:
-    """Write the rules; without any there is no row."""
-    if rules == PublishingRules(repository=rules.repository, package=rules.package):
+def _store(tx: Transaction, rules: PublishingRules) -> None:
+    """Write the rules. Default rules have no row."""
+    repository, package = rules.repository, rules.package
+    rules = msgspec.structs.replace(rules, preconfigured=False)
+    if rules == PublishingRules(repository=repository, package=package):
         tx.delete(rules)
     else:
-        tx.put(rules)
+        unowned = repository == PUBLIC and tx.get(Package, repository, package) is None
+        tx.put(msgspec.structs.replace(rules, preconfigured=unowned))
 
 
 def shown(rules: PublishingRules) -> dict[str, object]:

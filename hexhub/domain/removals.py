@@ -6,6 +6,7 @@ deletes (tasks/removed_objects.py).
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -13,45 +14,42 @@ from cluster import Record, Transaction, View
 from hexhub.domain import (
     audit,
     audit_params,
+    lifecycle,
     mails,
     objects,
     organizations,
-    projects,
-    publishers,
     quotas,
     releases,
-    secret_scans,
     validation,
 )
 from hexhub.domain.audit import Origin
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import (
     PUBLIC,
-    Downloads,
-    ExpectedMember,
     ExpiredRelease,
-    FormerMember,
     FormerUser,
-    GroupMapping,
-    GroupRole,
-    Hook,
-    Invitation,
     Key,
     Membership,
     Owner,
     Package,
     Policy,
-    Publisher,
-    PublishingRules,
-    Quota,
     Release,
     Removed,
-    Retention,
-    Rule,
     StagedRelease,
 )
 
 REASON_LENGTH_MAX = 1_000
+
+
+def stored_releases(
+    view: View, repository: str, *name_and_version: str
+) -> list[Release | StagedRelease | ExpiredRelease]:
+    """The releases of a repository, package or version in every state."""
+    return [
+        *view.scan(Release, repository, *name_and_version),
+        *view.scan(StagedRelease, repository, *name_and_version),
+        *view.scan(ExpiredRelease, repository, *name_and_version),
+    ]
 
 
 def remove_release(
@@ -63,54 +61,52 @@ def remove_release(
     reason: object,
     now: datetime,
 ) -> None:
-    """Remove one release; the package goes with its last one. Raises NotFound, Invalid."""
-    package, said = _package(tx, repository, name), _reason(reason)
-    release = tx.get(Release, repository, name, str(releases.parse_version(version)))
-    if release is None:
+    """Remove a published, staged or expired version. Raises NotFound, Invalid.
+
+    Removing the last published release removes the package.
+    """
+    package, text = _package(tx, repository, name, now), _reason(reason)
+    rows = stored_releases(tx, repository, name, str(releases.parse_version(version)))
+    if not rows:
         raise NotFound
-    if sum(1 for _ in tx.scan(Release, repository, name)) == 1:
-        remove_package(tx, origin, repository, name, reason, now)
-        return
-    _delete_release(tx, release)
-    tx.put(_removed(repository, name, release.version, said, now, objects.of(release)))
-    params = audit_params.release(package, release) | {"reason": said}
+    if isinstance(rows[0], Release):
+        release = rows[0]
+        if tx.count(Release, repository, name) == 1:
+            remove_package(tx, origin, repository, name, reason, now)
+            return
+        quotas.charge(tx, repository, size=-release.size)
+    else:
+        release = rows[0].release
+    for row in rows:
+        lifecycle.delete(tx, row, now)
+    tx.put(_removed(repository, name, release.version, text, now, rows))
+    params = audit_params.release(package, release) | {"reason": text}
     audit.record(tx, origin, "release.remove", params, now, package=package)
-    _tell(tx, package, release.version, said, now)
+    _notify_owners(tx, package, release.version, text, now)
 
 
 def remove_package(
     tx: Transaction, origin: Origin, repository: str, name: str, reason: object, now: datetime
 ) -> None:
     """Remove a package with everything that belongs to it. Raises NotFound, Invalid."""
-    package, said = _package(tx, repository, name), _reason(reason)
-    _tell(tx, package, "", said, now)
-    held: list[bytes] = []
-    for release in list(tx.scan(Release, repository, name)):
-        held += objects.of(release)
-        _delete_release(tx, release)
-    for expired in list(tx.scan(ExpiredRelease, repository, name)):
-        held += objects.of(expired)
-        tx.delete(expired)
-    for row in [
-        *tx.scan(Owner, repository, name),
-        *tx.scan(StagedRelease, repository, name),
-        *tx.scan(PublishingRules, repository, name),
-        *tx.scan(Retention, repository, name),
-    ]:
-        tx.delete(row)
-    publishers.forget(tx, repository, name, now)
+    package, text = _package(tx, repository, name, now), _reason(reason)
+    _notify_owners(tx, package, "", text, now)
+    rows = stored_releases(tx, repository, name)
+    size = sum(row.size for row in rows if isinstance(row, Release))
+    quotas.charge(tx, repository, size=-size, packages=-tx.count(Package, repository, name))
+    lifecycle.cascade_package(tx, "remove", repository, name, now)
     tx.delete(package)
-    quotas.charge(tx, repository, packages=-1)
-    tx.put(_removed(repository, name, "", said, now, tuple(held)))
-    params = {"package": audit_params.package(package), "reason": said}
+    tx.put(_removed(repository, name, "", text, now, rows))
+    params = {"package": audit_params.package(package), "reason": text}
     audit.record(tx, origin, "package.remove", params, now, package=package)
 
 
-def _package(view: View, repository: str, name: str) -> Package:
+def _package(view: View, repository: str, name: str, now: datetime) -> Package:
+    """The package, or an unsaved row for a name that has only staged or expired releases."""
     package = view.get(Package, repository, name)
-    if package is None:
+    if package is None and not stored_releases(view, repository, name):
         raise NotFound
-    return package
+    return package or Package(repository=repository, name=name, created_at=now, updated_at=now)
 
 
 def _reason(reason: object) -> str:
@@ -122,28 +118,21 @@ def _reason(reason: object) -> str:
 
 
 def _removed(
-    repository: str, name: str, version: str, reason: str, now: datetime, held: tuple[bytes, ...]
+    repository: str, name: str, version: str, reason: str, now: datetime, rows: Sequence[Record]
 ) -> Removed:
     return Removed(
         repository=repository,
         package=name,
         version=version,
         reason=reason,
-        objects=held,
+        objects=tuple(dict.fromkeys(each for row in rows for each in objects.of(row))),
         removed_at=now,
     )
 
 
-def _delete_release(tx: Transaction, release: Release) -> None:
-    counted = tx.scan(Downloads, release.repository, release.package, release.version)
-    for row in list(counted):
-        tx.delete(row)
-    secret_scans.forget(tx, release)
-    tx.delete(release)
-    quotas.charge(tx, release.repository, size=-release.size)
-
-
-def _tell(tx: Transaction, package: Package, version: str, reason: str, now: datetime) -> None:
+def _notify_owners(
+    tx: Transaction, package: Package, version: str, reason: str, now: datetime
+) -> None:
     owners = [owner.username for owner in tx.scan(Owner, package.repository, package.name)]
     values = {"package": package.name, "version": version, "reason": reason}
     mails.queue_for_users(tx, owners, "package_removed", values, now)
@@ -165,8 +154,11 @@ def extent(view: View, name: str) -> Extent:
     """What the removal of an organization would remove. Raises NotFound."""
     organizations.find(view, name)
     owned = [owner for owner in view.find(Owner, "user", name) if owner.repository == PUBLIC]
+    names = {package.name for package in view.scan(Package, name)}
+    names |= {row.package for row in view.scan(StagedRelease, name)}
+    names |= {row.package for row in view.scan(ExpiredRelease, name)}
     return Extent(
-        packages=tuple(package.name for package in view.scan(Package, name)),
+        packages=tuple(sorted(names)),
         members=tuple(member.username for member in view.scan(Membership, name)),
         keys=sum(1 for _ in view.find(Key, "owner", f"org:{name}")),
         policies=view.count(Policy, name),
@@ -182,34 +174,14 @@ def remove_organization(
     tx: Transaction, origin: Origin, name: str, reason: object, now: datetime
 ) -> None:
     """Remove an organization, once it has no packages. Raises NotFound, Invalid."""
-    organization, said = organizations.find(tx, name), _reason(reason)
+    organization, text = organizations.find(tx, name), _reason(reason)
     there = extent(tx, name)
     if there.left_without_owner:
         listed = ", ".join(there.left_without_owner[:10])
         raise Invalid({"organization": f"is the only owner of public packages: {listed}"})
     if there.packages:
         raise Invalid({"organization": "still has packages"})
-    rows: list[Record] = [organization]
-    rows += tx.scan(Hook, name)
-    rows += tx.scan(Invitation, name)
-    rows += tx.scan(ExpectedMember, name)
-    rows += tx.scan(Membership, name)
-    rows += tx.scan(GroupRole, name)
-    rows += tx.scan(FormerMember, name)
-    rows += (row for row in tx.scan(GroupMapping) if row.organization == name)
-    rows += tx.find(Key, "owner", f"org:{name}")
-    rows += tx.scan(Policy, name)
-    rows += tx.scan(Rule, name)
-    rows += tx.scan(Publisher, name)
-    rows += tx.scan(PublishingRules, name)
-    rows += tx.scan(StagedRelease, name)
-    rows += tx.scan(Retention, name)
-    rows += tx.find(Owner, "user", name)
-    if (quota := tx.get(Quota, name)) is not None:
-        tx.delete(quota)
-    for row in rows:
-        tx.delete(row)
-    projects.forget_all(tx, name, now)
+    lifecycle.delete(tx, organization, now)
     tx.put(FormerUser(username=name, deleted_at=now))
-    params = {"organization": audit_params.organization(organization), "reason": said}
+    params = {"organization": audit_params.organization(organization), "reason": text}
     audit.record(tx, origin, "organization.delete", params, now, organization=name)

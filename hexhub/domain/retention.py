@@ -14,9 +14,11 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain import (
+    admission,
     advisories,
     audit,
     audit_params,
+    lifecycle,
     mails,
     objects,
     organizations,
@@ -339,16 +341,25 @@ def restorable(
 
 
 def restore(
-    tx: Transaction, origin: Origin, repository: str, name: str, version: str, now: datetime
+    tx: Transaction,
+    origin: Origin,
+    repository: str,
+    name: str,
+    version: str,
+    settings: admission.Settings,
+    now: datetime,
 ) -> Release:
-    """Bring a release back. Raises NotFound, Invalid without room for it."""
+    """Restore an expired release. Raises NotFound, or Invalid if it fails the admission check."""
     if not origin.operator:
         permissions.require_owner(tx, origin.actor, repository, name, "full")
     row = tx.get(ExpiredRelease, repository, name, version)
     package = tx.get(Package, repository, name)
     if row is None or package is None:
         raise NotFound(f"{name} {version} cannot be brought back")
-    quotas.check(tx, repository, size=row.release.size, new_package=False)
+    scan = secret_scans.of(tx, row.release)
+    admission.check(
+        tx, admission.Submission(admission.Action.RESTORE, row.release, now, settings, scan=scan)
+    )
     quotas.charge(tx, repository, size=row.release.size)
     tx.delete(row)
     release = msgspec.structs.replace(row.release, brought_back=True, updated_at=now)
@@ -367,11 +378,8 @@ def forget_old(tx: Transaction, now: datetime) -> int:
         if counts > PURGE_COUNTS_MAX:
             break
         purged += 1
-        for counted in list(tx.scan(Downloads, row.repository, row.package, row.version)):
-            counts += 1
-            tx.delete(counted)
-        secret_scans.forget(tx, row.release)
-        tx.delete(row)
+        counts += tx.count(Downloads, row.repository, row.package, row.version)
+        lifecycle.delete(tx, row, now)
         tx.put(
             Removed(
                 repository=row.repository,

@@ -60,13 +60,6 @@ def keep(tx: Transaction, rows: Sequence[SecretScan]) -> None:
             tx.put(row)
 
 
-def forget(tx: Transaction, release: Release) -> None:
-    """Delete what was said of a release that is being deleted."""
-    row = tx.get(SecretScan, release.repository, release.package, release.version)
-    if row is not None:
-        tx.delete(row)
-
-
 def publish(
     tx: Transaction,
     origin: Origin,

@@ -1,7 +1,7 @@
-"""Releases that wait for approval, where a package or its organization asks for one.
+"""Publishes releases and docs, or stages them where approval is required.
 
-A staged release is a row of its own table, and whatever serves releases reads another. Approvals
-count for these very bytes: publishing the same version again starts over.
+Staged content has its own table, which no download or registry code reads. An approval is bound to
+the checksums of the tarball and the docs: changing either one discards all approvals.
 """
 
 from __future__ import annotations
@@ -9,32 +9,38 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from itertools import islice
 from urllib.parse import quote
 
 import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain import (
+    admission,
+    approvals,
     audit,
     audit_params,
     docs,
+    lifecycle,
     mails,
     permissions,
-    publishers,
+    provenance,
     publishing_rules,
     releases,
     secret_scans,
     validation,
 )
 from hexhub.domain.actors import Actor
+from hexhub.domain.admission import Action, Settings, Submission, UpstreamLookup
 from hexhub.domain.audit import OPERATOR, Origin, Params
 from hexhub.domain.candidates import Candidate
-from hexhub.domain.releases import Published, UpstreamSays
+from hexhub.domain.releases import Published
 from hexhub.errors import Forbidden, Invalid, NotFound, StateConflict
 from hexhub.schema import (
     PUBLIC,
     Organization,
     Package,
+    PackageMeta,
     Release,
     StagedRelease,
     User,
@@ -42,19 +48,30 @@ from hexhub.schema import (
 
 GOOD_FOR = timedelta(days=30)
 STAGED_MAX = 200
-"""Releases of one repository that wait at a time."""
+"""The maximum number of staged releases per repository."""
+BATCH_MAX = 50
 REASON_LENGTH_MAX = 1_000
 EXPIRED = "nobody approved it in 30 days"
 BY_OWNERS = "full owners and administrators of the organization approve releases"
 BY_A_PERSON = "only a person approves a release, not a key of an organization or a CI job"
+NO_DOCS = "none"
+"""The docs checksum of a release without docs."""
 
 
 @dataclass(frozen=True, slots=True)
 class Staged:
-    """A release that was staged; `replaced`: it took the place of one that waited."""
+    """A release that was staged; `replaced`: it replaced a staged release."""
 
     row: StagedRelease
     replaced: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Reviewed:
+    """The hex checksums of the content that an approver reviewed. None: not stated."""
+
+    tarball: str | None = None
+    docs: str | None = None
 
 
 def publish(
@@ -63,67 +80,90 @@ def publish(
     repository: str,
     candidate: Candidate,
     replace: bool,
-    dependency_check: str,
+    settings: Settings,
     now: datetime,
-    upstream: UpstreamSays,
+    upstream: UpstreamLookup,
     *,
     search: secret_scans.Search | None,
 ) -> Published | Staged:
-    """Publish a release, or stage it where somebody has to approve it first."""
-    needed = publishing_rules.approvals(tx, repository, candidate.name)
-    waiting = tx.get(StagedRelease, repository, candidate.name, candidate.version)
-    if not needed:
-        if waiting is not None:
-            tx.delete(waiting)
-        return releases.publish(
-            tx,
-            origin,
-            repository,
-            candidate,
-            replace,
-            dependency_check,
-            now,
-            upstream,
-            search=search,
-        )
-    releases.check_publish(
-        tx, origin, repository, candidate, replace, dependency_check, now, upstream, staging=True
+    """Publish a release, or stage it for approval. Raises Invalid, Forbidden, NotFound."""
+    name, scan = candidate.name, search.row if search is not None else None
+    permissions.require_owner(tx, origin.actor, repository, name, "maintainer")
+    lifecycle.clear_unowned_name(tx, repository, name, now)
+    earlier = tx.get(Release, repository, name, candidate.version)
+    release = releases.new_release(origin.actor, repository, candidate, earlier, now)
+    sources = (release.provenance,)
+    admission.check(
+        tx, Submission(Action.PUBLISH, release, now, settings, sources, scan, replace, upstream)
     )
-    if waiting is None and tx.count(StagedRelease, repository) >= STAGED_MAX:
-        raise Invalid({"approval": f"{STAGED_MAX} releases of {repository} wait for approval"})
-    release = releases.new_release(origin.actor, repository, candidate, None, now)
-    made = release.provenance
-    row = StagedRelease(
-        repository=repository,
-        package=candidate.name,
-        version=candidate.version,
-        release=release,
-        meta=candidate.meta,
-        clash=upstream.clash,
+    result: Published | Staged
+    if needed := publishing_rules.approvals(tx, repository, name):
+        row = _new_row(release, candidate.meta, needed, now)
+        row = msgspec.structs.replace(row, clash=upstream.clash, secrets=scan)
+        result = _stage(tx, origin, "release.stage", row, now)
+        _notify_approvers(tx, result.row, now)
+        package = _as_package(row)
+    else:
+        if (superseded := tx.get(StagedRelease, repository, name, release.version)) is not None:
+            tx.delete(superseded)
+        result = releases.put(tx, origin, release, candidate.meta, upstream.clash, now)
+        package = result.package
+        releases.notify_owners(tx, package, release, now)
+    if scan is not None:
+        secret_scans.publish(tx, origin, package, release, scan, now)
+    return result
+
+
+def _new_row(release: Release, meta: PackageMeta, needed: int, now: datetime) -> StagedRelease:
+    """A staged release starts without docs, so that only reviewed docs are published with it."""
+    return StagedRelease(
+        repository=release.repository,
+        package=release.package,
+        version=release.version,
+        release=msgspec.structs.replace(release, docs_checksum=None),
+        meta=meta,
         needed=needed,
-        closed_to=_closed_to(tx, origin.actor, repository, candidate.name),
-        started_by=made.started_by if made is not None else None,
-        secrets=search.row if search is not None else None,
         staged_at=now,
     )
+
+
+def _stage(
+    tx: Transaction, origin: Origin, event: str, row: StagedRelease, now: datetime
+) -> Staged:
+    """Store changed content without approvals, and bar its authors from approving it."""
+    replaced = tx.get(StagedRelease, row.repository, row.package, row.version) is not None
+    if not replaced and tx.count(StagedRelease, row.repository) >= STAGED_MAX:
+        raise Invalid({"approval": f"{STAGED_MAX} releases of {row.repository} wait for approval"})
+    authors = (*row.closed_to, *origin.actor.accountable)
+    source = provenance.of(origin.actor)
+    row = msgspec.structs.replace(
+        row,
+        approvals=(),
+        closed_to=tuple(dict.fromkeys(authors)),
+        started_by=row.started_by or (source.started_by if source else None),
+    )
     tx.put(row)
-    _record(tx, origin, "release.stage", row, now)
-    _tell_approvers(tx, row, now)
-    return Staged(row, replaced=waiting is not None)
+    _record(tx, origin, event, row, now)
+    return Staged(row, replaced)
 
 
-def _closed_to(view: View, actor: Actor, repository: str, name: str) -> tuple[str, ...]:
-    """Who had a hand in a publish: the publisher, who made the key, who let the CI job publish."""
-    found = [f"user:{actor.user.username}"] if actor.user is not None else []
-    if actor.key is not None:
-        found.append(actor.key.made_by or "")
-        made = actor.key.provenance
-        if made is not None:
-            about = (made.repository or "").casefold()
-            rows = publishers.of_package(view, repository, name)
-            found += [row.created_by for row in rows if row.about in ("", about)]
-    people = (each.removeprefix("user:") for each in found if each.startswith("user:"))
-    return tuple(dict.fromkeys(people))
+def current(view: View, row: StagedRelease) -> StagedRelease:
+    """The row with only the approvals that still count, and any increase of the required number."""
+    return msgspec.structs.replace(
+        row,
+        approvals=approvals.still_valid(view, row.repository, row.package, row.approvals),
+        needed=max(row.needed, publishing_rules.approvals(view, row.repository, row.package)),
+    )
+
+
+def docs_checksum(row: StagedRelease) -> str:
+    """The checksum of the staged docs in hex, or `NO_DOCS`."""
+    return row.release.docs_checksum.hex() if row.release.docs_checksum else NO_DOCS
+
+
+def submitter(row: StagedRelease) -> str | None:
+    """The user or organization that requested the approval."""
+    return row.docs_uploader if row.docs_only else row.release.publisher
 
 
 def find(view: View, repository: str, name: str, version: str) -> StagedRelease:
@@ -134,11 +174,11 @@ def find(view: View, repository: str, name: str, version: str) -> StagedRelease:
         if view.get(Release, repository, name, parsed) is not None:
             raise StateConflict(f"{name} {parsed} does not wait for approval: it is published")
         raise NotFound
-    return row
+    return current(view, row)
 
 
 def seen(view: View, actor: Actor, repository: str, name: str, version: str) -> StagedRelease:
-    """A staged release, for who may publish the package. Raises NotFound."""
+    """A staged release, if the actor may publish the package. Raises NotFound."""
     if not _may_see(view, actor, repository, name):
         raise NotFound
     return find(view, repository, name, version)
@@ -159,9 +199,11 @@ def find_any(view: View, actor: Actor, repository: str, name: str, version: str)
 
 
 def waiting(view: View, actor: Actor, repository: str | None = None) -> Iterator[StagedRelease]:
-    """What waits in one repository, or in all, of packages that the actor may publish."""
+    """The staged releases, in one repository or all, of packages that the actor may publish."""
     rows = view.scan(StagedRelease, repository) if repository else view.scan(StagedRelease)
-    return (row for row in rows if _may_see(view, actor, row.repository, row.package))
+    return (
+        current(view, row) for row in rows if _may_see(view, actor, row.repository, row.package)
+    )
 
 
 def _may_see(view: View, actor: Actor, repository: str, name: str) -> bool:
@@ -169,14 +211,15 @@ def _may_see(view: View, actor: Actor, repository: str, name: str) -> bool:
 
 
 def why_not(view: View, actor: Actor, row: StagedRelease) -> str | None:
-    """Why somebody may not approve a release; None if they may."""
+    """The reason why the actor cannot approve a release, or None."""
     user = actor.user
-    if user is None or (actor.key is not None and actor.key.provenance is not None):
+    if user is None or actor.is_job:
         return BY_A_PERSON
     if not permissions.is_owner(view, actor, row.repository, row.package, "full"):
         return BY_OWNERS
-    if user.username in row.closed_to or _is_called(user, row.started_by):
-        return "another person has to approve it than who published it, or set that up"
+    ci_users = (row.started_by, row.docs_provenance.started_by if row.docs_provenance else None)
+    if user.username in row.closed_to or any(_is_called(user, name) for name in ci_users):
+        return "you uploaded it or set up the credential that did; ask another person to review it"
     return None
 
 
@@ -194,17 +237,16 @@ def approve(
     repository: str,
     name: str,
     version: str,
-    checksum: str | None,
+    reviewed: Reviewed,
+    settings: Settings,
     now: datetime,
-) -> Published | StagedRelease:
-    """Approve a release; with the last approval that it needs it is published.
+) -> Release | StagedRelease:
+    """Record an approval, and publish with the last one. The operator's approval is sufficient.
 
-    `checksum` is of the tarball that was looked at, in hex. The operator's word is enough. Raises
-    NotFound, Forbidden, StateConflict, and Invalid where a dependency is not public yet.
+    Raises NotFound, Forbidden, StateConflict, Invalid.
     """
     row = find(tx, repository, name, version)
-    if checksum is not None and checksum.lower() != row.release.outer_checksum.hex():
-        raise StateConflict(f"{name} {row.version} was published again: look at it once more")
+    _check_reviewed(row, reviewed)
     if not origin.operator:
         if (problem := why_not(tx, origin.actor, row)) is not None:
             raise Forbidden(problem)
@@ -212,61 +254,67 @@ def approve(
         if origin.actor.user.username in row.approvals:
             raise StateConflict("you approved it already, and another person has to")
         row = msgspec.structs.replace(row, approvals=(*row.approvals, origin.actor.user.username))
-    _check(tx, row)
+    _check_admission(tx, row, settings, now)
     _record(tx, origin, "release.approve", row, now)
     if not origin.operator and len(row.approvals) < row.needed:
         tx.put(row)
         return row
     tx.delete(row)
-    earlier = tx.get(Release, repository, name, row.version)
+    _notify_submitter(tx, row, "release_approved", "", now)
+    # Events of different actors are ordered by time alone, and the publish follows the approval.
+    return _publish_approved(tx, row, now + timedelta(microseconds=1))
+
+
+def _check_reviewed(row: StagedRelease, reviewed: Reviewed) -> None:
+    subject, tarball = f"{row.package} {row.version}", row.release.outer_checksum.hex()
+    if reviewed.tarball is not None and reviewed.tarball.lower() != tarball:
+        raise StateConflict(f"{subject} was published again: review the new tarball")
+    if reviewed.docs is not None and reviewed.docs.lower() != docs_checksum(row):
+        raise StateConflict(f"the documentation of {subject} has changed: review it again")
+
+
+def _check_admission(view: View, row: StagedRelease, settings: Settings, now: datetime) -> None:
+    """Repeat the admission check, because rules and state can change during the review."""
+    release = row.release
+    if not row.docs_only:
+        submission = Submission(
+            Action.APPROVE,
+            release,
+            now,
+            settings,
+            (release.provenance,),
+            row.secrets,
+            replace=True,
+            upstream=UpstreamLookup(row.clash),
+        )
+        admission.check(view, submission)
+    if release.has_docs:
+        admission.check(view, Submission(Action.DOCS, release, now, sources=(row.docs_provenance,)))
+
+
+def _publish_approved(tx: Transaction, row: StagedRelease, now: datetime) -> Release:
+    origin = _submitter_origin(tx, row)
+    earlier = tx.get(Release, row.repository, row.package, row.version)
+    if row.docs_only:
+        if earlier is None:
+            raise NotFound(f"{row.package} {row.version} is no longer published")
+        return docs.put(tx, origin, earlier, row.release.docs_checksum, now)
     release = msgspec.structs.replace(
         row.release,
         retirement=earlier.retirement if earlier else None,
-        created_at=now,
+        # A replacement must not restart the hour in which a public release can change.
+        created_at=earlier.created_at if earlier and row.repository == PUBLIC else now,
         updated_at=now,
     )
-    published = releases.put(tx, _of_publisher(tx, row), release, row.meta, row.clash, now)
+    releases.put(tx, origin, release, row.meta, row.clash, now)
     if row.secrets is not None:
         secret_scans.keep(tx, [row.secrets])
-    _tell_publisher(tx, row, "release_approved", "", now)
-    return published
+    return release
 
 
-def _check(view: View, row: StagedRelease) -> None:
-    """Check what may have changed while it waited. Raises Invalid."""
-    candidate = _candidate(row)
-    releases.check_not_removed(view, row.repository, candidate)
-    releases.check_quota(view, row.repository, candidate)
-    missing = {
-        each.package: f"{each.repository}/{each.package} waits for approval, too: approve it first"
-        for each in row.release.requirements
-        if (each.repository, each.package) != (row.repository, row.package)
-        and view.get(Package, each.repository, each.package) is None
-        and view.count(StagedRelease, each.repository, each.package)
-    }
-    if missing:
-        raise Invalid({"requirements": missing})
-
-
-def _candidate(row: StagedRelease) -> Candidate:
-    release = row.release
-    return Candidate(
-        name=row.package,
-        version=row.version,
-        meta=row.meta,
-        app=release.app,
-        build_tools=release.build_tools,
-        elixir=release.elixir,
-        requirements=release.requirements,
-        inner_checksum=release.inner_checksum,
-        outer_checksum=release.outer_checksum,
-        size=release.size,
-    )
-
-
-def _of_publisher(view: View, row: StagedRelease) -> Origin:
-    """Who published it, for the record of the publish: the approval has one of its own."""
-    name = row.release.publisher
+def _submitter_origin(view: View, row: StagedRelease) -> Origin:
+    """The actor for the publish event. The approver is the actor of the approval event."""
+    name = submitter(row)
     if name is None:
         return OPERATOR
     if view.get(Organization, name) is not None:
@@ -284,7 +332,7 @@ def reject(
     reason: object,
     now: datetime,
 ) -> None:
-    """Take a release off, and tell its publisher why. Raises NotFound, Forbidden, Invalid."""
+    """Delete a staged release and notify its submitter. Raises NotFound, Forbidden, Invalid."""
     row = find(tx, repository, name, version)
     if not origin.operator:
         if origin.actor.user is None:
@@ -297,38 +345,25 @@ def reject(
     validation.check({"reason": problem})
     tx.delete(row)
     _record(tx, origin, "release.reject", row, now, reason=str(reason))
-    _tell_publisher(tx, row, "release_rejected", str(reason), now)
+    _notify_submitter(tx, row, "release_rejected", str(reason), now)
 
 
-def withdraw(
-    tx: Transaction, origin: Origin, repository: str, name: str, version: str, now: datetime
-) -> bool:
-    """Take a staged release back, as who may publish it. Returns whether there was one."""
-    row = tx.get(StagedRelease, repository, name, str(releases.parse_version(version)))
-    if row is None:
-        return False
-    permissions.require_owner(tx, origin.actor, repository, name, "maintainer")
+def _withdraw(tx: Transaction, origin: Origin, row: StagedRelease, now: datetime) -> None:
     tx.delete(row)
     _record(tx, origin, "release.withdraw", row, now)
-    return True
 
 
-def set_docs(
-    tx: Transaction,
-    origin: Origin,
-    repository: str,
-    name: str,
-    version: str,
-    checksum: bytes | None,
-) -> Release | None:
-    """Keep the documentation of a staged release with it; None when none waits."""
-    row = tx.get(StagedRelease, repository, name, str(releases.parse_version(version)))
-    if row is None:
-        return None
-    permissions.require_owner(tx, origin.actor, repository, name, "maintainer")
-    release = msgspec.structs.replace(row.release, docs_checksum=checksum)
-    tx.put(msgspec.structs.replace(row, release=release))
-    return release
+def _for_maintainer(
+    view: View, origin: Origin, repository: str, name: str, version: str
+) -> tuple[Release, StagedRelease | None]:
+    """The staged or else the published release, and the version's staged row. Raises NotFound."""
+    key = (repository, name, str(releases.parse_version(version)))
+    permissions.require_owner(view, origin.actor, repository, name, "maintainer")
+    row = view.get(StagedRelease, *key)
+    release = row.release if row is not None and not row.docs_only else view.get(Release, *key)
+    if release is None:
+        raise NotFound
+    return release, row
 
 
 def publish_docs(
@@ -339,55 +374,100 @@ def publish_docs(
     version: str,
     checksum: bytes,
     now: datetime,
-) -> Release:
-    """Set the documentation of a release, of the one that waits where there are two."""
-    staged = set_docs(tx, origin, repository, name, version, checksum)
-    return staged or docs.publish(tx, origin, repository, name, version, checksum, now)
+) -> Release | StagedRelease:
+    """Publish docs, or stage them for approval. A staged version takes precedence."""
+    release, row = _for_maintainer(tx, origin, repository, name, version)
+    source = provenance.of(origin.actor)
+    admission.check(tx, Submission(Action.DOCS, release, now, sources=(source,)))
+    if row is None or row.docs_only:
+        needed = publishing_rules.approvals(tx, repository, name)
+        if not needed or release.docs_checksum == checksum:
+            if row is not None:
+                _withdraw(tx, origin, row, now)
+            return docs.put(tx, origin, release, checksum, now)
+        if row is None or row.release.docs_checksum != checksum:
+            package = tx.get(Package, repository, name)
+            assert package is not None
+            row = _new_row(release, package.meta, needed, now)
+            row = msgspec.structs.replace(row, docs_only=True)
+    if (row.release.docs_checksum, row.docs_provenance) == (checksum, source):
+        return row  # A retried upload keeps the approvals.
+    return _stage_docs(tx, origin, row, checksum, now)
+
+
+def _stage_docs(
+    tx: Transaction, origin: Origin, row: StagedRelease, checksum: bytes | None, now: datetime
+) -> StagedRelease:
+    changed = msgspec.structs.replace(
+        row,
+        release=msgspec.structs.replace(row.release, docs_checksum=checksum),
+        docs_uploader=origin.actor.name,
+        docs_provenance=provenance.of(origin.actor),
+    )
+    changed = _stage(tx, origin, "docs.stage", changed, now).row
+    # Clients upload docs right after the tarball, which has already notified the approvers.
+    if row.docs_only or row.approvals:
+        _notify_approvers(tx, changed, now)
+    return changed
 
 
 def delete_docs(
     tx: Transaction, origin: Origin, repository: str, name: str, version: str, now: datetime
 ) -> None:
-    """Remove the documentation of a release, as `publish_docs` sets it."""
-    if set_docs(tx, origin, repository, name, version, None) is None:
-        docs.delete(tx, origin, repository, name, version, now)
+    """Delete the staged docs of a version or, if nothing is staged, its published docs."""
+    release, row = _for_maintainer(tx, origin, repository, name, version)
+    if row is None:
+        docs.put(tx, origin, release, None, now)
+    elif row.docs_only:
+        _withdraw(tx, origin, row, now)
+    elif release.has_docs:
+        _stage_docs(tx, origin, row, None, now)
 
 
 def revert(
     tx: Transaction, origin: Origin, repository: str, name: str, version: str, now: datetime
 ) -> None:
-    """Take a release back: the one that waits for approval, else the public one."""
-    if not withdraw(tx, origin, repository, name, version, now):
+    """Withdraw a staged release or, if there is none, revert the published release."""
+    _, row = _for_maintainer(tx, origin, repository, name, version)
+    if row is not None:
+        _withdraw(tx, origin, row, now)
+    if row is None or row.docs_only:
         releases.revert(tx, origin, repository, name, version, now)
 
 
 def forget_old(tx: Transaction, now: datetime) -> int:
-    """Delete what waited for too long; its version is free again. Returns how much that was."""
-    old = [row for row in tx.scan(StagedRelease) if now - row.staged_at > GOOD_FOR]
+    """Delete a batch of staged releases that were not approved in time. Returns their number."""
+    expired = (row for row in tx.scan(StagedRelease) if now - row.staged_at > GOOD_FOR)
+    old = list(islice(expired, BATCH_MAX))
     for row in old:
         tx.delete(row)
         _record(tx, OPERATOR, "release.reject", row, now, reason=EXPIRED)
-        _tell_publisher(tx, row, "release_rejected", EXPIRED, now)
+        _notify_submitter(tx, row, "release_rejected", EXPIRED, now)
     return len(old)
 
 
 def path_of(row: StagedRelease) -> str:
-    """The page on which a staged release is looked at."""
+    """The path of the review page."""
     return f"/staged/{row.repository}/{row.package}/{quote(row.version, safe='')}"
 
 
-def _record(
-    tx: Transaction, origin: Origin, action: str, row: StagedRelease, now: datetime, **more: str
-) -> None:
-    """Record it for who did it and for the organization: anybody reads the log of a public package."""
-    package = Package(
+def _as_package(row: StagedRelease) -> Package:
+    """An unsaved package row for audit records. The package may not exist yet."""
+    return Package(
         repository=row.repository,
         name=row.package,
         meta=row.meta,
         created_at=row.staged_at,
         updated_at=row.staged_at,
     )
-    params: Params = audit_params.release(package, row.release) | more
+
+
+def _record(
+    tx: Transaction, origin: Origin, action: str, row: StagedRelease, now: datetime, **more: str
+) -> None:
+    """Write to the actor's and the organization's audit log. A package's log can be public."""
+    params: Params = audit_params.release(_as_package(row), row.release) | more
+    params["release"] |= {"docs_checksum": docs_checksum(row), "docs_only": row.docs_only}
     organization = None if row.repository == PUBLIC else row.repository
     audit.record(tx, origin, action, params, now, organization=organization)
 
@@ -397,22 +477,21 @@ def _values(row: StagedRelease, reason: str) -> dict[str, str]:
         "repository": row.repository,
         "package": row.package,
         "version": row.version,
-        "publisher": row.release.publisher or "",
+        "publisher": submitter(row) or "",
         "organization": "" if row.repository == PUBLIC else row.repository,
         "reason": reason,
+        "docs_only": "yes" if row.docs_only else "",
         "path": path_of(row),
     }
 
 
-def _tell_approvers(tx: Transaction, row: StagedRelease, now: datetime) -> None:
-    people = sorted(publishing_rules.approvers(tx, row.repository, row.package))
-    asked = [each for each in people if each not in row.closed_to]
-    mails.queue_for_users(tx, asked, "release_staged", _values(row, ""), now)
+def _notify_approvers(tx: Transaction, row: StagedRelease, now: datetime) -> None:
+    users = approvals.approvers(tx, row.repository, row.package).difference(row.closed_to)
+    mails.queue_for_users(tx, sorted(users), "release_staged", _values(row, ""), now)
 
 
-def _tell_publisher(
+def _notify_submitter(
     tx: Transaction, row: StagedRelease, template: str, reason: str, now: datetime
 ) -> None:
-    if row.release.publisher is not None:
-        values = _values(row, reason)
-        mails.queue_for_users(tx, [row.release.publisher], template, values, now)
+    if (name := submitter(row)) is not None:
+        mails.queue_for_users(tx, [name], template, _values(row, reason), now)

@@ -13,6 +13,7 @@ from hexhub.formats.rate_limits import PUBLISH
 from hexhub.http import bodies, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.schema import StagedRelease
 from hexhub.sites.api import access, render
 from hexhub.sites.api.pipeline import api, repository
 from hexhub.sites.api.reading import in_unpacking
@@ -59,6 +60,12 @@ async def publish(call: Call) -> StreamResponse:
             spooled.checksum,
             call.now,
         )
+    if isinstance(release, StagedRelease):
+        if release.docs_only:
+            call.message = responses.quoted_message(
+                f"the documentation of {release.package} {release.version} waits for approval"
+            )
+        release = release.release
     response = responses.empty(201, headers={"Location": render.docs_archive_url(hub, release)})
     response.headers["Cache-Control"] = "public, max-age=60"
     return response

@@ -8,6 +8,7 @@ from datetime import date
 from aiohttp.web import StreamResponse
 
 from hexhub.domain import (
+    admission,
     candidates,
     downloads,
     permissions,
@@ -153,15 +154,15 @@ async def _publish(
         repository(call),
         candidate,
         call.parameter("replace") in (None, True, "true"),
-        hub.dependency_check,
+        hub.admission_settings,
         call.now,
-        await _upstream_says(call, candidate),
+        await _look_up_upstream(call, candidate),
     )
     try:
         published = await hub.store.transact_behind(
             storing.store, staging.publish, *arguments, search=storing.search
         )
-    except releases.AlreadyPublished:
+    except admission.AlreadyPublished:
         call.message = responses.quoted_message("this exact release is already published")
         raise
     if isinstance(published, staging.Staged):
@@ -192,11 +193,11 @@ def _in_one_line(warnings: Sequence[str]) -> str:
     return "; ".join([*warnings[:WARNINGS_SHOWN], *([f"and {more} more"] if more > 0 else [])])
 
 
-async def _upstream_says(call: Call, candidate: Candidate) -> releases.UpstreamSays:
+async def _look_up_upstream(call: Call, candidate: Candidate) -> admission.UpstreamLookup:
     """Whether the upstream has the name, and which requirements nobody can satisfy."""
     hub, mirror = call.hub, call.hub.mirror
     if mirror is None:
-        return releases.NOTHING
+        return admission.NO_UPSTREAM
     with hub.store.view() as view:
         new = view.get(Package, repository(call), candidate.name) is None
         asked = {
@@ -206,8 +207,8 @@ async def _upstream_says(call: Call, candidate: Candidate) -> releases.UpstreamS
             and view.get(Package, PUBLIC, requirement.package) is None
         }
     if not new and not asked:
-        return releases.NOTHING
-    return releases.UpstreamSays(
+        return admission.NO_UPSTREAM
+    return admission.UpstreamLookup(
         await mirror.clash(candidate.name) if new else "none",
         await mirror.lacks(asked) if hub.dependency_check == "upstream" else frozenset(),
     )

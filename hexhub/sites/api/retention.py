@@ -104,7 +104,13 @@ async def restore(call: Call) -> StreamResponse:
         if where != PUBLIC and not permissions.may_see(view, call.actor, where):
             raise NotFound
     release = await hub.store.transact(
-        retention.restore, call.origin, where, call.path["name"], call.path["version"], call.now
+        retention.restore,
+        call.origin,
+        where,
+        call.path["name"],
+        call.path["version"],
+        call.hub.admission_settings,
+        call.now,
     )
     with hub.store.view() as view:
         return responses.resource(call, render.release_published(hub, view, release))

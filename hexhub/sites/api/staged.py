@@ -42,14 +42,16 @@ def review_url(hub: Hub, row: StagedRelease) -> str:
 
 def shown(hub: Hub, view: View, row: StagedRelease) -> dict[str, object]:
     """A staged release as the API lists it."""
-    made = row.release.provenance
+    made = row.docs_provenance if row.docs_only else row.release.provenance
     return {
         "repository": row.repository,
         "package": row.package,
         "version": row.version,
         "checksum": row.release.outer_checksum.hex(),
         "has_docs": row.release.has_docs,
-        "publisher": row.release.publisher,
+        "docs_checksum": staging.docs_checksum(row),
+        "docs_only": row.docs_only,
+        "publisher": staging.submitter(row),
         "provenance": provenance.shown(made) if made is not None else None,
         "approvals": list(row.approvals),
         "needed": row.needed,
@@ -75,8 +77,9 @@ async def index(call: Call) -> StreamResponse:
 @routes.post(PATH + "/approve", allow=access.FULL_OWNER)
 @routes.post("/repos/{repository}" + PATH + "/approve", allow=access.FULL_OWNER)
 async def approve(call: Call) -> StreamResponse:
-    """Approve a release, with a one-time password; `checksum` is that of the tarball looked at."""
-    path, where, checksum = call.path, repository(call), call.parameter("checksum")
+    """Approve a release. `checksum` and `docs_checksum` identify the reviewed content."""
+    path, where = call.path, repository(call)
+    checksums = (call.parameter("checksum"), call.parameter("docs_checksum"))
     _require(call)
     done = await call.hub.store.revoke(  # no member may still say that it is not there
         staging.approve,
@@ -84,13 +87,14 @@ async def approve(call: Call) -> StreamResponse:
         where,
         path["name"],
         path["version"],
-        str(checksum) if checksum is not None else None,
+        staging.Reviewed(*(None if each is None else str(each) for each in checksums)),
+        call.hub.admission_settings,
         call.now,
     )
     with call.hub.store.view() as view:
         if isinstance(done, StagedRelease):
             return responses.resource(call, shown(call.hub, view, done), status=202)
-        return responses.resource(call, render.release_published(call.hub, view, done.release))
+        return responses.resource(call, render.release_published(call.hub, view, done))
 
 
 @routes.post(PATH + "/reject", allow=access.FULL_OWNER)

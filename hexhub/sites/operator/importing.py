@@ -9,9 +9,8 @@ from functools import partial
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import candidates, docs, owners, releases, requirements, upstream_names
-from hexhub.domain.actors import Actor
-from hexhub.domain.audit import Origin
+from hexhub.domain import candidates, imports, owners, releases, requirements, upstream_names
+from hexhub.domain.actors import NOBODY, Actor
 from hexhub.errors import BadRequest, HubError, Invalid, Malformed, NotFound
 from hexhub.formats import docs_archive, tarball
 from hexhub.http import bodies, parameters
@@ -31,21 +30,21 @@ def _repository(call: Call) -> str:
     return name
 
 
-def _origin(call: Call, name: str) -> Origin:
+def _user(call: Call, name: str) -> Actor:
     with call.hub.store.view() as view:
         user = view.get(User, name)
     if user is None:
         raise NotFound(f"there is no user {name}")
-    return Origin(Actor(user=user), "", "hexhub import")
+    return Actor(user=user)
 
 
-def _publisher(call: Call, repository: str, package: str) -> Origin:
+def _publisher(call: Call, repository: str, package: str) -> Actor:
     """The publisher: an owner of the package if it has one, else the given user."""
     with call.hub.store.view() as view:
         for owner in view.scan(Owner, repository, package):
             if owner.level == owners.FULL and view.get(User, owner.username) is not None:
-                return _origin(call, owner.username)
-    return _origin(call, call.query.get("user", ""))
+                return _user(call, owner.username)
+    return _user(call, call.query.get("user", ""))
 
 
 @routes.post("/import/release", allow=OPERATOR)
@@ -82,18 +81,19 @@ async def release(call: Call) -> StreamResponse:
         clash = await _clash(call, repository, candidate.name) if new else "none"
         value["clash"] = clash
         if parameters.dry_run(call):
+            with hub.store.view() as view:
+                imports.check_release(view, NOBODY, repository, candidate, clash, call.now)
             return answer(value | {"state": "would be imported"})
-        origin = _publisher(call, repository, candidate.name)
-        # Its dependencies may be imported later or never: they were checked where it was published.
-        said = releases.UpstreamSays(clash)
-        arguments = (origin, repository, candidate, False, "off", call.now, said)
-        # No mails about a thousand releases that are years old, and no cooldown as if they were new.
         await hub.store.transact_behind(
             partial(hub.storage.put, spooled),
-            releases.publish,
-            *arguments,
-            tell=False,
-            published_at=_published_at(call),
+            imports.import_release,
+            _publisher(call, repository, candidate.name),
+            repository,
+            candidate,
+            clash,
+            _published_at(call),
+            hub.admission_settings,
+            call.now,
         )
     return answer(value | {"state": "imported"})
 
@@ -180,13 +180,10 @@ async def documentation(call: Call) -> StreamResponse:
             return answer({"state": "there"})
         if parameters.dry_run(call):
             return answer({"state": "would be imported"})
-        if found is None:
-            raise NotFound(f"there is no release {package} {version}")
-        origin = _publisher(call, repository, package)
         await hub.store.transact_behind(
             partial(hub.storage.put, spooled),
-            docs.publish,
-            *(origin, repository, package, version, spooled.checksum, call.now),
+            imports.import_docs,
+            *(repository, package, version, spooled.checksum, call.now),
         )
     return answer({"state": "imported"})
 
@@ -203,7 +200,7 @@ async def owner(call: Call) -> StreamResponse:
             return answer({"state": "there"})
     await call.hub.store.transact(
         owners.put,
-        _publisher(call, repository, package),
+        imports.IMPORTER,
         repository,
         package,
         username,
@@ -222,7 +219,7 @@ async def retirement(call: Call) -> StreamResponse:
     package = str(body.get("package"))
     await call.hub.store.transact(
         releases.retire,
-        _publisher(call, repository, package),
+        imports.IMPORTER,
         repository,
         package,
         str(body.get("version")),

@@ -56,14 +56,16 @@ async def staged(call: Call) -> StreamResponse:
     """What waits for approval, everywhere or in one `repository`."""
     wanted = call.query.get("repository")
     with call.hub.store.view() as view:
-        rows = list(view.scan(StagedRelease, wanted) if wanted else view.scan(StagedRelease))
+        stored = view.scan(StagedRelease, wanted) if wanted else view.scan(StagedRelease)
+        rows = [staging.current(view, row) for row in stored]
     return answer(
         [
             {
                 "repository": row.repository,
                 "package": row.package,
                 "version": row.version,
-                "publisher": row.release.publisher,
+                "publisher": staging.submitter(row),
+                "docs_only": row.docs_only,
                 "approvals": list(row.approvals),
                 "needed": row.needed,
                 "staged_at": row.staged_at,
@@ -80,7 +82,14 @@ async def decide(call: Call) -> StreamResponse:
     path, store = call.path, call.hub.store
     where = (path["repository"], path["name"], path["version"])
     if path["act"] == "approve":
-        await store.revoke(staging.approve, BY_OPERATOR, *where, None, call.now)
+        await store.revoke(
+            staging.approve,
+            BY_OPERATOR,
+            *where,
+            staging.Reviewed(),
+            call.hub.admission_settings,
+            call.now,
+        )
     elif path["act"] == "reject":
         reason = call.body.get("reason")
         await store.transact(staging.reject, BY_OPERATOR, *where, reason, call.now)

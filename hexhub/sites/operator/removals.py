@@ -11,6 +11,7 @@ from cluster import View
 from hexhub.derived import table_scans
 from hexhub.domain import audit, downloads, owners, package_moves, packages, removals
 from hexhub.errors import Invalid, NotFound
+from hexhub.formats.version import sort_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Package
@@ -46,6 +47,16 @@ async def one(call: Call) -> StreamResponse:
         if package is None:
             raise NotFound
         return answer(_shown(view, package, call))
+
+
+@routes.get(f"{PACKAGE}/versions", allow=OPERATOR)
+async def versions(call: Call) -> StreamResponse:
+    """The published, staged and expired versions of a package, newest first."""
+    with call.hub.store.view() as view:
+        rows = removals.stored_releases(view, call.path["repository"], call.path["name"])
+    if not rows:
+        raise NotFound
+    return answer(sorted({row.version for row in rows}, key=sort_key, reverse=True))
 
 
 def _shown(view: View, package: Package, call: Call) -> dict[str, object]:

@@ -105,5 +105,7 @@ async def run(call: Call) -> StreamResponse:
 async def restore(call: Call) -> StreamResponse:
     """Bring a release back."""
     where, version = _place(call), str(call.body.get("version"))
-    await call.hub.store.transact(retention.restore, BY_OPERATOR, *where, version, call.now)
+    await call.hub.store.transact(
+        retention.restore, BY_OPERATOR, *where, version, call.hub.admission_settings, call.now
+    )
     return answer({"repository": where[0], "package": where[1], "version": version})

@@ -75,5 +75,11 @@ def _number(typed: str) -> object:
 async def restore(call: Call, repository: str, package: str) -> None:
     """Restore an expired release."""
     await call.hub.store.transact(
-        retention.restore, call.origin, repository, package, text(call, "version"), call.now
+        retention.restore,
+        call.origin,
+        repository,
+        package,
+        text(call, "version"),
+        call.hub.admission_settings,
+        call.now,
     )

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain import packages, provenance, staging
+from hexhub.domain import metadata_changes, packages, provenance, staging
 from hexhub.errors import Invalid
 from hexhub.formats.version import Version
 from hexhub.http.call import Call
@@ -52,8 +52,11 @@ async def decide(call: Call) -> StreamResponse:
             reason = text(call, "reason")
             await store.transact(staging.reject, call.origin, *where, reason, call.now)
             return pages.redirect("/staged")
-        checksum = text(call, "checksum")
-        done = await store.revoke(staging.approve, call.origin, *where, checksum, call.now)
+        reviewed = staging.Reviewed(text(call, "checksum"), text(call, "docs_checksum"))
+        settings = call.hub.admission_settings
+        done = await store.revoke(
+            staging.approve, call.origin, *where, reviewed, settings, call.now
+        )
     except Invalid as error:
         wrong = " ".join(form_errors.sentences(error.errors).values())
         return await _page(call, wrong=wrong, status=422)
@@ -73,11 +76,11 @@ async def _page(call: Call, *, wrong: str = "", status: int = 200) -> Response:
     with hub.store.view() as view:
         before = _before(view, row)
         problem = staging.why_not(view, call.actor, row)
-    after = await hub.unpacked.get("package", row.release.outer_checksum)
-    earlier = Pack.empty()
-    if before is not None:
-        earlier = await hub.unpacked.get("package", before.outer_checksum)
-    made = row.release.provenance
+        package = view.get(Package, row.repository, row.package)
+    show_docs = row.docs_only or call.query.get("show") == "docs"
+    earlier, after = [await _files(call, each, docs=show_docs) for each in (before, row.release)]
+    made = row.docs_provenance if row.docs_only else row.release.provenance
+    changelog_since = before.version if before is not None and not show_docs else ""
     return pages.page(
         "staged.html",
         status=status,
@@ -85,14 +88,16 @@ async def _page(call: Call, *, wrong: str = "", status: int = 200) -> Response:
         before=before,
         problem=problem,
         wrong=wrong,
-        requirements=_new_requirements(before, row.release),
+        metadata=metadata_changes.compare(package, before, row),
+        show_docs=show_docs,
+        file_query="show=docs&" if show_docs else "",
+        docs_checksum=staging.docs_checksum(row),
+        submitter=staging.submitter(row),
         provenance=provenance.sentence(made) if made else None,
         run_url=provenance.run_url(made) if made else None,
         expires_at=row.staged_at + staging.GOOD_FOR,
         here_path=staging.path_of(row),
-        **await diff.changes(
-            call, row.release, earlier, after, before.version if before is not None else ""
-        ),
+        **await diff.changes(call, row.release, earlier, after, changelog_since),
     )
 
 
@@ -105,11 +110,10 @@ def _before(view: View, row: StagedRelease) -> Release | None:
     return next(iter(older or there), None)
 
 
-def _new_requirements(before: Release | None, after: Release) -> list[tuple[str, str, str]]:
-    """Dependencies that are new or ask for other versions: name, requirement, and the one before."""
-    known = {each.package: each.requirement for each in before.requirements} if before else {}
-    return [
-        (each.package, each.requirement, known.get(each.package, ""))
-        for each in after.requirements
-        if known.get(each.package) != each.requirement
-    ]
+async def _files(call: Call, release: Release | None, *, docs: bool) -> Pack:
+    """The files in the tarball or docs archive of a release."""
+    if release is not None and not docs:
+        return await call.hub.unpacked.get("package", release.outer_checksum)
+    if release is not None and release.docs_checksum is not None:
+        return await call.hub.unpacked.get("docs", release.docs_checksum)
+    return Pack.empty()

@@ -127,7 +127,6 @@ NOT_CHANGES = {
     "mails.queue_for_owner": "follows from a change",
     "mails.queue_for_users": "follows from a change",
     "mails.settle": "the queue",
-    "memberships.forget_user": "follows from a change",
     "memberships.set_by_groups": "a part of a change",
     "memberships.set_by_hand": "a part of a change",
     "job_keys.delete_publisher": "a part of a change",
@@ -178,7 +177,6 @@ NOT_CHANGES = {
     "retention.ran": "the outcome of a job",
     "publishing_rules.set_trusted_only": "a part of a change",
     "releases.notify_owners": "follows from a change",
-    "secret_scans.forget": "goes with its release",
     "secret_scans.keep": "found by the hub",
 }
 """Functions that write tables without a record, and why they need none."""

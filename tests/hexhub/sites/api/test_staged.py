@@ -9,14 +9,11 @@ from datetime import timedelta
 import msgspec
 import pytest
 
-from hexhub.domain import organizations, publishing_rules, staging
+from hexhub.domain import issuers, organizations, publishing_rules, staging
 from hexhub.domain.actors import Actor
 from hexhub.domain.audit import OPERATOR
 from hexhub.schema import (
-    Key,
     Membership,
-    Provenance,
-    Publisher,
     Release,
     StagedRelease,
     User,
@@ -25,6 +22,8 @@ from tests.hexhub.browser import Browser
 from tests.hexhub.grants import code, second_factor
 from tests.hexhub.hubs import AGENT, Answer, Person, TestHub
 from tests.hexhub.packages import Requirement, docs, package
+from tests.hexhub.sites.api.test_trusted_publishing import PUBLISHERS, Job, operate
+from tests.support.issuer import issuing
 from tests.support.packages import tarball
 
 PASSWORD = "a good password"
@@ -152,47 +151,35 @@ async def test_who_published_it_does_not_approve_it(
         assert (refused.status, refused.value["message"]) == (403, staging.BY_OWNERS)
 
 
-async def test_who_made_the_key_or_the_publisher_or_started_the_run_does_not_approve_it(
+async def test_publisher_creator_and_run_starter_cannot_approve(
     hub: TestHub, mara: Person, olaf: Approver
 ) -> None:
-    now = hub.hub.now()
-    made = Provenance(kind="ci", repository="acme/core", started_by="Olaf-K")
-    key = Key(
-        lookup="",
-        verifier="",
-        owner="org:acme",
-        name="job",
-        permissions=(),
-        made_by="user:tomas",
-        provenance=made,
-        created_at=now,
-        updated_at=now,
-    )
-    job = Publisher(
-        repository="acme",
-        package="core",
-        id="1",
-        issuer="github",
-        kind="github",
-        claims={"repository": "Acme/core"},
-        acts_for="org:acme",
-        created_by="user:mara",
-        created_at=now,
-    )
-    await hub.hub.store.transact(lambda tx: tx.put(job))
-    await mara.publish(package("core", "1.1.0"), repository="acme")
+    async with issuing() as issuer:
+        await operate(hub, issuers.add, "ci", issuer.url, "github")
+        await mara.post(PUBLISHERS, {"issuer": "ci", "claims": {"repository": "Acme/core"}})
+        job = await Job(hub, issuer).key(actor="Olaf-K")
+    assert (await job.publish(package("core", "1.1.0"), repository="acme")).status == 201
     with hub.hub.store.view() as view:
-        closed = staging._closed_to(view, Actor(organization="acme", key=key), "acme", "core")
-        assert closed == ("tomas", "mara")
-        row = msgspec.structs.replace(
-            staging.find(view, "acme", "core", "1.1.0"), closed_to=(), started_by=made.started_by
-        )
+        row = staging.find(view, "acme", "core", "1.1.0")
+        assert row.closed_to == ("mara",)
         user = view.get(User, "olaf")
         assert user is not None
         assert staging.why_not(view, Actor(user=user), row) is None
         handles = {"GitHub": "https://github.com/olaf-k"}
         known = msgspec.structs.replace(user, handles=handles)
         assert "another person" in str(staging.why_not(view, Actor(user=known), row))
+
+
+@pytest.mark.parametrize("exchanged", [False, True])
+async def test_key_creator_cannot_approve(hub, mara, olaf, exchanged):
+    secret = (await olaf.person.post("/api/orgs/acme/keys", {"name": "ci"})).value["secret"]
+    if exchanged:
+        body = {"grant_type": "client_credentials", "client_secret": secret, "scope": "api"}
+        body["client_id"] = "78ea6566-89fd-481e-a1d6-7d9d78eacca8"
+        secret = "Bearer " + (await hub.nobody.post("/api/oauth/token", body)).value["access_token"]
+    answer = await Person(hub, None, secret).publish(package("core", "1.1.0"), repository="acme")
+    assert answer.status == 201
+    assert (await olaf(CORE)).status == 403
 
 
 async def test_two_people_approve_and_a_new_tarball_begins_anew(
@@ -273,7 +260,7 @@ async def test_a_page_shows_what_changed_and_takes_the_decision(
     }
     needs = {"jason": Requirement("~> 1.4")}
     await ask(hub, 0)
-    await mara.publish(package("jason"))
+    await mara.publish(package("jason", "1.4.0"))
     await ask(hub, 1)
     await mara.publish(tarball("core", "1.1.0", files, requirements=needs), repository="acme")
     await hub.user("tomas", password=PASSWORD)
