@@ -1,0 +1,1 @@
+"""A stateful test of access control across features."""
