@@ -32,25 +32,25 @@ class ChangeCounters:
     def __init__(self, fd: int | None = None) -> None:
         self.fd = _memory() if fd is None else fd
         self._map = mmap.mmap(self.fd, SIZE)
-        self._words = memoryview(self._map).cast("Q")
+        self.words = memoryview(self._map).cast("Q")
         self._lock = threading.Lock()
 
     def move(self, places: Iterable[int]) -> None:
         """Move counters, from any thread of the main process."""
         with self._lock:
             for place in places:
-                self._words[place] += 1
+                self.words[place] += 1
 
     def number(self, place: int) -> int:
-        return self._words[place]
+        return self.words[place]
 
     def stamp(self, places: Iterable[int]) -> Stamp:
         """The current values, to be taken before reading the rows that they stand for."""
-        return tuple((place, self._words[place]) for place in places)
+        return tuple([(place, self.words[place]) for place in places])
 
     def holds(self, stamp: Stamp) -> bool:
         """Whether none of these counters has moved."""
-        words = self._words
+        words = self.words
         for place, number in stamp:  # noqa: SIM110 - a generator would cost more than the rest
             if words[place] != number:
                 return False
@@ -61,14 +61,14 @@ class ChangeCounters:
         leader for so many seconds; 0 ends it.
         """
         until = time.monotonic_ns() + int(seconds * 1e9) if seconds > 0 else 0
-        self._words[LEASE] = until
+        self.words[LEASE] = until
 
     def lease_valid(self) -> bool:
         """Whether the lease is valid. All processes of a machine share one monotonic clock."""
-        return time.monotonic_ns() < self._words[LEASE]
+        return time.monotonic_ns() < self.words[LEASE]
 
     def close(self) -> None:
-        self._words.release()
+        self.words.release()
         self._map.close()
         os.close(self.fd)
 

@@ -71,6 +71,10 @@ class TopicCounters:
         """Whether nothing has changed since."""
         return self.counters.holds(stamp)
 
+    def file_changed(self, path: str) -> None:
+        """Invalidate the values derived from a mirrored file."""
+        self.counters.move((of_file(path),))
+
     def forget_all(self) -> None:
         """Make every kept value invalid."""
         self.counters.move((EVERYTHING, NETWORKS))
@@ -82,6 +86,11 @@ class TopicCounters:
 def of_row(record: type[Record], *key: str) -> int:
     """The counter that moves when this row of `ROWS_APART` changes."""
     return place(record.__name__, *key)
+
+
+def of_file(path: str) -> int:
+    """The counter that moves when a mirrored file is replaced or evicted."""
+    return place(path)
 
 
 def _places(change: Change) -> Iterator[int]:

@@ -9,7 +9,7 @@ from datetime import datetime
 
 from cluster import NoLeader, View
 from hexhub.derived import invalidation
-from hexhub.derived.invalidation import Topic
+from hexhub.derived.change_counters import EVERYTHING
 from hexhub.domain import permissions, tokens, users
 from hexhub.domain.actors import NOBODY, Actor
 from hexhub.errors import (
@@ -22,7 +22,7 @@ from hexhub.errors import (
 )
 from hexhub.http import cut_off, otp
 from hexhub.http.call import Call
-from hexhub.http.response_cache.cache_admission import CacheTerms
+from hexhub.http.response_cache.cache import Grant
 from hexhub.hub import Hub
 from hexhub.limits.failed_attempts import SIGN_IN
 from hexhub.schema import Key, Membership, Organization, Session, Token, User
@@ -71,16 +71,15 @@ def unknown(call: Call, refusal: Unauthenticated) -> Exception:
     return NoLeader("a credential that is not known here") if call.unconfirmed else refusal
 
 
-def cache_terms(
-    call: Call, topic: Topic, until: float | None, counted: tuple[str, ...], *, files: bool
-) -> CacheTerms | None:
-    """Permission to cache this response for the same key or token.
+def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant | None:
+    """Let the response cache reuse a passed permission check for the whole repository.
 
+    Call it right after the check, with no `await` in between.
     It ends when the credential does, when a row that gave the permission changes, and within a
     minute, so that the last use of the credential is recorded. None for a password.
     """
-    actor, hub = call.actor, call.hub
-    rows, ends = [], [until, call.now.timestamp() + RIGHT_S]
+    hub, rows = call.hub, []
+    ends: list[float | None] = [call.now.timestamp() + RIGHT_S]
     with hub.store.view() as view:
         for row in _shown(view, actor):
             rows.append(
@@ -91,13 +90,12 @@ def cache_terms(
     if not rows:
         return None
     if actor.user is not None:
-        rows.append(invalidation.of_row(Membership, topic[0], actor.user.username))
-    return CacheTerms(
-        stamp=hub.topics.stamp(topic, *rows),
+        rows.append(invalidation.of_row(Membership, repository, actor.user.username))
+    return Grant(
+        scope=f"{action} {repository}",
+        stamp=hub.topics.counters.stamp((EVERYTHING, *rows)),
         until=min(end for end in ends if end is not None),
-        credentialed=True,
-        counted=counted,
-        files=files,
+        actor=actor.name,
     )
 
 

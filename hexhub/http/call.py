@@ -15,8 +15,8 @@ from hexhub.formats import addresses
 from hexhub.schema import Session
 
 if TYPE_CHECKING:
-    from hexhub.http.response_cache.cache import ResponseCache
-    from hexhub.http.response_cache.cache_admission import CacheTerms
+    from hexhub.http.response_cache.cache import Grant
+    from hexhub.http.response_cache.terms import CacheTerms
     from hexhub.http.routes import Route
     from hexhub.hub import Hub
 
@@ -46,9 +46,15 @@ class Call:
     """The browser's session, on pages."""
     visitor: str | None = None
     """A secret of this browser, to which its forms are bound."""
-    hot: ResponseCache | None = None
     cache_terms: CacheTerms | None = None
     """Set by a handler whose response may be cached."""
+    cache_grant: Grant | None = None
+    """Set after a permission check whose result may be cached for this credential."""
+    ignores_credential: bool = False
+    """Whether the response is the same for every `Authorization` header, valid or not."""
+    rate_limited: bool = False
+    """Whether the route counts against rate limits."""
+    _ip: str | None = None
     fault_page: StreamResponse | None = None
     """The page to show when this request fails with an unexpected error."""
     message: str | None = None
@@ -76,14 +82,14 @@ class Call:
     def holds_nul(self) -> bool:
         """Whether there is a NUL in the path or the query: nothing has such a name."""
         values = (*self.path.values(), *self.query, *self.query.values())
-        return any("\0" in value for value in values)
+        return "\0" in "".join(values)
 
     @property
     def ip(self) -> str:
         """The client's address: the peer's, or what a named proxy says of it."""
-        proxies = self.hub.limits.proxies
-        peer = self.request.remote or ""
-        if not proxies:
-            return peer
-        forwarded = self.request.headers.getall("X-Forwarded-For", [])
-        return addresses.client(peer, forwarded, proxies)
+        if self._ip is None:
+            self._ip = self.request.remote or ""
+            if proxies := self.hub.limits.proxies:
+                forwarded = self.request.headers.getall("X-Forwarded-For", [])
+                self._ip = addresses.client(self._ip, forwarded, proxies)
+        return self._ip

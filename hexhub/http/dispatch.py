@@ -7,9 +7,7 @@ looked up.
 from __future__ import annotations
 
 import asyncio
-import os
 import time
-from collections.abc import Callable
 from typing import TypeAlias
 
 import structlog
@@ -19,9 +17,9 @@ from hexhub import errors
 from hexhub.http import bodies, client_faults, cut_off, negotiation, responses, routes
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
-from hexhub.http.request_log import HotLog
-from hexhub.http.response_cache.cache import CachedResponse, ResponseCache
-from hexhub.http.response_cache.cache_admission import CacheTerms, learn
+from hexhub.http.request_log import RequestLog
+from hexhub.http.response_cache.cache_admission import OnCached, admit
+from hexhub.http.response_cache.lookup import CacheLookup, new_request_id
 from hexhub.http.response_cache.request_matcher import REQUEST_ID_LENGTHS
 from hexhub.http.routes import Access, Handler, Route, Router
 from hexhub.hub import Hub
@@ -29,12 +27,8 @@ from hexhub.metrics.page import Metrics
 from hexhub.telemetry import tracing
 
 Log: TypeAlias = structlog.typing.FilteringBoundLogger
-Learnt: TypeAlias = Callable[[CachedResponse, bytes], None]
 
 METHODS = frozenset({"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE"})
-IDS_AT_ONCE = 128
-_ids: list[str] = []
-"""Request ids, 16 random bytes in hex: asking the system for many at once is cheaper."""
 UNROUTED = "unrouted"
 CLIENT_GONE = 499
 """The logged status of a request whose response was not delivered."""
@@ -64,29 +58,28 @@ class Dispatcher:
         router: Router,
         metrics: Metrics,
         log: Log,
-        hot: ResponseCache | None = None,
+        cache: CacheLookup | None = None,
     ) -> None:
         self.closing = False
         """Whether each answer is the last one on its connection."""
-        self.learnt: Learnt | None = None
-        """Hears of each answer that the hot path keeps."""
+        self.on_cached: OnCached | None = None
         self._hub = hub
-        self._hot = hot
+        self._cache = cache
         self._router = router
         self._metrics = metrics
         self._log = log
-        self._request_log = HotLog(log)
+        self._request_log = RequestLog(log)
 
     async def __call__(self, request: BaseRequest) -> StreamResponse:
-        with self._metrics.in_flight.track_inprogress():
-            return await self._handle(request)
-
-    async def _handle(self, request: BaseRequest) -> StreamResponse:
         request_id = _request_id(request)
-        with tracing.request(request_id, request.headers):
-            return await self._handle_known(request, request_id)
+        self._metrics.in_flight += 1
+        try:
+            with tracing.request(request_id, request.headers):
+                return await self._handle(request, request_id)
+        finally:
+            self._metrics.in_flight -= 1
 
-    async def _handle_known(self, request: BaseRequest, request_id: str) -> StreamResponse:
+    async def _handle(self, request: BaseRequest, request_id: str) -> StreamResponse:
         began = time.monotonic()
         self._hub.store.hear()
         cut_off.begin()
@@ -98,7 +91,6 @@ class Dispatcher:
             path={},
             query={},
             body={},
-            hot=self._hot,
         )
         try:
             response = await self._answer(call)
@@ -112,8 +104,10 @@ class Dispatcher:
     async def _answer(self, call: Call) -> StreamResponse:
         request = call.request
         parts = routes.segments(request.raw_path)
-        call.query = _query(request)
-        call.body = await bodies.parse(request)
+        if "?" in request.raw_path:
+            call.query = _query(request)
+        if request.body_exists:
+            call.body = await bodies.parse(request)
         found = self._router.find(request, _method(call), parts)
         if found is None:
             raise errors.NotFound
@@ -172,31 +166,22 @@ class Dispatcher:
             self._record(call, CLIENT_GONE, began, request_id)
             return response
         self._record(call, response.status, began, request_id)
-        if self._hot is not None and call.cache_terms is not None and not call.message:
-            self._remember(call, call.cache_terms, response)
+        if self._cache is not None:
+            result = admit(self._cache, call, response, self.on_cached)
+            self._metrics.cache_results.counts[result] += 1
         return response
-
-    def _remember(self, call: Call, terms: CacheTerms, response: StreamResponse) -> None:
-        if self._hot is None or call.headers:
-            return
-        learnt = learn(terms, call.request, response, call.route.pattern, call.actor.name)
-        # What was applied meanwhile moves numbers first: a memo may not have known of it.
-        call.hub.store.hear()
-        if learnt is not None and call.hub.topics.holds(terms.stamp):
-            self._hot.keep(*learnt)
-            if self.learnt is not None:
-                self.learnt(*learnt)
 
     def _record(self, call: Call, status: int, began: float, request_id: str) -> None:
         seconds = time.monotonic() - began
         method = call.request.method if call.request.method in METHODS else "other"
         self._metrics.observe(call.route.pattern, method, status, seconds)
-        about: dict[str, str | int] = {
-            "http.request.method": method,
-            "http.route": call.route.pattern,
-            "http.response.status_code": status,
-        }
-        tracing.note(f"{method} {call.route.pattern or '/'}", about)
+        if tracing.is_recording():
+            attributes: dict[str, str | int] = {
+                "http.request.method": method,
+                "http.route": call.route.pattern,
+                "http.response.status_code": status,
+            }
+            tracing.note(f"{method} {call.route.pattern or '/'}", attributes)
         self._request_log.record(
             request_id,
             method,
@@ -242,10 +227,7 @@ def _writes_packages(request: BaseRequest) -> bool:
 
 
 def _request_id(request: BaseRequest) -> str:
-    given = request.headers.get("X-Request-Id", "")
+    given = request.headers.get("X-Request-Id", "").strip()
     if len(given) in REQUEST_ID_LENGTHS and given.isascii() and given.isprintable():
         return given
-    if not _ids:
-        text = os.urandom(16 * IDS_AT_ONCE).hex()
-        _ids.extend(text[at : at + 32] for at in range(0, len(text), 32))
-    return _ids.pop()
+    return new_request_id().decode()

@@ -9,14 +9,17 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 from aiohttp.http_exceptions import LineTooLong
+from aiohttp.streams import EMPTY_PAYLOAD, StreamReader
 from aiohttp.web import BaseRequest, RequestPayloadError, Server, StreamResponse
 from aiohttp.web_protocol import RequestHandler, _ErrInfo
 
 from hexhub.http import client_faults, sendfile
-from hexhub.http.dispatch import Dispatcher, Learnt
-from hexhub.http.response_cache import request_matcher, socket_io
-from hexhub.http.response_cache.cache import Body, CacheEntry, CacheLookup, Hit
-from hexhub.http.response_cache.socket_io import HEAD_S, KEEPALIVE_S
+from hexhub.http.dispatch import Dispatcher
+from hexhub.http.response_cache import socket_io
+from hexhub.http.response_cache.cache_admission import OnCached
+from hexhub.http.response_cache.framing import Framing
+from hexhub.http.response_cache.lookup import CacheLookup, Hit
+from hexhub.http.response_cache.socket_io import HEAD_S, JOINED_MAX, KEEPALIVE_S
 
 A_DAY_S = 86_400.0
 HEADER_SIZE_MAX = 32 * 1024
@@ -39,7 +42,7 @@ class Others(Protocol):
 class Lender(Protocol):
     """The process that a connection came from, and may go back to."""
 
-    def give_back(self, fd: int, peer: str, answer: CacheEntry) -> bool:
+    def give_back(self, fd: int, peer: str, hit: Hit) -> bool:
         """Pass the socket on, and before it the answer that was not known there."""
         ...
 
@@ -57,11 +60,23 @@ class Handed:
 class Connection(RequestHandler):
     """A connection whose first request must arrive in time: aiohttp gives it as long as a later one.
 
-    What the hot path knows is written straight to the socket. One that a reader handed over goes
-    back when it asks for what readers know, if nothing but whole requests ever came on it here.
+    Cached responses are written directly to the socket. A connection that a reader process handed
+    over returns to that reader at its next cache hit.
     """
 
-    __slots__ = ("_clean", "_fd", "_handed", "_head_timer", "_hot", "_peer", "_rest", "_untouched")
+    __slots__ = (
+        "_body",
+        "_fd",
+        "_framing",
+        "_handed",
+        "_head_timer",
+        "_hot",
+        "_idle",
+        "_peer",
+        "_rest",
+        "_untouched",
+        "cache_consulted",
+    )
 
     def __init__(
         self, server: HttpServer, hot: CacheLookup | None, handed: Handed | None, **settings: Any
@@ -69,8 +84,12 @@ class Connection(RequestHandler):
         super().__init__(server, **settings)
         self._hot = hot
         self._handed = handed
-        self._clean = hot is not None
-        """Whether all bytes so far were whole requests, so that new ones begin a request."""
+        self._framing = Framing()
+        self._body: StreamReader = EMPTY_PAYLOAD
+        """The body of the last request that aiohttp parsed."""
+        self._idle = False
+        """Whether `_is_idle` is known to be true; consecutive hits skip that check."""
+        self.cache_consulted = False
         self._fd = -1
         self._peer = ""
         self._rest: asyncio.Task[None] | None = None
@@ -90,16 +109,20 @@ class Connection(RequestHandler):
             self.data_received(self._handed.data)
 
     def data_received(self, data: bytes) -> None:
-        if self._clean and data:
-            if self._hot is not None and self._idle() and self._answered(self._hot, data):
-                if self._rest is None:
-                    self._next_keepalive_close_time = self._loop.time() + KEEPALIVE_S
+        cache = self._hot
+        if cache is not None and data:
+            idle = self._idle or self._is_idle()
+            self._idle = False
+            if idle and (hit := cache.find(data, self._peer)) and self._send(cache, hit):
                 return
-            self._clean = request_matcher.is_whole(data)
+            self.cache_consulted = idle
+            self._framing.feed(data)
         if data.startswith(b"POST ") and self._current_request is None and not self._messages:
             data = client_faults.typed_once(data)
         super().data_received(data)
-        self._end_broken_body()
+        if self._messages:
+            self._body = self._messages[-1][1]
+            self._end_broken_body()
 
     def _end_broken_body(self) -> None:
         """Tell who reads a body that bytes came which are none of it.
@@ -135,10 +158,13 @@ class Connection(RequestHandler):
             self.transport is not None and self.transport.get_write_buffer_size() > 0
         )
 
-    def _idle(self) -> bool:
-        """Whether nothing is on its way in or out."""
+    def _is_idle(self) -> bool:
+        """Whether no response is pending, and both parsers agree that a request starts next."""
         return (
-            self._current_request is None
+            self._framing.at_boundary
+            and self._framing.requests == self._request_count
+            and self._body.is_eof()
+            and self._current_request is None
             and not self._messages
             and not self._request_in_progress
             and not self._force_close
@@ -147,42 +173,46 @@ class Connection(RequestHandler):
             and self.transport.get_write_buffer_size() == 0
         )
 
-    def _answered(self, hot: CacheLookup, data: bytes) -> bool:
-        """Whether the hot path knew this request and its answer."""
-        hit = hot.find(data, self._peer)
-        if hit is None:
-            return False
-        if hit.answer.kept.path:
-            return self._send_file(hot, hit)
-        self._send(hit.head, hit.answer.body)
-        hot.sent(hit)
+    def _send(self, cache: CacheLookup, hit: Hit) -> bool:
+        """Send a cached response. Returns False if its file cannot be sent from here."""
+        entry, head = hit[0], hit[1]
+        transport, body = self.transport, entry.body
+        assert transport is not None
+        self._next_keepalive_close_time = self._loop.time() + KEEPALIVE_S
+        if entry.response.path:
+            return self._send_file(cache, hit)
+        # The transport's buffer is empty, so writing past it keeps the order. TLS has no descriptor.
+        try:
+            if self._fd < 0:
+                sent = 0
+            elif len(body) <= JOINED_MAX:
+                sent = os.write(self._fd, head + body)
+            else:
+                sent = os.writev(self._fd, (head, body))
+        except BlockingIOError:
+            sent = 0
+        except OSError:
+            transport.abort()
+            return True
+        if sent == len(head) + len(body):
+            self._idle = True
+        elif sent < len(head):
+            transport.write(head[sent:] + body)
+        else:
+            transport.write(memoryview(body)[sent - len(head) :])
+        cache.record(hit)
         if self._handed is not None:
-            self._give_back(self._handed.lender, hit.answer)
+            self._give_back(self._handed.lender, hit)
         return True
 
-    def _send(self, head: bytes, body: Body) -> None:
-        """To the socket itself, as nothing waits before it; what does not fit waits its turn."""
-        assert self.transport is not None
-        if self._fd < 0:
-            self.transport.write(b"".join((head, body)))
-            return
-        try:
-            left = socket_io.write(self._fd, head, body)
-        except OSError:
-            self.transport.abort()
-            return
-        for part in left:
-            self.transport.write(part)
-
     def _send_file(self, hot: CacheLookup, hit: Hit) -> bool:
-        """The same with a body that the kernel reads; whether the file was there."""
-        kept = hit.answer.kept
+        response, head = hit[0].response, hit[1]
         if self._fd < 0:
             return False
-        file = socket_io.open_file(kept.path, kept.size)
+        file = socket_io.open_file(response.path, response.size)
         if file is None:
             return False
-        sending = socket_io.Sending(hit.head, file, kept.size)
+        sending = socket_io.Sending(head, file, response.size)
         try:
             done = sending.go(self._fd)
         except OSError:
@@ -191,9 +221,9 @@ class Connection(RequestHandler):
             self.transport.abort()
             return True
         if done:
-            hot.sent(hit)
+            hot.record(hit)
             if self._handed is not None:
-                self._give_back(self._handed.lender, hit.answer)
+                self._give_back(self._handed.lender, hit)
         else:
             assert self.transport is not None
             self.transport.pause_reading()
@@ -208,7 +238,7 @@ class Connection(RequestHandler):
         try:
             while not sending.go(sock):
                 await sendfile.writable(sock)
-            hot.sent(hit)
+            hot.record(hit)
         except (OSError, TimeoutError):
             if self.transport is not None:
                 self.transport.abort()
@@ -223,14 +253,14 @@ class Connection(RequestHandler):
                 self.transport.resume_reading()
                 self._next_keepalive_close_time = self._loop.time() + KEEPALIVE_S
 
-    def _give_back(self, lender: Lender, answer: CacheEntry) -> None:
+    def _give_back(self, lender: Lender, hit: Hit) -> None:
         transport = self.transport
         if transport is None or transport.is_closing() or transport.get_write_buffer_size():
             return
         transport.pause_reading()
         fd = os.dup(self._fd)
         try:
-            if lender.give_back(fd, self._peer, answer):
+            if lender.give_back(fd, self._peer, hit):
                 transport.abort()  # closes our number of the socket, not the connection
             else:
                 transport.resume_reading()
@@ -278,12 +308,12 @@ class HttpServer(Server):
     @property
     def answered_hot(self) -> int:
         """Requests answered before they were parsed."""
-        ours = 0 if self._hot is None else self._hot.answered
+        ours = 0 if self._hot is None else self._hot.hits
         return ours + (self.readers.answered if self.readers else 0)
 
-    def learnt(self, hear: Learnt | None) -> None:
-        """Have each answer that the hot path keeps told to someone."""
-        self._dispatcher.learnt = hear
+    def on_cached(self, callback: OnCached | None) -> None:
+        """Call `callback` with each response that is added to the cache."""
+        self._dispatcher.on_cached = callback
 
     @property
     def busy(self) -> bool:

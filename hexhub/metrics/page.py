@@ -111,6 +111,27 @@ class ProcessFigures(Collector):
         )
 
 
+class CacheResults(Collector):
+    """Response cache hits, and the reason for every other request."""
+
+    REASONS = ("miss", "method", "uncacheable", "no_keepalive", "header", "framing", "traced")
+
+    def __init__(self, node: NodeCollector) -> None:
+        self._node = node
+        self.counts = dict.fromkeys(self.REASONS, 0)
+
+    def collect(self) -> Iterator[Metric]:
+        family = CounterMetricFamily(
+            "hexhub_response_cache_requests",
+            "Requests by response cache result: hit, miss, or the reason for a bypass.",
+            labels=("result",),
+        )
+        server = self._node.listening
+        for result, count in ({"hit": server.answered_hot if server else 0} | self.counts).items():
+            family.add_metric((result,), count)
+        yield family
+
+
 class Metrics:
     def __init__(self) -> None:
         self.registry = CollectorRegistry()
@@ -120,13 +141,16 @@ class Metrics:
         self.durations = RequestDurations(self.tallies)
         self.registry.register(self.requests)
         self.registry.register(self.durations)
-        self.in_flight = Gauge(
+        self.in_flight = 0
+        Gauge(
             "hexhub_http_requests_in_flight", "Requests being answered.", registry=self.registry
-        )
+        ).set_function(lambda: self.in_flight)
         self.processes = ProcessFigures()
         self.registry.register(self.processes)
         self.node = NodeCollector()
         self.registry.register(self.node)
+        self.cache_results = CacheResults(self.node)
+        self.registry.register(self.cache_results)
         ProcessCollector(registry=self.registry)
         self.mirror = MirrorCollector()
         self.registry.register(self.mirror)

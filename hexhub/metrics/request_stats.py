@@ -26,12 +26,17 @@ class Tallies:
     def __init__(self) -> None:
         self.sums = Sums({}, {})
 
-    def add(self, route: str, method: str, status: int, seconds: float) -> None:
-        """Count a request."""
+    def times(self, route: str, method: str, status: int) -> list[float]:
+        """The histogram of one kind of request. Cached responses hold on to the list."""
         kind = (route, method, status)
         times = self.sums.requests.get(kind)
         if times is None:
             times = self.sums.requests[kind] = [0.0] * TIMES
+        return times
+
+    def add(self, route: str, method: str, status: int, seconds: float) -> None:
+        """Count a request."""
+        times = self.times(route, method, status)
         times[0 if seconds <= BOUNDS[0] else bisect_left(BOUNDS, seconds)] += 1
         times[-1] += seconds
 
@@ -47,11 +52,12 @@ class Tallies:
 
     def take(self) -> Sums | None:
         """The sums since the last call; None when there are none."""
-        sums = self.sums
-        if not sums.requests and not sums.hits:
-            return None
-        self.sums = Sums({}, {})
-        return sums
+        sums = Sums({}, self.take_hits())
+        for kind, times in self.sums.requests.items():
+            if any(times):
+                sums.requests[kind] = times.copy()
+                times[:] = [0.0] * TIMES
+        return sums if sums.requests or sums.hits else None
 
     def merge(self, other: Sums) -> None:
         """Add the sums of another process; `hits` are left to the caller."""

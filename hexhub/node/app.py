@@ -25,10 +25,11 @@ from hexhub.formats import sealed, signing_key
 from hexhub.formats.access_token import TokenKey
 from hexhub.http import cut_off
 from hexhub.http.dispatch import Dispatcher, Log
-from hexhub.http.request_log import HotLog
+from hexhub.http.request_log import RequestLog
 from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.address_rules import CurrentAddressFilter
-from hexhub.http.response_cache.cache import CacheLookup, ResponseCache
+from hexhub.http.response_cache.cache import ResponseCache
+from hexhub.http.response_cache.lookup import CacheLookup
 from hexhub.http.routes import ByHost, Router
 from hexhub.http.server import HttpServer
 from hexhub.hub import Hub, SetUpFile, utc_now
@@ -169,6 +170,8 @@ async def open_hub(
         stack.push_async_callback(pictures.close)
         active_rules = ActiveRules(store, now)
         mirror = _open_mirror(stack, config, node, files, active_rules)
+        if mirror is not None:
+            mirror.copies.on_change = topics.file_changed
         hashing_key = await keyring.open_hashing_key(store, root)
         hub = Hub(
             node=node,
@@ -400,18 +403,18 @@ def public_site(
     if hot:
         # The system's own clock costs a tenth of a datetime, and this is asked for each answer.
         now = time.time if hub.now is utc_now else lambda: hub.now().timestamp()
-        answers = ResponseCache(hub.topics.counters, lease_valid=hub.node.lease_valid, now=now)
-        server = HttpServer(
-            Dispatcher(hub, routes, metrics, log, answers),
-            CacheLookup(
-                answers,
-                CurrentAddressFilter(hub.limits, hub.topics.counters),
-                metrics.tallies,
-                hit_counts.counting(hub, metrics.tallies),
-                HotLog(log),
-                config.docs_host,
-            ),
+        cache = CacheLookup(
+            ResponseCache(hub.topics.counters),
+            CurrentAddressFilter(hub.limits, hub.topics.counters),
+            metrics.tallies,
+            hit_counts.counting(hub, metrics.tallies),
+            RequestLog(log),
+            config.docs_host,
+            lease_valid=hub.node.lease_valid,
+            is_tracing=tracing.is_recording,
+            now=now,
         )
+        server = HttpServer(Dispatcher(hub, routes, metrics, log, cache), cache)
     else:
         server = HttpServer(Dispatcher(hub, routes, metrics, log))
     metrics.node.listening = server

@@ -292,6 +292,7 @@ def _beginning(config: Config) -> Begin:
         supervisor.BYTES_MAX,
         log_file=str(config.log_file) if config.log_file else None,
         log_file_max=config.log_file_max,
+        tracing=bool(config.otel_endpoint),
     )
 
 

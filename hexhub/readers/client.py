@@ -7,7 +7,8 @@ import socket
 from typing import Protocol
 
 from hexhub.http.response_cache import socket_io
-from hexhub.http.response_cache.cache import Body, CacheLookup, Hit
+from hexhub.http.response_cache.cache import Body
+from hexhub.http.response_cache.lookup import CacheLookup, Hit
 from hexhub.readers import messages
 from hexhub.readers.messages import Begin
 
@@ -68,20 +69,21 @@ class Client:
 
     def _send(self, hit: Hit) -> bool:
         """Send an answer, as much as possible at once. Returns whether there was one."""
-        kept, fd = hit.answer.kept, self.sock.fileno()
-        if kept.path:
-            file = socket_io.open_file(kept.path, kept.size)
+        entry, head = hit[0], hit[1]
+        response, fd = entry.response, self.sock.fileno()
+        if response.path:
+            file = socket_io.open_file(response.path, response.size)
             if file is None:
                 return False
-            self.sending = socket_io.Sending(hit.head, file, kept.size)
+            self.sending = socket_io.Sending(head, file, response.size)
             done = self.sending.go(fd)
         else:
-            self.left = socket_io.write(fd, hit.head, hit.answer.body)
+            self.left = socket_io.write(fd, head, entry.body)
             done = not self.left
         self.since, self.asked = self.reader.now, True
         if done:
             self.sending = None
-            self.reader.hot.sent(hit)
+            self.reader.hot.record(hit)
         else:
             self.hit = hit
             self.reader.watch(self, WRITE)
@@ -97,7 +99,7 @@ class Client:
             done = not self.left
         self.since = self.reader.now
         if done and self.hit is not None:
-            self.reader.hot.sent(self.hit)
+            self.reader.hot.record(self.hit)
             self.hit = self.sending = None
             if self.reader.draining:
                 self.reader.hand_over(self, b"")

@@ -11,7 +11,8 @@ from dataclasses import dataclass
 
 from hexhub.derived.change_counters import ChangeCounters
 from hexhub.http.response_cache.address_rules import CurrentAddressFilter
-from hexhub.http.response_cache.cache import Body, CachedResponse, CacheEntry
+from hexhub.http.response_cache.cache import Body, CachedResponse, Grant
+from hexhub.http.response_cache.lookup import Hit
 from hexhub.http.server import Handed, HttpServer
 from hexhub.metrics.request_stats import Tallies
 from hexhub.readers import messages
@@ -72,22 +73,25 @@ class ReaderProcess:
             self._rules = rules
             self.say(rules)
 
-    def learn(self, kept: CachedResponse, body: Body, memory: int = -1) -> None:
+    def learn(
+        self, kept: CachedResponse, body: Body, grant: Grant | None, memory: int = -1
+    ) -> None:
         """Send an answer to keep; a large one in `memory`, a descriptor that stays the caller's."""
         if self.draining or len(self._outbox) >= OUTBOX_MAX:
             return
+        self.tell_rules()  # first, because an entry remembers the log level of its first hit
         if memory >= 0:
-            self.say(Learnt(kept, b"", len(body)), os.dup(memory))
+            self.say(Learnt(kept, grant, b"", len(body)), os.dup(memory))
         else:
-            self.say(Learnt(kept, bytes(body)))
+            self.say(Learnt(kept, grant, bytes(body)))
 
-    def give_back(self, fd: int, peer: str, answer: CacheEntry) -> bool:
+    def give_back(self, fd: int, peer: str, hit: Hit) -> bool:
         """Lender.give_back: pass a connection on; the descriptor stays the caller's."""
         if self.draining or self._outbox or self._channel.fileno() < 0:
             return False
-        self.tell_rules()
-        with memory_of(answer.body) as memory:
-            self.learn(answer.kept, answer.body, memory)
+        entry, _, grant, *_ = hit
+        with memory_of(entry.body) as memory:
+            self.learn(entry.response, entry.body, grant, memory)
         if self._outbox:
             return False
         try:

@@ -10,7 +10,7 @@ import msgspec
 
 from hexhub.http.response_cache import socket_io
 from hexhub.http.response_cache.address_rules import AddressRules
-from hexhub.http.response_cache.cache import CachedResponse
+from hexhub.http.response_cache.cache import CachedResponse, Grant
 from hexhub.metrics.request_stats import Sums
 
 MESSAGE_MAX: Final = 160 * 1024
@@ -32,6 +32,7 @@ class Begin(msgspec.Struct, tag=True, frozen=True):
     keepalive_s: float = socket_io.KEEPALIVE_S
     log_file: str | None = None
     log_file_max: int = 0
+    tracing: bool = False
 
 
 class Rules(msgspec.Struct, tag=True, frozen=True):
@@ -45,6 +46,7 @@ class Learnt(msgspec.Struct, tag=True, frozen=True):
     """To a reader: an answer. A large body comes as a descriptor with `size` bytes."""
 
     kept: CachedResponse
+    grant: Grant | None
     body: bytes
     size: int = 0
 

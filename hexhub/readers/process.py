@@ -22,9 +22,10 @@ from pathlib import Path
 from typing import NoReturn
 
 from hexhub.derived.change_counters import NETWORKS, ChangeCounters
-from hexhub.http.request_log import HotLog, JsonLines
+from hexhub.http.request_log import RequestLog
 from hexhub.http.response_cache.address_rules import AddressFilter
-from hexhub.http.response_cache.cache import CacheLookup, Hit, ResponseCache
+from hexhub.http.response_cache.cache import ResponseCache
+from hexhub.http.response_cache.lookup import CacheLookup
 from hexhub.metrics.request_stats import Sums, Tallies
 from hexhub.readers import messages
 from hexhub.readers.client import READ, Client
@@ -44,14 +45,6 @@ from hexhub.telemetry.log_file import LogFile
 
 TELL_EVERY_S = 1.0
 NOTHING = 0
-
-
-class Quiet:
-    """Where no requests are logged."""
-
-    wanted = False
-
-    def write(self, hit: Hit, seconds: float) -> None: ...
 
 
 class Reader:
@@ -121,8 +114,8 @@ class Reader:
 
     def _take(self, message: messages.ToReader, fds: list[int]) -> None:
         match message:
-            case Learnt(kept, body, size):
-                self.hot.answers.keep(kept, _shared(fds.pop(), size) if fds else body)
+            case Learnt(response, grant, body, size):
+                self.hot.cache.add(response, _shared(fds.pop(), size) if fds else body, grant)
             case Back(peer) if fds:
                 self._join(socket.socket(fileno=fds.pop()), peer, asked=True)
             case Rules(addresses, log_level):
@@ -139,16 +132,15 @@ class Reader:
 
     def _begin(self, begin: Begin) -> None:
         self.begin = begin
-        answers = ResponseCache(
-            self._counters, lease_valid=self._counters.lease_valid, bytes_max=begin.bytes_max
-        )
         self.hot = CacheLookup(
-            answers,
+            ResponseCache(self._counters, begin.bytes_max),
             self._known_address_filter,
             self._tallies,
             self._tallies.hit,
-            Quiet(),
+            None,
             begin.docs_host,
+            lease_valid=self._counters.lease_valid,
+            is_tracing=lambda: begin.tracing,
         )
         self._add(self._listener.fileno(), READ, self._accept)
         self._say(messages.encode(Ready()))
@@ -161,15 +153,15 @@ class Reader:
 
     def _log_at(self, level: str) -> None:
         if level in ("warning", "error"):
-            self.hot.log = Quiet()
+            self.hot.log = None
         elif self.begin.log_format == "pretty":
             from hexhub.telemetry import logs  # only here: it would be most of the memory
 
-            self.hot.log = HotLog(logs.configure("pretty", level, self._open_log()))
+            self.hot.log = RequestLog(logs.configure("pretty", level, self._open_log()))
         else:
             if self._lines is None:
                 self._lines = LineBuffer(self._open_log() or StandardError(), self._flush_later)
-            self.hot.log = JsonLines(self._lines)
+            self.hot.log = RequestLog(self._lines)
 
     def _open_log(self) -> LogFile | None:
         begin = self.begin
@@ -193,7 +185,7 @@ class Reader:
         sums = self._tallies.take()
         if sums is None and not number and not self.draining:
             return
-        told = ReaderCounts(sums or Sums(), self.hot.answered, len(self._clients), number)
+        told = ReaderCounts(sums or Sums(), self.hot.hits, len(self._clients), number)
         self._say(messages.encode(told))
 
     def _say(self, data: bytes, client: Client | None = None) -> None:

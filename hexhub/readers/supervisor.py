@@ -11,7 +11,7 @@ from itertools import count
 
 import structlog
 
-from hexhub.http.response_cache.cache import CachedResponse
+from hexhub.http.response_cache.cache import CachedResponse, Grant
 from hexhub.readers import messages
 from hexhub.readers.handoff import About, ReaderProcess, memory_of
 from hexhub.readers.messages import Drain
@@ -52,7 +52,7 @@ class Readers:
                 await reader.ready.wait()
         self._keeping = [asyncio.create_task(self._keep(reader)) for reader in started]
         self._keeping.append(asyncio.create_task(self._lease()))
-        self._about.server.learnt(self._learnt)
+        self._about.server.on_cached(self._learnt)
         self._about.server.readers = self
 
     @property
@@ -108,7 +108,7 @@ class Readers:
             each._hear()  # what was said last
             self._answered_before += each.answered
             each.close()
-        self._about.server.learnt(None)
+        self._about.server.on_cached(None)
 
     async def _start(self) -> ReaderProcess:
         ours, theirs = messages.pair()
@@ -165,10 +165,10 @@ class Readers:
     def _extend_lease(self) -> None:
         self._about.counters.set_lease(self._about.lease_s())
 
-    def _learnt(self, kept: CachedResponse, body: bytes) -> None:
+    def _learnt(self, kept: CachedResponse, body: bytes, grant: Grant | None) -> None:
         with memory_of(body) as memory:
             for reader in self._readers:
-                reader.learn(kept, body, memory)
+                reader.learn(kept, body, grant, memory)
 
 
 def _environment() -> dict[str, str]:

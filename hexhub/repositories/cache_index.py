@@ -8,7 +8,7 @@ later; until then, and while the tables cannot be written, this node answers fro
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
@@ -44,6 +44,8 @@ class CacheIndex:
         self.removed: set[str] = set()
         """Paths of cached tarballs that the upstream removed, once `survey` has read them."""
         self._surveyed = False
+        self.on_change: Callable[[str], None] = lambda path: None
+        """Called with the path of each file that is added, replaced or removed."""
         store.subscribe(self._changed)
 
     async def survey(self) -> None:
@@ -60,6 +62,8 @@ class CacheIndex:
             self.removed.clear()
             return
         paths = {key[0] for record, key in change.keys if record is CachedFile}
+        for path in paths:
+            self.on_change(path)
         tarballs = [path for path in paths if path.startswith("tarballs/")]
         if not tarballs:
             return
@@ -118,6 +122,7 @@ class CacheIndex:
             await self._arriving[path][1].wait()
 
     def _landed(self, path: str) -> None:
+        self.on_change(path)
         if path in self._arriving:
             self._arriving.pop(path)[1].set()
 
@@ -142,6 +147,7 @@ class CacheIndex:
         self._uses[path] = CachedFileUse(path=path, used_at=now)
 
     def _write(self, path: str, row: CachedFile | None) -> None:
+        self.on_change(path)
         if len(self._waiting) >= WAITING_MAX:
             # the tables could not be written for long: what is lost here is fetched again
             self._waiting.pop(next(iter(self._waiting)))

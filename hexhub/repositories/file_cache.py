@@ -75,6 +75,8 @@ class CacheResult:
     age: timedelta
     failed: bool = False
     """Whether the upstream failed to answer."""
+    fresh_for: timedelta | None = None
+    """How much longer a hit stays fresh; None if it never expires."""
 
 
 class FileCache:
@@ -133,7 +135,7 @@ class FileCache:
         if newer_than is not None and self.checked_at(row) <= newer_than:
             return await self._revalidated(row, kind, at)
         if kind.fresh is None or age < kind.fresh:
-            return CacheResult(row, "hit", age)
+            return CacheResult(row, "hit", age, fresh_for=kind.fresh and kind.fresh - age)
         if self._has_failed(path) is not None:
             return CacheResult(row, "stale", age, failed=True)
         if age < kind.fresh + kind.stale:

@@ -39,6 +39,7 @@ async def _repo(call: Call, handler: Handler) -> StreamResponse:
 async def _require_fetch(call: Call) -> None:
     """Raise NotFound, the same as for a name that does not exist, unless this may be read."""
     if archives.repository(call) == PUBLIC and call.hub.anonymous_read == "true":
+        call.ignores_credential = True
         return
     if call.hub.test_mode and call.route.pattern.startswith("/repo/"):
         return  # the Hex client's suite fetches from organizations without credentials
@@ -53,6 +54,7 @@ async def _require_fetch(call: Call) -> None:
     if not allowed:
         raise NotFound
     call.actor = actor
+    call.cache_grant = auth.cache_grant(call, actor, "fetch", archives.repository(call))
 
 
 async def _actor(call: Call) -> Actor:
@@ -86,7 +88,7 @@ async def registry(call: Call) -> StreamResponse:
                 raise NotFound
             return await repo_mirror.shelved(call, path, archives.scope(call))
         return await repo_mirror.transparent(call, mirror, path, archives.scope(call))
-    archives.expect_again(call, name or "")
+    archives.allow_caching(call, name or "")
     with repo_mirror.telling(call):
         signed = await call.hub.filtered.get(archives.repository(call), path)
     headers = {"Content-Type": OCTETS, "Cache-Control": f"{archives.scope(call)}, {REVALIDATE}"}

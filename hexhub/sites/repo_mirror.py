@@ -7,24 +7,31 @@ from contextlib import contextmanager
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub.derived import invalidation
+from hexhub.derived.change_counters import Stamp
 from hexhub.errors import HubError, NotFound, RefusedByRule, Unavailable
 from hexhub.formats import resource_path
 from hexhub.http import blobs, responses
 from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.http.response_cache import hit_counts
-from hexhub.http.response_cache.cache_admission import CacheTerms
+from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.repositories import SignedResource, builds
 from hexhub.repositories.file_cache import CacheResult
 from hexhub.repositories.mirror import Mirror
 from hexhub.schema import PUBLIC
+from hexhub.storage.local import LocalStorage
+from hexhub.storage.peers import PeerStorage
 
 OCTETS = "application/octet-stream"
 REVALIDATE = "max-age=0, must-revalidate"
 FOR_A_MINUTE = "max-age=60"
 FOR_A_WEEK = "max-age=604800"
 FOR_AN_HOUR = "max-age=3600"
-AGAIN_S = 1.0
+BRIEFLY_S = 1.0
+"""Lifetime of a cached response that also depends on time or other files, as rules do."""
+CACHED_MAX_S = 60.0
+"""Bounds every other lifetime, so that the last use of a mirrored file is recorded."""
 
 
 def headers(copy: CacheResult, scope: str, age: str) -> dict[str, str]:
@@ -52,7 +59,7 @@ async def transparent(call: Call, mirror: Mirror, path: str, scope: str) -> Stre
         return (await mirror.package(_name(path)))[0]
 
     topic = path.removeprefix("packages/") if "/" in path else ""
-    return await _answer(call, mirror, find, scope, FOR_A_MINUTE, topic)
+    return await _answer(call, mirror, find, scope, FOR_A_MINUTE, _stamp(call, topic, path))
 
 
 async def shelved(call: Call, path: str, scope: str) -> StreamResponse:
@@ -60,7 +67,7 @@ async def shelved(call: Call, path: str, scope: str) -> StreamResponse:
     merged, mirror = call.hub.merged, call.hub.mirror
     assert merged is not None
     assert mirror is not None
-    terms = _terms(call, path.removeprefix("packages/") if "/" in path else "", scope)
+    stamp = _stamp(call, path.removeprefix("packages/") if "/" in path else "", path)
     if path in ("names", "versions"):
         found = await merged.list(path)
     else:
@@ -68,7 +75,7 @@ async def shelved(call: Call, path: str, scope: str) -> StreamResponse:
             found = await merged.package(_name(path))
     told = {"Content-Type": OCTETS, "Cache-Control": f"{scope}, {REVALIDATE}"}
     if found.copy is not None:
-        call.cache_terms = terms if found.copy.state == "hit" else None
+        _allow_caching(call, mirror, found.copy, stamp)
         told = headers(found.copy, scope, FOR_A_MINUTE)
     return signed(call, found.signed, told)
 
@@ -93,7 +100,7 @@ async def tarball(call: Call, mirror: Mirror, path: str, scope: str) -> StreamRe
             lambda: mirror.tarball(wanted.name, wanted.version),
             scope,
             age,
-            wanted.name,
+            _stamp(call, wanted.name, path),
         )
 
 
@@ -121,12 +128,12 @@ async def _answer(
     find: Callable[[], Awaitable[CacheResult]],
     scope: str,
     age: str,
-    topic: str | None = None,
+    stamp: Stamp | None = None,
 ) -> StreamResponse:
-    """`topic`: the package whose changes end that this answer is sent again; None: it never is."""
-    terms = _terms(call, topic, scope) if topic is not None else None
+    """Serve a mirrored file. With a `stamp`, the response may be cached."""
     copy = await find()
-    call.cache_terms = terms if copy.state == "hit" else None
+    if stamp is not None:
+        _allow_caching(call, mirror, copy, stamp)
     try:
         return await _of(call, copy, scope, age)
     except Unavailable as lost:
@@ -140,14 +147,30 @@ async def _answer(
         return await _of(call, again, scope, age)
 
 
-def _terms(call: Call, topic: str, scope: str) -> CacheTerms | None:
-    """Leave to send an answer again for a second, in which its age is right."""
-    if call.hot is None or scope != "public" or call.hub.anonymous_read != "true":
-        return None
-    return CacheTerms(
-        stamp=call.hub.topics.stamp((PUBLIC, topic)),
-        until=call.now.timestamp() + AGAIN_S,
+def has_permanent_files(call: Call) -> bool:
+    """Whether objects are local files that are never evicted."""
+    return isinstance(call.hub.storage, LocalStorage | PeerStorage)
+
+
+def _stamp(call: Call, package: str, path: str) -> Stamp:
+    return call.hub.topics.stamp((PUBLIC, package), invalidation.of_file(path))
+
+
+def _allow_caching(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp) -> None:
+    """Let the response cache serve a mirrored file for as long as it is fresh."""
+    if copy.state != "hit":
+        return
+    is_list = "/" not in copy.row.path
+    seconds = BRIEFLY_S if is_list or mirror.rules.rules else CACHED_MAX_S
+    if copy.fresh_for is not None:
+        seconds = min(seconds, copy.fresh_for.total_seconds())
+    now = call.now.timestamp()
+    call.cache_terms = CacheTerms(
+        stamp=stamp,
+        until=now + seconds,
         counted=hit_counts.MIRRORED,
+        files=has_permanent_files(call),
+        validated_at=now - copy.age.total_seconds(),
     )
 
 

@@ -9,7 +9,7 @@ import threading
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Protocol
+from typing import Any, Protocol
 
 WAIT_S = 0.05
 """How long a line may wait for others; a process that is killed loses no more than that."""
@@ -54,10 +54,12 @@ class LineBuffer:
         """`later` is given `flush` when a first line waits, to call it after WAIT_S."""
         self._out = out
         self._later = later
-        self._lines: deque[str] = deque()
+        self._lines: deque[object] = deque()
+        self.render: Callable[[list[Any]], str] = "".join
+        """Turns a batch into text. Replace it to queue records that are not yet formatted."""
         self._turn = threading.Lock()
 
-    def add(self, line: str) -> None:
+    def add(self, line: object) -> None:
         """Write a line soon, with others."""
         self._lines.append(line)
         waiting = len(self._lines)
@@ -78,7 +80,7 @@ class LineBuffer:
             while self._lines:  # to the very end: `add` counts on that, whichever thread this is
                 lines.append(self._lines.popleft())
             if lines:
-                self._out.write("".join(lines))
+                self._out.write(self.render(lines))
 
 
 def _pieces(data: bytes, size: int) -> list[bytes]:

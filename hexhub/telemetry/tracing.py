@@ -19,6 +19,7 @@ REQUEST_ID_HEADER, TRACE_HEADER = "x-request-id", "traceparent"
 SERVER, CLIENT, INTERNAL = "server", "client", "internal"
 
 _request_id: ContextVar[str] = ContextVar("request_id", default="")
+_NO_SPAN = nullcontext()
 _ID_OF_A_PROGRAM = re.compile(r"[0-9a-fA-F-]{20,64}")
 
 
@@ -53,6 +54,10 @@ def record_with(recorder: Recorder | None) -> None:
     _Recording.by = recorder
 
 
+def is_recording() -> bool:
+    return _Recording.by is not None
+
+
 def request_id() -> str:
     """The id of the request that this work belongs to; empty for work of the node itself."""
     return _request_id.get()
@@ -84,7 +89,7 @@ def span(
 ) -> AbstractContextManager[object]:
     """A span for a part of the work."""
     if _Recording.by is None:
-        return nullcontext()
+        return _NO_SPAN
     return _Recording.by.span(name, kind, {}, attributes or {})
 
 
@@ -94,20 +99,13 @@ def note(name: str, attributes: Mapping[str, str | int]) -> None:
         _Recording.by.note(name, attributes)
 
 
-@contextmanager
-def request(id: str, headers: Mapping[str, str]) -> Iterator[None]:
-    """Work for a client's request, for a block."""
-    token = _request_id.set(id)
-    try:
-        if _Recording.by is None:
-            yield
-        else:
-            given = headers.get(TRACE_HEADER)
-            known = {TRACE_HEADER: given} if given is not None else {}
-            with _Recording.by.span("request", SERVER, known, {}):
-                yield
-    finally:
-        _request_id.reset(token)
+def request(id: str, headers: Mapping[str, str]) -> AbstractContextManager[object]:
+    """Set the request ID of the current task, and return the request's span."""
+    _request_id.set(id)  # aiohttp runs each request in a task of its own
+    if _Recording.by is None:
+        return _NO_SPAN
+    given = headers.get(TRACE_HEADER)
+    return _Recording.by.span("request", SERVER, {} if given is None else {TRACE_HEADER: given}, {})
 
 
 @contextmanager

@@ -14,7 +14,6 @@ from hexhub.formats.addresses import Network
 if TYPE_CHECKING:
     from hexhub.limits.rate_limits import Limits
 
-SEEN_MAX = 10_000
 BLOCKED, UNLIMITED = "blocked", "unlimited"
 """Words of schema.KnownNetwork."""
 
@@ -41,7 +40,6 @@ class AddressFilter:
         self._blocked = tuple(map(ip_network, rules.blocked))
         self._unlimited = tuple(map(ip_network, rules.unlimited))
         self._proxies: tuple[Network, ...] = tuple(map(ip_network, rules.proxies))
-        self._seen: dict[tuple[str, bool], bool] = {}
 
     def client(self, peer: str, forwarded: str) -> str:
         """The client's address: the peer's, or the one that a trusted proxy reports."""
@@ -56,14 +54,6 @@ class AddressFilter:
         counted = limited and self.rules.limited
         if not self._blocked and not counted:
             return True
-        admitted = self._seen.get((ip, counted))
-        if admitted is None:
-            if len(self._seen) >= SEEN_MAX:
-                self._seen.clear()
-            admitted = self._seen[ip, counted] = self._judge(ip, counted)
-        return admitted
-
-    def _judge(self, ip: str, counted: bool) -> bool:
         address = addresses.parse(ip)
         if address is None:
             return not counted

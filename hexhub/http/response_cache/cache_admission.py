@@ -1,109 +1,110 @@
-"""How a response gets into the cache: the handler made it, and said what it depends on."""
+"""Adds a handler's response to the cache, under the terms that the handler declared."""
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from collections.abc import Callable
+from typing import TYPE_CHECKING, TypeAlias
 
+import msgspec
 from aiohttp.web import BaseRequest, Response, StreamResponse
 
-from hexhub.derived.change_counters import Stamp
 from hexhub.http.blobs import StreamedPart
-from hexhub.http.response_cache import request_matcher
-from hexhub.http.response_cache.cache import CachedResponse
+from hexhub.http.response_cache.cache import AGE, DATE, CachedResponse, Grant
+from hexhub.http.response_cache.lookup import CacheLookup
+from hexhub.http.response_cache.request_matcher import HEAD_SIZE_MAX, PROFILE_START, match_request
+from hexhub.http.response_cache.terms import CacheTerms
+
+if TYPE_CHECKING:
+    from hexhub.http.call import Call
+
+OnCached: TypeAlias = Callable[[CachedResponse, bytes, Grant | None], None]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class CacheTerms:
-    """Says that a response is valid while the stamp is, and until unix second `until`.
-
-    `credentialed`: only for the same credential; `public`: for any credential, or none. `limited`:
-    it counts against a limit of requests. `counted`: what a download of it adds to. `files`:
-    whether the file that it is sent from never changes.
-    """
-
-    stamp: Stamp
-    until: float | None = None
-    credentialed: bool = False
-    public: bool = False
-    limited: bool = False
-    counted: tuple[str, ...] = ()
-    files: bool = False
-
-
-def learn(
-    terms: CacheTerms, request: BaseRequest, response: StreamResponse, route: str, actor: str | None
-) -> tuple[CachedResponse, bytes] | None:
-    """The cache entry for a response that was sent, if it may be cached."""
-    kind = _kind(request, response)
-    authorization = request.headers.getall("Authorization", [])
-    if kind is None or len(authorization) > 1 or not (authorization or not terms.credentialed):
-        return None
-    found = _body(terms, response, kind)
-    if found is None:
-        return None
-    body, path, size = found
-    credential = b""
-    if authorization and not terms.public:
-        credential = request_matcher.digest(authorization[0].encode("utf-8", "surrogateescape"))
-    before_id, before_date, after_date = _head(response)
-    kept = CachedResponse(
-        target=request.raw_path.encode("utf-8", "surrogateescape"),
-        kind=kind,
-        credential=credential,
-        public=terms.public,
+def admit(
+    lookup: CacheLookup, call: Call, response: StreamResponse, on_cached: OnCached | None
+) -> str:
+    """Cache a response that was sent, if possible. Returns why the request was not a hit."""
+    request, terms = call.request, call.cache_terms
+    if request.method not in ("GET", "HEAD"):
+        return "method"
+    if terms is None or call.message or call.headers:
+        return "uncacheable"
+    if request.version != (1, 1) or "Connection" in response.headers:
+        return "no_keepalive"
+    # The hit path's own pattern derives the key, so the two cannot disagree.
+    head = _request_head(request)
+    match = match_request(head) if len(head) <= HEAD_SIZE_MAX else None
+    if match is None:
+        return "header"
+    values = match.groups()
+    profile = lookup.profile(values[PROFILE_START:])
+    grant = None
+    if profile.credential and not call.ignores_credential:
+        if call.cache_grant is None:
+            return "uncacheable"
+        grant = msgspec.structs.replace(call.cache_grant, credential=profile.credential)
+    content = _content(terms, request, response)
+    if content is None:
+        return "uncacheable"
+    body, path, size = content
+    before_id, after_id = _response_head(response, terms)
+    cached = CachedResponse(
+        request=values[0],
+        variant=profile.conditional_variant if response.status == 304 else profile.variant,
         stamp=terms.stamp,
         until=terms.until,
         before_id=before_id,
-        before_date=before_date,
-        after_date=after_date,
-        etag=response.headers.get("ETag", ""),
-        route=route,
+        after_id=after_id,
+        etag=response.headers.get("ETag", "").encode(),
+        route=call.route.pattern,
         method=request.method,
         status=response.status,
-        actor=actor,
-        limited=terms.limited,
-        counted=terms.counted if kind != b"HEAD" else (),
+        scope=grant.scope if grant else "",
+        actor=terms.actor,
+        limited=call.rate_limited,
+        counted=terms.counted if request.method == "GET" else (),
+        validated_at=terms.validated_at,
         path=path,
         size=size,
     )
-    return kept, body
+    # Changes applied meanwhile must move their counters first: a memo may have missed them.
+    call.hub.store.hear()
+    if lookup.cache.add(cached, body, grant) and on_cached is not None:
+        on_cached(cached, body, grant)
+    traceparent = values[PROFILE_START - 1]
+    if traceparent and lookup.is_traced(traceparent):
+        return "traced"
+    return "miss" if getattr(request.protocol, "cache_consulted", False) else "framing"
 
 
-def _kind(request: BaseRequest, response: StreamResponse) -> bytes | None:
-    if "Connection" in response.headers or request.version != (1, 1):
-        return None
-    if request.headers.get("Accept", "").encode() not in request_matcher.ACCEPTS:
-        return None
-    if "Range" in request.headers:
-        return None
-    if response.status == 304 and request.method == "GET":
-        return b"304"
+def _request_head(request: BaseRequest) -> bytes:
+    line = f"{request.method} {request.raw_path} HTTP/1.1".encode("utf-8", "surrogateescape")
+    return b"\r\n".join((line, *map(b": ".join, request.raw_headers), b"\r\n"))
+
+
+def _content(
+    terms: CacheTerms, request: BaseRequest, response: StreamResponse
+) -> tuple[bytes, str, int] | None:
+    """The body, or the path and size of its file; None if the response cannot be cached."""
+    if response.status == 304 or (response.status == 200 and request.method == "HEAD"):
+        return b"", "", 0
     if response.status != 200:
         return None
-    return {"GET": b"GET", "HEAD": b"HEAD"}.get(request.method)
+    if isinstance(response, Response):
+        return (response.body, "", 0) if isinstance(response.body, bytes) else None
+    if isinstance(response, StreamedPart) and terms.files:
+        return b"", str(response.path), len(response.part)
+    return None
 
 
-def _body(
-    terms: CacheTerms, response: StreamResponse, kind: bytes
-) -> tuple[bytes, str, int] | None:
-    """The body in memory, or the path and size of its file."""
-    if isinstance(response, StreamedPart):
-        if not terms.files:
-            return None
-        return (b"", "", 0) if kind == b"HEAD" else (b"", str(response.path), len(response.part))
-    if not isinstance(response, Response):
-        return None
-    body = response.body if kind == b"GET" else b""
-    return (body, "", 0) if isinstance(body, bytes) else None
-
-
-def _head(response: StreamResponse) -> tuple[bytes, bytes, bytes]:
-    """The head as it was sent, split at the request id and the date, which differ each time."""
-    lines = [f"HTTP/1.1 {response.status} {response.reason}"]
-    lines += [f"{name}: {value}" for name, value in response.headers.items()]
-    head = "\r\n".join(lines) + "\r\n\r\n"
-    before, request_id, rest = head.partition(response.headers["X-Request-Id"])
-    middle, date, after = rest.partition(response.headers["Date"])
-    assert request_id
-    assert date
-    return before.encode(), middle.encode(), after.encode()
+def _response_head(response: StreamResponse, terms: CacheTerms) -> tuple[bytes, bytes]:
+    """The head before and after the request ID, with placeholders for the values that change."""
+    headers = response.headers
+    lines = "\r\n".join(map(": ".join, headers.items()))
+    head = f"HTTP/1.1 {response.status} {response.reason}\r\n{lines}\r\n\r\n".encode()
+    # Split at the name: the client chooses the ID, which may equal another header's value.
+    before, name, rest = head.partition(b"\r\nX-Request-Id: ")
+    after = rest[rest.index(b"\r") :].replace(b"\r\nDate: " + headers["Date"].encode(), DATE)
+    if terms.validated_at is not None:
+        before = before.replace(b"\r\nAge: " + headers["Age"].encode(), AGE)
+    return before + name, after

@@ -36,8 +36,8 @@ def counting(hub: Hub, tallies: Tallies) -> Callable[[What], None]:
     hub.counters.sources.append(lambda: count(hub, tallies.take_hits()))
 
     def one(what: What) -> None:
-        if what is MIRRORED:
-            count(hub, {what: 1})
+        if what is MIRRORED and hub.mirror is not None:
+            hub.mirror.mirrored.answers["hit"] += 1
         else:
             tallies.hit(what)
 

@@ -1,120 +1,117 @@
-"""Recognises simple, complete requests, and what they ask for."""
+"""Matches the requests that the response cache can serve, and derives their cache variant.
+
+Unknown headers are ignored, so any load balancer works. Every header that a cacheable handler reads
+must be in CAPTURED_HEADERS or BYPASS_HEADERS; a test records the reads and checks this.
+"""
 
 from __future__ import annotations
 
 import hashlib
-
-import msgspec
+import re
+from typing import NamedTuple
 
 from hexhub.http.link_previews import makes_previews
 
-HEAD_SIZE_MAX = 2048
-LINES_MAX = 24
-
-PLAIN = bytes(range(0x20, 0x7F)) + b"\r\n"
-ACCEPTS = frozenset({b"", b"*/*", b"application/json"})
-"""Values of Accept that mean the registry everywhere; others may mean another response."""
-
-IGNORED_HEADERS = frozenset(
-    {
-        b"user-agent",
-        b"accept-encoding",
-        b"accept-language",
-        b"te",
-        b"pragma",
-        b"via",
-        b"x-forwarded-host",
-        b"x-forwarded-port",
-        b"x-forwarded-proto",
-        b"x-real-ip",
-    }
-)
+HEAD_SIZE_MAX = 8000
+HEADERS_MAX = 64
+"""Both limits are below aiohttp's, so the cache never accepts a request that aiohttp rejects."""
 REQUEST_ID_LENGTHS = range(20, 201)
 
+_TEXT = r"([ -~]*)"
+CAPTURED_HEADERS = {
+    # Values that change from request to request.
+    "x-forwarded-for": _TEXT,
+    "x-request-id": _TEXT,
+    "if-none-match": _TEXT,
+    "traceparent": _TEXT,
+    # The arguments of `profile`.
+    "host": _TEXT,
+    "user-agent": _TEXT,
+    "authorization": _TEXT,
+    "accept": _TEXT,
+    "accept-encoding": _TEXT,
+    "cookie": _TEXT,
+    "origin": _TEXT,
+    # Harmless once, and with these values.
+    "content-type": r"()[ -~]*",
+    "content-length": r"() ?0",
+    "connection": r"() ?(?i:keep-alive)",
+}
+"""The pattern of each header's value, in the order of the groups of a match."""
+BYPASS_HEADERS = (
+    # They affect message framing.
+    *("transfer-encoding", "upgrade", "expect", "proxy-connection", "sec-websocket-key1"),
+    # They affect the response.
+    *("range", "if-range", "if-modified-since"),
+    # aiohttp rejects duplicates of these.
+    *("content-location", "content-range", "etag", "max-forwards", "server"),
+)
+PROFILE_START = 5
+"""Index of `host` in `match.groups()`, which starts with the method and target."""
 
-class Asked(msgspec.Struct, frozen=True):
-    """A recognised request; `method` is GET or HEAD."""
-
-    method: bytes
-    target: bytes
-    host: str = ""
-    tags: str = ""
-    credential: bytes = b""
-    forwarded: str = ""
-    request_id: str = ""
-    agent: bool = False
+_DEFAULT_ACCEPTS = frozenset({b"", b"*/*"})
+_THEME = re.compile(r"(?:^|;) ?theme=(light|dark)(?:;|$)")
 
 
-def recognise(data: bytes) -> Asked | None:
-    """What a simple, complete request asks for; None for anything else."""
-    if len(data) > HEAD_SIZE_MAX or data.translate(None, PLAIN):
-        return None
-    if data.find(b"\r\n\r\n") != len(data) - 4:
-        return None
-    lines = data[:-4].split(b"\r\n")
-    if len(lines) > LINES_MAX or not data.count(b"\n") == len(lines) + 1 == data.count(b"\r"):
-        return None
-    parts = lines[0].split(b" ")
-    if len(parts) != 3 or parts[2] != b"HTTP/1.1" or parts[0] not in (b"GET", b"HEAD"):
-        return None
-    return _asked(parts[0], parts[1], lines[1:])
+def _name(header: str) -> str:
+    # A leading character class lets the engine skip an alternative without entering it.
+    return f"[{header[0]}{header[0].upper()}](?i:{header[1:]}):"
 
 
-def _asked(method: bytes, target: bytes, lines: list[bytes]) -> Asked | None:
-    """The same with its headers; None when any of them is unknown."""
-    found: dict[bytes, bytes] = {}
-    for line in lines:
-        name, colon, value = line.partition(b":")
-        name = name.lower()
-        if not colon or name in found:
-            return None
-        found[name] = value.strip(b" ")
-    request_id = found.get(b"x-request-id", b"")
-    if request_id and len(request_id) not in REQUEST_ID_LENGTHS:
-        return None
-    if not all(name in IGNORED_HEADERS or _harmless(name, found[name]) for name in found):
-        return None
-    if target.startswith(b"/packages/") and makes_previews(found.get(b"user-agent", b"")):
-        return None  # it gets the package's page
-    credential = found.get(b"authorization")
-    return Asked(
-        method=method,
-        target=target,
-        host=found.get(b"host", b"").decode(),
-        tags=found.get(b"if-none-match", b"").decode(),
-        credential=digest(credential) if credential is not None else b"",
-        forwarded=found.get(b"x-forwarded-for", b"").decode(),
-        request_id=request_id.decode(),
-        agent=b"user-agent" in found,
+def _request_pattern() -> re.Pattern[bytes]:
+    """A complete request without a body. A line matches in one way only, so the time is linear."""
+    captured = "|".join(
+        f"{_name(header)}(?({group})(?!)){value}"  # the conditional rejects a duplicate
+        for group, (header, value) in enumerate(CAPTURED_HEADERS.items(), start=2)
     )
+    known = "|".join(map(_name, (*CAPTURED_HEADERS, *BYPASS_HEADERS)))
+    other = rf"(?!{known})[-0-9A-Za-z_.]+:[\t -~\x80-\xff]*"
+    line = r"((?:GET|HEAD) /[!-~]*) HTTP/1\.1"
+    return re.compile(rf"{line}\r\n(?:(?:{captured}|{other})\r\n){{0,{HEADERS_MAX}}}\r\n".encode())
 
 
-def _harmless(name: bytes, value: bytes) -> bool:
-    match name:
-        case b"accept":
-            return value in ACCEPTS
-        case b"connection":
-            return value.lower() == b"keep-alive"
-        case b"content-length":
-            return value == b"0"
-        case b"host" | b"if-none-match" | b"authorization" | b"x-forwarded-for" | b"x-request-id":
-            return True
-    return False
+match_request = _request_pattern().fullmatch
 
 
-def is_whole(data: bytes) -> bool:
-    """Whether these bytes are exactly one complete request without a body."""
-    if not data.startswith((b"GET ", b"HEAD ")) or not data.endswith(b"\r\n\r\n"):
-        return False
-    lowered = data.lower()
-    return (
-        data.find(b"\r\n\r\n") == len(data) - 4
-        and b"\ntransfer-encoding" not in lowered
-        and b"\nupgrade" not in lowered
-        and (b"\ncontent-length" not in lowered or b"\ncontent-length: 0\r\n" in lowered)
+class Profile(NamedTuple):
+    """The part of a request that a client repeats."""
+
+    variant: bytes
+    """Requests for one target get the same response if their variants are equal."""
+    conditional_variant: bytes
+    """The variant under which a 304 is cached."""
+    credential: bytes
+    """The SHA-256 of `Authorization`; empty without that header."""
+
+
+def profile(values: tuple[bytes | None, ...], docs_host: bytes | None) -> Profile:
+    """Derive the profile from the groups of a match, starting at PROFILE_START."""
+    host, agent, authorization, accept, encoding, cookie, origin, *_ = values
+    accept = (accept or b"").strip()
+    flags = (
+        host is None,
+        (host or b"").strip().lower() == docs_host,
+        agent is None,
+        makes_previews(agent or b""),
+        authorization is None,
+        b"gzip" in (encoding or b""),
+        origin is None,
     )
+    variant = b"%b %b %b" % (
+        bytes(flags),
+        theme(cookie.decode()).encode() if cookie else b"",
+        b"" if accept in _DEFAULT_ACCEPTS else accept,
+    )
+    credential = b"" if authorization is None else hashlib.sha256(authorization.strip()).digest()
+    return Profile(variant, b"304" + variant, credential)
 
 
-def digest(credential: bytes) -> bytes:
-    """The digest of an `Authorization` header; the value itself is not kept."""
-    return hashlib.sha256(credential).digest()
+def theme(cookies: str) -> str:
+    """The color theme in a `Cookie` header: the only cookie that may change a cached response."""
+    found = _THEME.search(cookies.strip())
+    return found[1] if found else ""
+
+
+def is_sampled(traceparent: bytes) -> bool:
+    """Whether the caller is recording this trace (W3C Trace Context, the `sampled` flag)."""
+    return traceparent.rstrip()[-1:] in b"13579bdf"

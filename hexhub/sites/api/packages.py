@@ -12,7 +12,7 @@ from hexhub.domain import packages, permissions
 from hexhub.errors import NotFound
 from hexhub.http import negotiation, responses
 from hexhub.http.call import Call
-from hexhub.http.response_cache.cache_admission import CacheTerms
+from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Package
 from hexhub.search.query import Query
@@ -103,10 +103,9 @@ async def show(call: Call) -> StreamResponse:
 
 def _expect_again(call: Call, package: str) -> None:
     """Allow the response cache to send this response to anonymous callers until the end of the day."""
-    if call.hot is not None and call.actor.anonymous:
+    if call.actor.anonymous:
         tomorrow = datetime.combine(call.now.date() + timedelta(days=1), time.min, UTC)
         call.cache_terms = CacheTerms(
             stamp=call.hub.topics.stamp((PUBLIC, package)),
             until=tomorrow.timestamp(),
-            limited=True,
         )

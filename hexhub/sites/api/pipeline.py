@@ -66,6 +66,7 @@ def _count(call: Call) -> None:
     """Count the request against its limits, and tell the client how many are left."""
     if call.route.pattern == INDEX:
         return
+    call.rate_limited = True
     actor = call.actor
     user = actor.user.username if actor.user else None
     counted = call.hub.limits.count(

@@ -14,12 +14,14 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import TypeAlias
 
+from hexhub.derived import invalidation
 from hexhub.domain import permissions, sessions, users
 from hexhub.domain.actors import NOBODY, Actor
 from hexhub.errors import NotFound, Unauthenticated
 from hexhub.http import auth
 from hexhub.http.call import Call
-from hexhub.schema import PUBLIC, Session
+from hexhub.http.response_cache.terms import CacheTerms
+from hexhub.schema import PUBLIC, Membership, Session
 
 Recognise: TypeAlias = Callable[[Call], Awaitable[None]]
 """Finds the session of a browser and sets the actor of the call."""
@@ -107,6 +109,24 @@ def reader(call: Call, place: Place, text: str) -> Actor:
         except NotFound:
             return NOBODY
     return NOBODY if user.disabled else Actor(user=user)
+
+
+def cache_terms(call: Call, place: Place, text: str) -> CacheTerms | None:
+    """Terms for a response at a URL with this token: valid while the token grants access."""
+    session = _session(call, place, text)
+    if session is None:
+        return None
+    username = session.owner.partition(":")[2]
+    expiry = int(text.removeprefix(MARK).partition(".")[0][:12], 16)
+    return CacheTerms(
+        stamp=call.hub.topics.stamp(
+            (place.repository, place.name),
+            invalidation.of_row(Session, session.id),
+            invalidation.of_row(Membership, place.repository, username),
+        ),
+        until=min(expiry, session.expires_at.timestamp(), call.now.timestamp() + auth.RIGHT_S),
+        actor=username,
+    )
 
 
 def _session(call: Call, place: Place, text: str) -> Session | None:

@@ -13,6 +13,7 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
+from hexhub.http.response_cache.request_matcher import theme
 from hexhub.schema import Release
 from hexhub.sites.hexdocs import access_tokens, package_links, storage_shim, urls
 from hexhub.sites.hexdocs.access_tokens import Place
@@ -156,7 +157,7 @@ def _changes(call: Call, place: Place) -> _Changes:
     before = b""
     if urls.is_hub(call):
         base = urls.base(call, place.repository, place.name)
-        before = storage_shim.script(base, call.request.cookies.get("theme", ""))
+        before = storage_shim.script(base, theme(call.request.headers.get("Cookie", "")))
     return _Changes(before, place.name, package_links.package(call, place))
 
 

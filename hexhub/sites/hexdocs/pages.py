@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from urllib.parse import quote
 
+import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
@@ -12,10 +13,12 @@ from hexhub.errors import HubError, Malformed, NotFound
 from hexhub.formats.version import Version
 from hexhub.http import auth, responses
 from hexhub.http.call import Call
+from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.schema import PUBLIC, Release
 from hexhub.sites.hexdocs import access_tokens, answers, generated, missing, upstream, urls
 from hexhub.sites.hexdocs.access_tokens import Place, Recognise
+from hexhub.sites.repo_mirror import BRIEFLY_S
 from hexhub.sites.shared import docs_markdown
 
 ALLOW = Access("who may read the documentation")
@@ -69,13 +72,19 @@ async def show(call: Call) -> StreamResponse:
     path = "/".join(rest)
     if not urls.is_right_host(call) and access_tokens.is_open(call, repository):
         return answers.redirect(urls.address(call, place, None, _as_asked(call, path)))
-    if not access_tokens.is_open(call, repository):
+    call.cache_terms = CacheTerms(stamp=call.hub.topics.stamp((repository, name)))
+    if access_tokens.is_open(call, repository):
+        call.ignores_credential = True
+    else:
         refused = await _admit(call, place, token, path)
         if refused is not None:
             return refused
     try:
         release, releases = _release(call, place)
     except NotFound:
+        if (terms := call.cache_terms) is not None:  # no counter tracks the upstream's releases
+            soon = call.now.timestamp() + BRIEFLY_S
+            call.cache_terms = msgspec.structs.replace(terms, until=min(soon, terms.until or soon))
         release, releases = await upstream.find(call, place)
     if path == "docs_config.js":
         return generated.docs_config(call, place, releases, token)
@@ -93,10 +102,12 @@ async def _admit(call: Call, place: Place, token: str | None, path: str) -> Stre
         await auth.current(call)  # whether its session was ended elsewhere
         actor = access_tokens.reader(call, place, token)
         if access_tokens.may_read(call, actor, place.repository) and urls.is_right_host(call):
+            call.cache_terms = access_tokens.cache_terms(call, place, token)
             return None
         return answers.redirect(urls.address(call, place, None, path, here=True))
     by_header = await access_tokens.by_header(call)
     if access_tokens.may_read(call, by_header, place.repository):
+        call.cache_grant = auth.cache_grant(call, by_header, "docs", place.repository)
         return None
     if not urls.is_hub(call):
         return answers.redirect(urls.address(call, place, None, path, here=True))

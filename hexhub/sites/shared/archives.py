@@ -10,16 +10,14 @@ from aiohttp.web import StreamResponse
 from hexhub.domain.releases import PACKAGE_WINDOW
 from hexhub.errors import NotFound
 from hexhub.formats import resource_path
-from hexhub.http import auth, blobs
+from hexhub.http import blobs
 from hexhub.http.call import Call
 from hexhub.http.response_cache import hit_counts
-from hexhub.http.response_cache.cache_admission import CacheTerms
+from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.repositories.mirror import Mirror
 from hexhub.schema import PUBLIC, Package, Release
 from hexhub.sites import repo_mirror
 from hexhub.sites.repo_mirror import OCTETS, REVALIDATE
-from hexhub.storage.local import LocalStorage
-from hexhub.storage.peers import PeerStorage
 
 
 def repository(call: Call) -> str:
@@ -48,33 +46,28 @@ def is_ours(call: Call, mirror: Mirror, name: str) -> bool:
         return view.get(Package, PUBLIC, name) is not None
 
 
-def expect_again(
+def allow_caching(
     call: Call,
     package: str,
     *,
     for_s: float | None = None,
     counted: hit_counts.What = (),
 ) -> None:
-    """Let the answer be sent again without us: to everyone, or to who shows the same credential.
+    """Let the response cache store this response, for at most `for_s` seconds.
 
-    `for_s` bounds how long it stays true. To be called before the rows of the package are looked at.
+    Call it before reading the package's rows, or at least with no `await` in between.
     """
     hub, where = call.hub, repository(call)
-    if call.hot is None or (where != PUBLIC and hub.filtered.rules.of(where).rules):
-        return  # rules hold back by time, too
-    topic = (where, package)
-    until = None if for_s is None else call.now.timestamp() + for_s
-    files = isinstance(hub.storage, LocalStorage | PeerStorage)
-    if not call.actor.anonymous:
-        call.cache_terms = auth.cache_terms(call, topic, until, counted, files=files)
-    elif scope(call) == "public" and sees_ours(call):
-        call.cache_terms = CacheTerms(
-            stamp=hub.topics.stamp(topic),
-            until=until,
-            public=files,  # a bucket is another place, where no credential is sent to
-            counted=counted,
-            files=files,
-        )
+    if call.actor.anonymous and (where != PUBLIC or not sees_ours(call)):
+        return
+    if where != PUBLIC and hub.filtered.rules.of(where).rules:
+        for_s = repo_mirror.BRIEFLY_S
+    call.cache_terms = CacheTerms(
+        stamp=hub.topics.stamp((where, package)),
+        until=None if for_s is None else call.now.timestamp() + for_s,
+        counted=counted,
+        files=repo_mirror.has_permanent_files(call),
+    )
 
 
 async def tarball(call: Call, file: str) -> StreamResponse:
@@ -91,10 +84,10 @@ async def tarball(call: Call, file: str) -> StreamResponse:
     settled = call.now - release.created_at > PACKAGE_WINDOW and release.repository == PUBLIC
     age = "max-age=604800" if settled else REVALIDATE
     left = (release.created_at + PACKAGE_WINDOW - call.now).total_seconds()
-    expect_again(
+    allow_caching(
         call,
         release.package,
-        for_s=None if settled else left,
+        for_s=left if left >= 0 else None,
         counted=hit_counts.download(release),
     )
     response = await blobs.answer(
@@ -119,7 +112,7 @@ async def docs_archive(call: Call, file: str) -> StreamResponse:
     release = _release(call, path)
     if release.docs_checksum is None:
         raise NotFound
-    expect_again(call, release.package)
+    allow_caching(call, release.package)
     return await blobs.answer(
         call.request,
         call.hub.storage,

@@ -14,11 +14,11 @@ from hexhub.telemetry.line_buffer import LINES_MAX, PIECE, LineBuffer, StandardE
 REQUESTS = """
 import asyncio, sys
 from cluster.raft import crash
-from hexhub.http.request_log import HotLog
+from hexhub.http.request_log import RequestLog
 from hexhub.telemetry import logs
 
 log = logs.configure("json", "info")
-requests = HotLog(log)
+requests = RequestLog(log)
 
 def ask(number):
     requests.record(f'{number}"', "GET", "/x", "/ä\\udc80?secret", 200, 0.0012, None, "::1")
