@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from itertools import islice
 from pathlib import Path
 
 import click
@@ -10,8 +9,9 @@ import click
 from hexhub.cli.node import Failed, Options, as_json, show, table
 from hexhub.errors import Malformed
 from hexhub.formats import osv
+from hexhub.formats.control_characters import for_terminal
 
-BATCH = 20
+PARTIAL = 10
 
 
 @click.group("advisory")
@@ -24,19 +24,27 @@ def advisory() -> None:
 @as_json
 @click.pass_obj
 def import_(options: Options, file: Path, as_json: bool) -> None:
-    """Import an OSV export: a JSON object or list, JSON lines, or a ZIP of JSON files."""
+    """Import an OSV export: a JSON object or list, JSON lines, or a ZIP of JSON files.
+
+    If a part cannot be read, the command names it, imports the rest and exits with 10.
+    """
     read, changed, about_hex = 0, 0, False
+    problems: list[str] = []
     try:
-        entries = osv.documents(file.read_bytes())
-        while batch := list(islice(entries, BATCH)):
-            value = options.ask("POST", "/advisories", body={"advisories": batch})
+        for batch in osv.read_export(file.read_bytes(), problems):
+            value = options.ask("POST", "/advisories", body={"advisories": [v for v, _ in batch]})
             read, changed = read + value["read"], changed + len(value["changed"])
-            about_hex = about_hex or any(osv.read(each).affected for each in batch)
+            about_hex = about_hex or any(entry.affected for _, entry in batch)
     except Malformed as error:
-        raise Failed(f"{file}: {error}", 5) from None
-    show({"read": read, "changed": changed}, as_json, f"{read} read, {changed} new or changed")
-    if not about_hex:
+        raise Failed(f"{file}: {error}", PARTIAL if read else 5) from None
+    result = {"read": read, "changed": changed} | ({"problems": problems} if problems else {})
+    show(result, as_json, f"{read} read, {changed} new or changed")
+    if not about_hex and not changed:
         click.echo(f"hexhub: {file}: no advisory in it names a Hex package", err=True)
+    for problem in problems:
+        click.echo(for_terminal(f"hexhub: {file}: {problem}"), err=True)
+    if problems:
+        raise SystemExit(PARTIAL)
 
 
 @advisory.command("list")

@@ -9,6 +9,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
 
+import msgspec
+
 from cluster import Transaction, View
 from hexhub.domain import audit, mails, packages
 from hexhub.domain.audit import Origin
@@ -43,9 +45,9 @@ def put(
     touched: set[tuple[str, str]] = set()
     news: list[tuple[Advisory, Advisory | None]] = []
     for entry in entries:
-        row = _row(entry)
-        before = tx.get(Advisory, row.id)
-        if before == row or not row.affected:
+        before = tx.get(Advisory, entry.id)
+        row = _updated(before, entry)
+        if row is None or row == before:
             continue
         tx.put(row)
         changed.append(row.id)
@@ -57,13 +59,28 @@ def put(
         if package is not None:
             tx.put(packages.touched(package, now))
     for row, before in news:
-        _tell(tx, row, before, now)
+        _notify_owners(tx, row, before, now)
     if changed:
         audit.record(tx, origin, "advisory.import", {"ids": changed}, now)
     return changed
 
 
-def _tell(tx: Transaction, row: Advisory, before: Advisory | None, now: datetime) -> None:
+def _updated(before: Advisory | None, entry: osv.Vulnerability) -> Advisory | None:
+    """The row to store for an imported record, or None to ignore the record."""
+    if before is not None and entry.modified_at < before.modified_at:
+        return None  # an old export must not undo a correction
+    if entry.affected:
+        return _row(entry)
+    if entry.other_ecosystem:
+        return _row(entry) if before is not None else None
+    if entry.withdrawn_at is None:
+        return None
+    return msgspec.structs.replace(
+        before or _row(entry), withdrawn_at=entry.withdrawn_at, modified_at=entry.modified_at
+    )
+
+
+def _notify_owners(tx: Transaction, row: Advisory, before: Advisory | None, now: datetime) -> None:
     """Mail those whose releases an advisory affects, and did not affect before."""
     if row.withdrawn_at is not None:
         return

@@ -8,13 +8,15 @@ from dataclasses import dataclass, field
 from hexhub.errors import Malformed
 
 DEPTH_MAX = 32
+TOKENS_MAX = 1_000_000
+_LOCATED_DEPTH = 4  # the entries of a lock file are no deeper; a line number costs memory
 _SHOWN = 40  # characters of an invalid term that an error shows
 
 _TOKEN = re.compile(
     r"(?:[\s,]++|\#[^\n]*+)*+(?:"  # commas are skipped: the other tokens say enough
-    r'(?P<key>(?:"(?:[^"\\]|\\.)*+"|[A-Za-z_]\w*+[?!]?):(?=\s))'
-    r'|(?P<text>"(?:[^"\\]|\\.)*+")'
-    r'|(?P<atom>:(?:"(?:[^"\\]|\\.)*+"|[A-Za-z_][\w@]*+[?!]?)|(?:true|false|nil)\b)'
+    r'(?P<key>(?:"(?:[^"\\]++|\\.)*+"|[A-Za-z_]\w*+[?!]?):(?=\s))'
+    r'|(?P<text>"(?:[^"\\]++|\\.)*+")'
+    r'|(?P<atom>:(?:"(?:[^"\\]++|\\.)*+"|[A-Za-z_][\w@]*+[?!]?)|(?:true|false|nil)\b)'
     r"|(?P<number>-?[0-9][0-9_]*+(?:\.[0-9]++)?)"
     r"|(?P<open>%\{|\{|\[)"
     r"|(?P<close>[}\]])"
@@ -25,13 +27,20 @@ _TOKEN = re.compile(
 )
 _REST = re.compile(r"(?:[\s,]++|\#[^\n]*+)*+")
 _ESCAPE = re.compile(r"\\(.)", re.DOTALL)
-_CLOSES = {"%{": "}", "{": "}", "[": "]"}
+_CLOSES = {"%{": "}", "#{": "}", "{": "}", "[": "]"}
 
 
 class Atom(str):
     """An atom, by its name."""
 
     __slots__ = ()
+
+
+class Located(str):
+    """A string or key near the top level, with its line number."""
+
+    __slots__ = ("line",)
+    line: int
 
 
 @dataclass(slots=True)
@@ -55,11 +64,34 @@ def parse(text: str) -> object:
     Strings are str, atoms Atom, tuples tuple, lists list; maps and keywords are lists of pairs.
     Numbers stay as they are written.
     """
+    terms = read_terms(text, _TOKEN, _REST)
+    if len(terms) > 1:
+        raise Malformed("more than one term")
+    return terms[0] if terms else None
+
+
+def read_terms(text: str, tokens: re.Pattern[str], blanks: re.Pattern[str]) -> list[object]:
+    """Build the top-level terms from tokens whose groups are named as in `_TOKEN`. Raises Malformed."""
     outer = _Container("")
     stack = [outer]
-    position = 0
-    while match := _TOKEN.match(text, position):
+    position = count = counted_to = 0
+    line = 1
+
+    def located(value: str) -> str:
+        nonlocal line, counted_to
+        if len(stack) > _LOCATED_DEPTH:
+            return value
+        line += text.count("\n", counted_to, position)
+        counted_to = position
+        result = Located(value)
+        result.line = line
+        return result
+
+    while match := tokens.match(text, position):
         position = match.end()
+        count += 1
+        if count > TOKENS_MAX:
+            raise Malformed(f"too big: more than {TOKENS_MAX:,} tokens")
         kind, token = match.lastgroup, match[match.lastgroup or 0]
         top = stack[-1]
         if kind == "open":
@@ -74,7 +106,7 @@ def parse(text: str) -> object:
         elif kind == "key":
             if top.keys:
                 raise Malformed(f"{_at(text, position)}: a key without a value")
-            top.keys.append(_plain(token[:-1]))
+            top.keys.append(located(_plain(token[:-1])))
         elif kind == "arrow":
             if top.keys or not top.items:
                 raise Malformed(f"{_at(text, position)}: => without a key")
@@ -84,8 +116,8 @@ def parse(text: str) -> object:
         elif kind == "atom":
             top.add(Atom(_plain(token.removeprefix(":"))))
         else:
-            top.add(_plain(token))
-    rest = _REST.match(text, position)
+            top.add(located(_plain(token)))
+    rest = blanks.match(text, position)
     position = rest.end() if rest else position
     if position < len(text):
         seen = text[position : position + _SHOWN].partition("\n")[0]
@@ -93,15 +125,13 @@ def parse(text: str) -> object:
         raise Malformed(f"{_at(text, position)}: {what}: {seen}")
     if len(stack) > 1 or outer.keys:
         raise Malformed(f"{_at(text, position)}: ends in the middle")
-    if len(outer.items) > 1:
-        raise Malformed("more than one term")
-    return outer.items[0] if outer.items else None
+    return outer.items
 
 
 def _plain(token: str) -> str:
     if not token.startswith('"'):
         return token
-    return _ESCAPE.sub(r"\1", token[1:-1]) if "\\" in token else token[1:-1]
+    return _ESCAPE.sub(lambda match: match[1], token[1:-1]) if "\\" in token else token[1:-1]
 
 
 def _at(text: str, position: int) -> str:

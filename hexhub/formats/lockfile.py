@@ -6,24 +6,27 @@ They are parsed and never evaluated. Entries that are not Hex packages are liste
 from __future__ import annotations
 
 import re
-import tomllib
-from dataclasses import dataclass
+from collections.abc import Iterator
+from dataclasses import dataclass, field
 
 from hexhub.errors import Malformed
-from hexhub.formats import elixir_terms, text_file
+from hexhub.formats import bounded_toml, elixir_terms, text_file
+from hexhub.formats.elixir_terms import Atom, Located
 
-NAMES = ("mix.lock", "rebar.lock", "manifest.toml")
+ENTRIES_MAX = 20_000
 SIZE_MAX = 4 * 1024 * 1024
 """The longest lock file in characters; it may have twice as many bytes."""
 
-_REBAR_HEAD = re.compile(r'\{\s*"[0-9.]+"\s*,\s*\[|\[\s*(?:\]|\{\s*<<")')
-_REBAR_HEX = re.compile(
-    r'<<"(?P<app>[^"]+)">>,\s*\{pkg,\s*<<"(?P<name>[^"]+)">>,\s*<<"(?P<version>[^"]+)">>'
+_REBAR_HEAD = re.compile(r'\{\s*+"[0-9.]++"\s*+,|\[\s*+(?:[\]%]|\{\s*+<<)')
+# Binaries are read as strings, so their brackets count as blanks.
+_ERLANG_BLANKS = re.compile(r"(?:[\s,.]++|%[^\n]*+|<<|>>|/utf8)*+")
+_ERLANG_TOKEN = re.compile(
+    _ERLANG_BLANKS.pattern + r'(?:(?P<text>"(?:[^"\\]++|\\.)*+")'
+    r"|(?P<atom>[a-z][\w@]*+|'[^']*+')|(?P<number>-?[0-9]++)"
+    r"|(?P<open>#\{|\{|\[)|(?P<close>[}\]])|(?P<arrow>=>))",
+    re.DOTALL,
 )
-_REBAR_OTHER = re.compile(r'<<"(?P<name>[^"]+)">>,\s*\{(?!pkg\b)(?P<source>[a-z]\w*)')
-_REBAR_SUM = re.compile(r'\{<<"(?P<app>[^"]+)">>,\s*<<"(?P<checksum>[0-9A-Fa-f]{64})">>\}')
-_GLEAM = re.compile(r"^\s*(?:packages\s*=\s*\[|\[\[packages\]\])", re.MULTILINE)
-_CONFLICT = re.compile(r"^(?:<{7}|>{7}) ", re.MULTILINE)
+_GLEAM = re.compile(r"packages[\"']?[ \t]*+(?:=[ \t]*+\[|\]\])")
 _CHECKSUM = re.compile("[0-9A-Fa-f]{64}")
 
 
@@ -32,7 +35,7 @@ class Locked:
     """A release that a project needs; `checksum` is the outer one in lower-case hex, if the file has it.
 
     `requires` are the names of packages that it needs itself, as mix and Gleam write them; None where
-    the file does not say.
+    the file does not say. `direct` is None for mix.lock, which does not mark direct dependencies.
     """
 
     name: str
@@ -40,6 +43,8 @@ class Locked:
     repository: str = "hexpm"
     checksum: str | None = None
     requires: tuple[str, ...] | None = None
+    line: int = field(default=1, compare=False)
+    direct: bool | None = field(default=None, compare=False)
 
     @property
     def organization(self) -> str:
@@ -48,11 +53,33 @@ class Locked:
 
 
 @dataclass(frozen=True, slots=True)
-class Lock:
-    """What a lock file says; `other` are dependencies that come from elsewhere, as `name (git)`."""
+class External:
+    """A dependency that is not a Hex package. `source` is `git`, `local` and so on."""
 
-    releases: tuple[Locked, ...]
-    other: tuple[str, ...]
+    name: str
+    source: str
+    url: str | None = None
+    commit: str | None = None
+    version: str | None = None
+    requires: tuple[str, ...] | None = None
+    direct: bool | None = None
+
+    def __str__(self) -> str:
+        return f"{self.name} ({self.source})"
+
+
+@dataclass(frozen=True, slots=True)
+class Lock:
+    """A parsed lock file. `kind` is `mix.lock`, `rebar.lock` or `manifest.toml`."""
+
+    kind: str
+    releases: tuple[Locked, ...] = ()
+    external: tuple[External, ...] = ()
+
+    @property
+    def other(self) -> tuple[str, ...]:
+        """The external dependencies, as `name (git)`."""
+        return tuple(map(str, self.external))
 
 
 def read(name: str, data: bytes) -> Lock:
@@ -62,24 +89,32 @@ def read(name: str, data: bytes) -> Lock:
     return parse(name, text_file.decode(data))
 
 
-def text_of(data: bytes) -> str:
-    """The text of a lock file, however it was saved. Raises Malformed."""
-    return text_file.decode(data)
-
-
-def kind(text: str) -> str:
-    """`mix.lock`, `rebar.lock` or `manifest.toml`, by what is in it. Raises Malformed for anything else."""
-    if (conflict := _CONFLICT.search(text)) is not None:
-        line = text.count("\n", 0, conflict.start()) + 1
-        raise Malformed(f"line {line}: an unresolved merge conflict")
+def _detect_kind(text: str) -> str:
+    """Detect the format from the content. Raises Malformed."""
+    for marker in ("\n<<<<<<< ", "\n>>>>>>> "):
+        if (at := f"\n{text}".find(marker)) >= 0:
+            line = text.count("\n", 0, at) + 1
+            raise Malformed(f"line {line}: an unresolved merge conflict")
     begin = text[_beginning(text) :]
     if begin.startswith("%{"):
         return "mix.lock"
-    if _REBAR_HEAD.match(begin) and begin.rstrip().endswith("."):
+    if _REBAR_HEAD.match(begin) and _ends_with_period(begin):
         return "rebar.lock"
     if _GLEAM.search(text):
         return "manifest.toml"
     raise Malformed("not a complete mix.lock, rebar.lock or manifest.toml")
+
+
+def _ends_with_period(text: str) -> bool:
+    """Whether the last Erlang term is complete. Comments may follow it."""
+    end = len(text)
+    while end > 0:
+        start = text.rfind("\n", 0, end)
+        line = text[start + 1 : end].strip()
+        if line and not line.startswith("%"):
+            return re.search(r"\.\s*+(?:%|\Z)", line) is not None
+        end = start
+    return False
 
 
 def _beginning(text: str) -> int:
@@ -94,96 +129,139 @@ def parse(name: str, text: str) -> Lock:
     """
     if len(text) > SIZE_MAX:
         raise Malformed("lock file: too big")
-    if name.endswith(".toml"):
-        return _gleam(text)
     if name.endswith(".lock") and _beginning(text) == len(text):
-        return Lock((), ())
-    return {"mix.lock": _mix, "rebar.lock": _rebar, "manifest.toml": _gleam}[kind(text)](text)
+        return Lock("rebar.lock" if name == "rebar.lock" else "mix.lock")
+    kind = "manifest.toml" if name.endswith(".toml") else _detect_kind(text)
+    releases, external = [], []
+    entries = {"mix.lock": _mix, "rebar.lock": _rebar, "manifest.toml": _gleam}[kind](text)
+    for count, entry in enumerate(entries, 1):
+        if count > ENTRIES_MAX:
+            raise Malformed(f"{kind}: too big: more than {ENTRIES_MAX:,} dependencies")
+        if isinstance(entry, Locked):
+            releases.append(entry)
+        else:
+            external.append(entry)
+    return Lock(kind, tuple(releases), tuple(external))
 
 
-def _mix(text: str) -> Lock:
+def _line(term: object) -> int:
+    return term.line if isinstance(term, Located) else 1
+
+
+def _string(term: object) -> str | None:
+    """A plain string; None for `nil`, `undefined` and any other term."""
+    return str(term) if isinstance(term, str) and not isinstance(term, Atom) else None
+
+
+def _checksum(term: object, name: str) -> str | None:
+    """Validate a checksum: ignoring a damaged one would skip its comparison with the registry."""
+    if term is None or term == "" or isinstance(term, Atom):
+        return None
+    if not isinstance(term, str) or not _CHECKSUM.fullmatch(term):
+        raise Malformed(f"the checksum of {name[:60]!r} must have 64 hexadecimal digits")
+    return term.lower()
+
+
+def _invalid_entry(kind: str, entry: object) -> Malformed:
+    name = entry[0] if isinstance(entry, tuple) and entry else entry
+    return Malformed(f"{kind}: not an entry: {name[:60] if isinstance(name, str) else 'no name'}")
+
+
+def _mix(text: str) -> Iterator[Locked | External]:
     entries = elixir_terms.parse(text)
     if not isinstance(entries, list):
         raise Malformed("mix.lock: not a map")
-    releases, other = [], []
     for entry in entries:
-        name, source = entry if isinstance(entry, tuple) and len(entry) == 2 else (entry, None)
-        if not isinstance(source, tuple) or not source:
-            raise Malformed(f"mix.lock: not an entry: {str(name)[:60]}")
-        if source[0] == "hex":
-            releases.append(_mix_hex(str(name), source))
-        else:
-            other.append(f"{name} ({source[0]})")
-    return Lock(tuple(releases), tuple(other))
+        match entry:
+            case (str(app), ("hex", str(name), str(version), *rest)):
+                # inner checksum, build tools, dependencies, repository, outer checksum;
+                # older versions of Hex write fewer elements
+                needs, repository, checksum = [*rest, *[None] * 5][2:5]
+                yield Locked(
+                    str(name),
+                    str(version),
+                    _string(repository) or "hexpm",
+                    _checksum(checksum, name),
+                    _mix_requirements(needs),
+                    line=_line(app if isinstance(app, Located) else version),
+                )
+            case (str(app), ("git", url, commit, *_)):
+                yield External(str(app), "git", _string(url), _string(commit))
+            case (str(app), (str(source), *_)) if source != "hex":
+                yield External(str(app), str(source))
+            case _:
+                raise _invalid_entry("mix.lock", entry)
 
 
-def _mix_hex(app: str, source: tuple[object, ...]) -> Locked:
-    """Of `{:hex, name, version, inner checksum, managers, dependencies, repository, checksum}`.
-
-    Older versions of Hex write fewer elements.
-    """
-    name, version, *rest = source[1:] if len(source) > 2 else (None, None)
-    if not isinstance(name, str) or not isinstance(version, str):
-        raise Malformed(f"mix.lock: not an entry: {app[:60]}")
-    needs, repository, checksum = (rest + [None] * 5)[2:5]
-    told = isinstance(checksum, str) and _CHECKSUM.fullmatch(checksum)
-    return Locked(
-        str(name),
-        version,
-        repository if isinstance(repository, str) else "hexpm",
-        str(checksum).lower() if told else None,
-        _mix_needs(needs),
-    )
-
-
-def _mix_needs(entries: object) -> tuple[str, ...] | None:
+def _mix_requirements(entries: object) -> tuple[str, ...] | None:
     """The packages in `[{:app, "~> 1.0", [hex: :package, repo: "hexpm", optional: false]}]`."""
     if not isinstance(entries, list):
         return None
     found = []
     for entry in entries:
-        if not isinstance(entry, tuple) or not entry:
-            continue
-        options = entry[2] if len(entry) == 3 and isinstance(entry[2], list) else []
-        named = [each[1] for each in options if isinstance(each, tuple) and each[:1] == ("hex",)]
-        found.append(str(named[0] if named else entry[0]))
+        if isinstance(entry, tuple) and entry:
+            options = _pairs(entry[2]) if len(entry) == 3 else {}
+            found.append(str(options.get("hex", entry[0])))
     return tuple(found)
 
 
-def _rebar(text: str) -> Lock:
-    outer = text.partition("pkg_hash_ext")[2]
-    sums = {match["app"]: match["checksum"].lower() for match in _REBAR_SUM.finditer(outer)}
-    releases = tuple(
-        Locked(match["name"], match["version"], checksum=sums.get(match["app"]))
-        for match in _REBAR_HEX.finditer(text)
-    )
-    other = tuple(f"{match['name']} ({match['source']})" for match in _REBAR_OTHER.finditer(text))
-    return Lock(releases, other)
+def _pairs(term: object) -> dict[str, object]:
+    """A keyword list or property list as a dictionary."""
+    return {
+        each[0]: each[1]
+        for each in (term if isinstance(term, list) else ())
+        if isinstance(each, tuple) and len(each) == 2 and isinstance(each[0], str)
+    }
 
 
-def _gleam(text: str) -> Lock:
+def _rebar(text: str) -> Iterator[Locked | External]:
+    head, *rest = elixir_terms.read_terms(text, _ERLANG_TOKEN, _ERLANG_BLANKS)
+    entries = head[1] if isinstance(head, tuple) and len(head) == 2 else head
+    if not isinstance(entries, list) or len(rest) > 1:
+        raise Malformed("rebar.lock: expected one list of dependencies and one of checksums")
+    attributes = _pairs(rest[0]) if rest else {}
+    if rest and not (isinstance(rest[0], list) and len(attributes) == len(rest[0])):
+        raise Malformed("rebar.lock: expected checksums after the list of dependencies")
+    checksums = _pairs(attributes.get("pkg_hash_ext"))
+    for entry in entries:
+        match entry:
+            case (str(app), ("pkg" | "'pkg'", str(name), str(version), *_), level):
+                checksum = _checksum(checksums.get(app), name)
+                yield Locked(
+                    str(name), str(version), checksum=checksum, line=_line(app), direct=level == "0"
+                )
+            case (str(app), ("git" | "git_subdir" as source, url, ("ref", commit), *_), level):
+                yield External(
+                    str(app), str(source), _string(url), _string(commit), direct=level == "0"
+                )
+            case (str(app), (str(source), *_), level) if source.strip("'") != "pkg":
+                yield External(str(app), str(source), direct=level == "0")
+            case _:
+                raise _invalid_entry("rebar.lock", entry)
+
+
+def _gleam(text: str) -> Iterator[Locked | External]:
     try:
-        packages = tomllib.loads(text).get("packages")
-    except (tomllib.TOMLDecodeError, RecursionError) as error:
-        raise Malformed(f"manifest.toml: not TOML: {error}") from None
+        manifest, lines = bounded_toml.parse(text, locate="name")
+    except Malformed as error:
+        raise Malformed(f"manifest.toml: {error}") from None
+    packages, required = manifest.get("packages"), manifest.get("requirements")
     if packages is None:
         raise Malformed(
             "not a lock file: it has no list of packages. Gleam's lock file is manifest.toml, beside gleam.toml"
         )
-    releases, other = [], []
     if not isinstance(packages, list) or not all(isinstance(each, dict) for each in packages):
         raise Malformed("manifest.toml: packages must be a list of tables")
     for package in packages:
-        name, version = package.get("name"), package.get("version")
-        source = package.get("source")
+        name, version, source = (package.get(key) for key in ("name", "version", "source"))
         if not all(isinstance(each, str) for each in (name, version, source)):
             raise Malformed("manifest.toml: a package without name, version or source")
-        if source != "hex":
-            other.append(f"{name} ({source})")
-            continue
-        checksum = package.get("outer_checksum")
-        told = checksum.lower() if isinstance(checksum, str) else None
         needs = package.get("requirements")
-        requires = tuple(map(str, needs)) if isinstance(needs, list) else None
-        releases.append(Locked(name, version, checksum=told, requires=requires))
-    return Lock(tuple(releases), tuple(other))
+        requires = tuple(filter(_string, needs)) if isinstance(needs, list) else None
+        direct = name in required if isinstance(required, dict) else None
+        if source.lower() == "hex":
+            checksum = _checksum(package.get("outer_checksum"), name)
+            yield Locked(name, version, "hexpm", checksum, requires, lines.get(name, 1), direct)
+        else:
+            url, commit = _string(package.get("repo")), _string(package.get("commit"))
+            yield External(name, source, url, commit, version, requires, direct)

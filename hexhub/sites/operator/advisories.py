@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import asyncio
+
 from aiohttp.web import StreamResponse
 
 from hexhub.domain import advisories, audit
@@ -21,7 +23,7 @@ async def put(call: Call) -> StreamResponse:
     if not isinstance(given, list):
         raise Invalid({"advisories": "must be a list of OSV objects"})
     try:
-        entries = [osv.read(value) for value in given]
+        entries = await asyncio.to_thread(lambda: [osv.read(value) for value in given])
     except Malformed as error:
         raise Invalid({"advisories": str(error)}) from None
     changed = await call.hub.store.transact(advisories.put, audit.OPERATOR, entries, call.now)
