@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from hexhub.cli.node import Failed, Options, as_json, show, table
+from hexhub.cli.node import Failed, Options, as_json, segment, show, table
 from hexhub.errors import Malformed
 from hexhub.formats import osv
 from hexhub.formats.control_characters import for_terminal
@@ -58,6 +58,61 @@ def list_advisories(options: Options, as_json: bool) -> None:
         for row in value
     ]
     show(value, as_json, table(rows, ("ID", "RATING", "PACKAGES", "SUMMARY")))
+
+
+def _scope(scope: str) -> tuple[str, dict[str, str]]:
+    """The path and query for `ORG` or `ORG/PROJECT`."""
+    organization, slash, project = scope.lower().partition("/")
+    if not organization or (slash and not project):  # an unset variable must not widen the scope
+        raise Failed("SCOPE must be ORG or ORG/PROJECT", 2)
+    return f"/accepted-advisories/{segment(organization)}", {"project": project}
+
+
+@advisory.command("accept")
+@click.argument("scope")
+@click.argument("id")
+@click.option("--reason", required=True, help="Why the risk is acceptable.")
+@click.option("--expires", required=True, metavar="YYYY-MM-DD", help="The last valid day, in UTC.")
+@as_json
+@click.pass_obj
+def accept(options: Options, scope: str, id: str, reason: str, expires: str, as_json: bool) -> None:
+    """Accept an advisory, so that it does not fail the gate. SCOPE is ORG or ORG/PROJECT."""
+    path, query = _scope(scope)
+    body = {"reason": reason, "expires_on": expires}
+    value = options.ask("PUT", f"{path}/{segment(id)}", query=query, body=body)
+    show(value, as_json, f"accepted {value['advisory']} for {scope} until {value['expires_on']}")
+
+
+@advisory.command("revoke")
+@click.argument("scope")
+@click.argument("id")
+@as_json
+@click.pass_obj
+def revoke(options: Options, scope: str, id: str, as_json: bool) -> None:
+    """Revoke the acceptance of an advisory. SCOPE is ORG or ORG/PROJECT."""
+    path, query = _scope(scope)
+    value = options.ask("DELETE", f"{path}/{segment(id)}", query=query)
+    show(value, as_json, f"revoked the acceptance of {id} for {scope}")
+
+
+@advisory.command("accepted")
+@click.argument("scope")
+@as_json
+@click.pass_obj
+def list_accepted(options: Options, scope: str, as_json: bool) -> None:
+    """List accepted advisories. SCOPE is ORG or ORG/PROJECT."""
+    path, query = _scope(scope)
+    value = options.ask("GET", path, query=query)
+    rows = [
+        (
+            row["advisory"],
+            row["project"] or "(all)",
+            row["expires_on"] + (" (expired)" if row["expired"] else ""),
+            row["reason"],
+        )
+        for row in value
+    ]
+    show(value, as_json, table(rows, ("ID", "PROJECT", "EXPIRES", "REASON")))
 
 
 COMMANDS = (advisory,)

@@ -1,4 +1,4 @@
-"""`hexhub check`: what is wrong with the releases in a lock file, as a hub knows it."""
+"""`hexhub check`: check a lock file against a hub."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ from hexhub.outbound import Client, NotAllowed, TooLarge, read
 ANSWER_MAX = 32 * 1024 * 1024
 ASK_S = 60.0
 FOUND = 5
+UNAVAILABLE = 6
 
 
 @click.command("check")
@@ -27,7 +28,9 @@ FOUND = 5
 @click.option(
     "--hub", envvar="HEX_API_URL", metavar="URL", help="The address of the hub.  [env: HEX_API_URL]"
 )
-@click.option("--fail", type=click.Choice(LEVELS), help="End with 5 for findings as bad as this.")
+@click.option("--fail", type=click.Choice(LEVELS), help="Exit with 5 for a finding at or above this severity, and with 6 for an incomplete check.")
+@click.option("--allow-incomplete", is_flag=True, help="Pass even if an upstream outage leaves packages unchecked.")
+@click.option("--project", metavar="ORG[/PROJECT]", help="Apply the advisories accepted for this project or organization.")
 @click.option(
     "--format",
     "format",
@@ -37,30 +40,47 @@ FOUND = 5
     help="How findings are printed.",
 )
 @as_json
-def check(lock: str, hub: str | None, fail: str | None, format: str, as_json: bool) -> None:
-    """Say what is wrong with the releases in LOCK: a mix.lock, rebar.lock or manifest.toml.
+def check(
+    lock: str, hub: str | None, fail: str | None, allow_incomplete: bool, project: str | None, format: str, as_json: bool
+) -> None:
+    """Check LOCK, a mix.lock, rebar.lock or manifest.toml, for vulnerable releases.
 
-    These are advisories, retirements and refusals by the hub's rules, each with the least version
-    that is clean. The hub keeps nothing. HEX_API_KEY holds a key that may read.
+    Reports advisories, retirements, removals, wrong checksums and rule violations, each with the
+    lowest fixed version. The hub does not store the file. HEX_API_KEY holds a key with read access.
     """
     if not hub:
         raise Failed("which hub? Name it with --hub URL, or in HEX_API_URL", 2)
     format = "json" if as_json else format
     url = hub.rstrip("/").removesuffix("/api")
     data = Path(lock).read_bytes()
+    query = {"format": format, "file": _source_path(Path(lock))}
+    query |= {"fail": fail} if fail else {}
+    query |= {"project": project} if project else {}
+    query |= {"allow_incomplete": "true"} if allow_incomplete else {}
     try:
-        status, body = asyncio.run(_asked(url, Path(lock).name, data, format, fail))
+        status, outcome, body = asyncio.run(_request(url, data, query))
     except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
         raise Failed(f"{url} does not answer: {str(error) or type(error).__name__}", 6) from None
     text = body.decode("utf-8", "replace")
-    if status not in (200, 422) or (status == 422 and not fail):
-        raise Failed(f"{lock}: {_message(body) or f'{url} answered {status}'}")
+    incomplete = status == 503 and outcome == "incomplete"
+    if not (status == 200 or (status == 422 and fail) or incomplete):
+        code = UNAVAILABLE if status in (502, 503, 504) else 1
+        raise Failed(f"{lock}: {_message(body) or f'{url} returned {status}'}", code)
     terminal = sys.stdout.isatty()
     if terminal:
         text = for_terminal(text, lines=True) if format == "text" else json_for_terminal(text)
     click.echo(text.rstrip("\n"))
     if status == 422:
         raise SystemExit(FOUND)
+    if incomplete:
+        raise Failed("the check is incomplete: retry later, or use --allow-incomplete", UNAVAILABLE)
+
+
+def _source_path(lock: Path) -> str:
+    """The path that code scanning expects: from the Git root, else from the current directory."""
+    path = lock.parent.resolve() / lock.name
+    root = next((each for each in path.parents if (each / ".git").exists()), Path.cwd())
+    return (path.relative_to(root) if path.is_relative_to(root) else lock).as_posix()
 
 
 def _message(body: bytes) -> str:
@@ -72,19 +92,16 @@ def _message(body: bytes) -> str:
     return str(value.get("message", "")) if isinstance(value, dict) else ""
 
 
-async def _asked(
-    url: str, name: str, data: bytes, format: str, fail: str | None
-) -> tuple[int, bytes]:
+async def _request(url: str, data: bytes, query: dict[str, str]) -> tuple[int, str | None, bytes]:
     client = Client(user_agent=f"HexHub/{__version__} (check)", time_s=ASK_S)
     secret = os.environ.get("HEX_API_KEY")
     headers = {"Content-Type": "application/octet-stream"}
     headers |= {"Authorization": secret} if secret else {}
-    query = {"format": format, "file": name} | ({"fail": fail} if fail else {})
     try:
         async with client.open(
             "POST", f"{url}/api/check", params=query, data=data, headers=headers
         ) as answer:
-            return answer.status, await read(answer, ANSWER_MAX)
+            return answer.status, answer.headers.get("X-Check-Outcome"), await read(answer, ANSWER_MAX)
     finally:
         await client.close()
 

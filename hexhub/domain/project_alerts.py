@@ -14,7 +14,7 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.domain import events, mails, permissions
 from hexhub.domain.actors import Actor
-from hexhub.domain.lock_findings import Finding, Judged
+from hexhub.domain.lock_findings import LEVELS, OUTAGE, Finding, CheckedRelease
 from hexhub.schema import (
     PUBLIC,
     DayFindings,
@@ -30,21 +30,22 @@ DAYS_MAX = 120
 LINES_MAX = 50
 EVENT_FINDINGS_MAX = 50
 KNOWN_MAX = 2000
-TELLING = frozenset({"advisory", "retired", "rule", "license", "removed"})
-"""Findings that are told; a cooldown ends by itself, and what is not known is nothing new."""
-AWAY = "unavailable"
-"""The id of the finding that nothing is known, because the upstream does not answer."""
+NOTIFIED_KINDS = frozenset({"advisory", "checksum", "retired", "rule", "license", "removed"})
+"""A cooldown expires automatically, and an unknown release is nothing new."""
 
 
-def name_of(judged: Judged, finding: Finding) -> str:
-    """What tells a finding from others of a lock file."""
-    each = judged.release
-    return f"{finding.kind} {finding.id} {each.organization}/{each.name} {each.version}"
+def _finding_keys(result: CheckedRelease, finding: Finding) -> list[str]:
+    """The key that identifies a finding within a lock file, then the keys of its aliases."""
+    return [f"{finding.kind} {id} {_release_key(result)}" for id in (finding.id, *finding.aliases)]
 
 
-def today(judged: Iterable[Judged], now: datetime) -> DayFindings:
+def _release_key(result: CheckedRelease) -> str:
+    return f"{result.release.organization}/{result.release.name} {result.release.version}"
+
+
+def today(results: Iterable[CheckedRelease], now: datetime) -> DayFindings:
     """How many releases have findings, by the worst of each."""
-    counts = Counter(each.worst for each in judged if each.worst)
+    counts = Counter(each.worst for each in results if each.worst)
     return DayFindings(
         day=now.date().isoformat(),
         **{level: counts[level] for level in ("critical", "high", "medium", "low")},
@@ -52,26 +53,23 @@ def today(judged: Iterable[Judged], now: datetime) -> DayFindings:
 
 
 def note(
-    tx: Transaction, lock: ProjectLock, judged: Sequence[Judged], now: datetime
-) -> list[tuple[Judged, Finding]]:
-    """Keep what was found in a lock file. Returns what was not known before.
+    tx: Transaction, lock: ProjectLock, results: Sequence[CheckedRelease], now: datetime
+) -> list[tuple[CheckedRelease, Finding]]:
+    """Store the result of a check and return the new findings.
 
-    What was known of a package is known on while the upstream is away.
+    An upstream outage neither clears earlier findings nor lowers the counts.
     """
     before = tx.get(ProjectFindings, lock.organization, lock.project, lock.ref)
     known = set(before.known if before else ())
-    found = [(each, one) for each in judged for one in each.findings if one.kind in TELLING]
-    away = {
-        f" {each.release.organization}/{each.release.name} {each.release.version}"
-        for each in judged
-        if any(one.id == AWAY for one in each.findings)
-    }
-    kept = {name for name in known if any(map(name.endswith, away))} if away else set[str]()
-    named = {name_of(each, one): (each, one) for each, one in found}
-    days = before.days if before else ()
-    if not away or not days:
-        latest = today(judged, now)
-        days = (*(day for day in days if day.day != latest.day), latest)[-DAYS_MAX:]
+    found = [(each, one) for each in results for one in each.findings if one.kind in NOTIFIED_KINDS]
+    unchecked = {_release_key(each) for each in results if each.not_checked == OUTAGE}
+    kept = {name for name in known if " ".join(name.split(" ")[-2:]) in unchecked}
+    named = {_finding_keys(each, one)[0]: (each, one) for each, one in found}
+    days, latest = before.days if before else (), today(results, now)
+    if unchecked and days:
+        counts = {level: max(getattr(day, level) for day in (latest, days[-1])) for level in LEVELS}
+        latest = DayFindings(day=latest.day, **counts)
+    days = (*(day for day in days if day.day != latest.day), latest)[-DAYS_MAX:]
     tx.put(
         ProjectFindings(
             organization=lock.organization,
@@ -79,38 +77,39 @@ def note(
             ref=lock.ref,
             known=tuple(sorted(kept | named.keys()))[:KNOWN_MAX],
             days=days,
+            incomplete=bool(unchecked),
             checked_at=now,
         )
     )
-    return [each for name, each in named.items() if name not in known]
+    return [each for each in named.values() if known.isdisjoint(_finding_keys(*each))]
 
 
-def checked(tx: Transaction, lock: ProjectLock, judged: Sequence[Judged], now: datetime) -> None:
+def checked(tx: Transaction, lock: ProjectLock, results: Sequence[CheckedRelease], now: datetime) -> None:
     """Keep what was found in a lock file that was checked again, and tell what is new."""
     if tx.get(ProjectLock, lock.organization, lock.project, lock.ref) != lock:
         return  # another one came meanwhile, and its sender was told
-    if news := note(tx, lock, judged, now):
+    if news := note(tx, lock, results, now):
         tell(tx, lock, news, now)
         _announce(tx, lock, news, now)
 
 
 def _announce(
-    tx: Transaction, lock: ProjectLock, news: Sequence[tuple[Judged, Finding]], now: datetime
+    tx: Transaction, lock: ProjectLock, news: Sequence[tuple[CheckedRelease, Finding]], now: datetime
 ) -> None:
     """Tell webhooks, of packages that every member of the organization may know."""
     known = [
         {
-            "repository": judged.release.organization,
-            "package": judged.release.name,
-            "version": judged.release.version,
+            "repository": result.release.organization,
+            "package": result.release.name,
+            "version": result.release.version,
             "kind": finding.kind,
             "severity": finding.severity,
             "id": finding.id,
             "text": finding.text[:500],
-            "clean_version": judged.clean,
+            "clean_version": result.clean,
         }
-        for judged, finding in news
-        if judged.release.organization in (PUBLIC, lock.organization)
+        for result, finding in news
+        if result.release.organization in (PUBLIC, lock.organization)
     ]
     if known:
         first = known[0]
@@ -134,18 +133,18 @@ def readers(view: View, lock: ProjectLock) -> list[str]:
     return list(dict.fromkeys(found))
 
 
-def line(lock: ProjectLock, judged: Judged, finding: Finding) -> str:
+def line(lock: ProjectLock, result: CheckedRelease, finding: Finding) -> str:
     """A finding as a mail tells it."""
-    each = judged.release
+    each = result.release
     name = each.name if each.organization == PUBLIC else f"{each.organization}/{each.name}"
     what = f"{finding.id}, {finding.text}" if finding.kind == "advisory" else finding.text
-    way = f"; {judged.clean} is clean" if judged.clean else ""
+    way = f"; {result.clean} is clean" if result.clean else ""
     where = f"{lock.organization}/{lock.project} ({lock.ref})"
     return f"{where}: {name} {each.version}: {what} ({finding.severity}){way}"
 
 
 def tell(
-    tx: Transaction, lock: ProjectLock, news: Sequence[tuple[Judged, Finding]], now: datetime
+    tx: Transaction, lock: ProjectLock, news: Sequence[tuple[CheckedRelease, Finding]], now: datetime
 ) -> None:
     """Put news into the next mail of everybody who reads of this project, and may know the package."""
     for username in readers(tx, lock):
@@ -154,9 +153,9 @@ def tell(
             continue
         actor = Actor(user=user)
         lines = [
-            line(lock, judged, finding)
-            for judged, finding in news
-            if permissions.may_see(tx, actor, judged.release.organization)
+            line(lock, result, finding)
+            for result, finding in news
+            if permissions.may_see(tx, actor, result.release.organization)
         ]
         if not lines:
             continue

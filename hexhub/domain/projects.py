@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 import zlib
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 from itertools import islice
@@ -16,12 +17,13 @@ from itertools import islice
 import msgspec
 
 from cluster import Record, Transaction, View
-from hexhub.domain import audit, organizations, validation
+from hexhub.domain import audit, organizations
 from hexhub.domain.audit import Origin
 from hexhub.errors import Invalid, Malformed, NotFound
 from hexhub.formats.lockfile import Lock, Locked
 from hexhub.formats.version import Requirement, Version
 from hexhub.schema import (
+    AcceptedAdvisory,
     LockChange,
     ProjectFile,
     ProjectFindings,
@@ -31,6 +33,9 @@ from hexhub.schema import (
 )
 
 PROJECT_NAME = re.compile(r"[a-z0-9][a-z0-9._-]*")
+PACKAGE_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_]{0,127}")
+"""Wider than this hub's own rule: hex.pm once allowed capitals."""
+ENTRIES_PER_PACKAGE_MAX = 10
 REF_LENGTH_MAX = 200
 NAME_LENGTH_MAX = 128
 _SHORT = re.compile(
@@ -73,7 +78,7 @@ def versions(given: str) -> Requirement:
         return found[0] if found["operator"] == "~>" else found[0] + ".0" * missing
 
     try:
-        return Requirement.parse(_SHORT.sub(whole, given))
+        return Requirement.parse(_SHORT.sub(whole, " ".join(given.split())))
     except Malformed:
         raise Invalid({"requirement": "write it as < 2.1 or ~> 1.4"}) from None
 
@@ -169,13 +174,21 @@ def _shown(each: Locked) -> str:
     return each.name if each.repository == "hexpm" else f"{each.organization}/{each.name}"
 
 
-def check(lock: Lock) -> None:
-    """Raise Malformed for what can be no release, whatever the file says."""
+def validate(lock: Lock) -> None:
+    """Raise Malformed for entries that cannot be releases. Users name their repositories freely."""
+    entries: Counter[tuple[str, str]] = Counter()
     for each in lock.releases:
-        named = validation.PACKAGE_NAME.fullmatch(each.name) and len(each.name) <= NAME_LENGTH_MAX
-        place = validation.ORGANIZATION_NAME.fullmatch(each.organization)
-        if not named or not place or max(len(each.version), len(each.organization)) > 128:
-            raise Malformed(f"not a package of Hex: {each.name[:60]!r} {each.version[:60]!r}")
+        labels = (each.version, each.organization)
+        if not PACKAGE_NAME.fullmatch(each.name) or not all(map(_is_label, labels)):
+            shown = f"{each.name[:60]!r} {each.version[:60]!r}"
+            raise Malformed(f"line {each.line}: not a package of Hex: {shown}")
+        entries[each.organization, each.name] += 1
+        if entries[each.organization, each.name] > ENTRIES_PER_PACKAGE_MAX:
+            raise Malformed(f"{each.name} is locked more than {ENTRIES_PER_PACKAGE_MAX} times")
+
+
+def _is_label(text: str) -> bool:
+    return text.isprintable() and 0 < len(text.encode()) <= NAME_LENGTH_MAX
 
 
 def rows(lock: ProjectLock, found: Sequence[Locked], data: bytes) -> Iterator[Record]:
@@ -190,7 +203,7 @@ def rows(lock: ProjectLock, found: Sequence[Locked], data: bytes) -> Iterator[Re
             package=each.name,
             version=each.version,
             checksum=bytes.fromhex(each.checksum) if each.checksum else None,
-            requires=None if each.requires is None else each.requires[:REQUIRES_MAX],
+            requires=each.requires and tuple(filter(_is_label, each.requires[:REQUIRES_MAX])),
         )
     packed = zlib.compress(data)
     for n, start in enumerate(range(0, len(packed), PART_SIZE)):
@@ -260,6 +273,9 @@ def remove(
         raise NotFound(f"{organization}/{project} has no lock file of {ref}")
     for lock in chosen:
         forget(tx, lock, now)
+    if len(chosen) == len(locks):  # a later project of this name must not inherit them
+        for accepted in list(tx.scan(AcceptedAdvisory, organization, project)):
+            tx.delete(accepted)
     params = {
         "organization": {"name": organization},
         "project": f"{organization}/{project}",

@@ -5,17 +5,18 @@ Both are made from a `Bill` alone, so the same one gives the same bytes.
 
 from __future__ import annotations
 
+import hashlib
 import re
 import uuid
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 from urllib.parse import quote
 
 import msgspec
 
-from hexhub.formats import spdx
+from hexhub.formats import license_terms, spdx
 from hexhub.formats.control_characters import without_controls
 
 CYCLONEDX_VERSIONS = ("1.6", "1.7")
@@ -30,9 +31,13 @@ UNKNOWN = "NOASSERTION"
 
 @dataclass(frozen=True, slots=True)
 class Component:
-    """A release. `hub` is the address of the hub that alone has it; `needs` are names in the bill."""
+    """A dependency. `repository` is None if it is not a Hex package.
 
-    repository: str
+    `hub` is the URL of the hub that hosts it. `needs` are the names of its dependencies. `needs`
+    and `direct` are None, and `licenses` is empty, when unknown.
+    """
+
+    repository: str | None
     name: str
     version: str
     checksum: str | None = None
@@ -41,11 +46,16 @@ class Component:
     licenses: Sequence[str] = ()
     source: str | None = None
     commit: str | None = None
-    needs: Sequence[str] = ()
+    needs: Sequence[str] | None = None
+    direct: bool | None = None
 
     @property
     def purl(self) -> str:
-        """Its package URL, by the definition of the type `hex`."""
+        """Its package URL, of type `hex` or `generic`."""
+        if self.repository is None:
+            text = f"pkg:generic/{quote(self.name, safe='')}"
+            text += f"@{quote(self.version, safe=':')}" if self.version else ""
+            return f"{text}?vcs_url={quote(self.url, safe=':/')}" if self.url else text
         namespace = "" if self.repository == "hexpm" else f"{quote(self.repository, safe='')}/"
         text = f"pkg:hex/{namespace}{quote(self.name, safe='')}@{quote(self.version, safe=':')}"
         return f"{text}?repository_url={quote(self.hub, safe=':/')}" if self.hub else text
@@ -68,18 +78,44 @@ class Bill:
         about = (self.hub, self.organization, self.name, self.ref, self.content, format)
         return uuid.uuid5(NAMESPACE, "\0".join(about))
 
-    @property
-    def direct(self) -> list[Component]:
-        """What nothing else in the lock needs: the application must."""
-        needed = {name for each in self.components for name in each.needs}
-        return [each for each in self.components if each.name not in needed]
+
+class _Graph:
+    """The distinct components of a bill and the edges between them, by package URL."""
+
+    def __init__(self, bill: Bill) -> None:
+        self.components: dict[str, Component] = {}
+        for each in bill.components:  # one package can be locked under several application names
+            first = self.components.setdefault(each.purl, each)
+            if each.direct and not first.direct:
+                self.components[each.purl] = replace(first, direct=True)
+        by_name: dict[str, list[str]] = {}
+        for purl, each in self.components.items():
+            by_name.setdefault(each.name, []).append(purl)
+        self.edges: dict[str, list[str]] = {}
+        self.unknown: list[str] = []
+        """Components whose dependencies are not fully known."""
+        for purl, each in self.components.items():
+            # Optional dependencies are often not locked. A name locked twice is ambiguous.
+            targets = [by_name[name] for name in each.needs or () if name in by_name]
+            if each.needs is None or any(len(found) > 1 for found in targets):
+                self.unknown.append(purl)
+            edges = sorted({found[0] for found in targets if len(found) == 1})
+            if edges or self.unknown[-1:] != [purl]:
+                self.edges[purl] = edges
+        needed = {purl for targets in self.edges.values() for purl in targets}
+        self.direct = [
+            purl
+            for purl, each in self.components.items()
+            if (purl not in needed if each.direct is None else each.direct)
+        ]
+        self.direct_is_inferred = any(each.direct is None for each in self.components.values())
 
 
 def cyclonedx(bill: Bill, version: str = CYCLONEDX_VERSIONS[0]) -> bytes:
     """The bill as CycloneDX in JSON."""
     root = f"{bill.organization}/{bill.name}@{bill.ref}"
-    refs = {each.name: each.purl for each in bill.components}
-    value = {
+    graph = _Graph(bill)
+    value: dict[str, Any] = {
         "$schema": f"http://cyclonedx.org/schema/bom-{version}.schema.json",
         "bomFormat": "CycloneDX",
         "specVersion": version,
@@ -96,27 +132,26 @@ def cyclonedx(bill: Bill, version: str = CYCLONEDX_VERSIONS[0]) -> bytes:
                 "version": bill.ref,
             },
         },
-        "components": [_cyclonedx_component(each) for each in bill.components],
+        "components": [_cyclonedx_component(each) for each in graph.components.values()],
         "dependencies": [
-            {"ref": root, "dependsOn": [each.purl for each in bill.direct]},
-            *(
-                {"ref": each.purl, "dependsOn": _known(refs, each.needs)}
-                for each in bill.components
-            ),
+            {"ref": root, "dependsOn": graph.direct},
+            *({"ref": purl, "dependsOn": edges} for purl, edges in graph.edges.items()),
         ],
     }
+    if unknown := ([root] if graph.direct_is_inferred else []) + graph.unknown:
+        value["compositions"] = [{"aggregate": "unknown", "dependencies": unknown}]
     return msgspec.json.format(msgspec.json.encode(value), indent=2) + b"\n"
 
 
 def _cyclonedx_component(each: Component) -> dict[str, Any]:
     value: dict[str, Any] = {"type": "library", "bom-ref": each.purl}
-    if each.repository != "hexpm":
+    if each.repository not in (None, "hexpm"):
         value["group"] = each.repository
-    value |= {"name": each.name, "version": each.version}
+    value |= {"name": each.name} | ({"version": each.version} if each.version else {})
     if each.checksum:
         value["hashes"] = [{"alg": "SHA-256", "content": each.checksum}]
     if each.licenses:
-        value["licenses"] = [{"license": license_of(text)} for text in each.licenses]
+        value["licenses"] = _cyclonedx_licenses(each.licenses)
     value["purl"] = each.purl
     found = [{"type": "distribution", "url": each.url}] if each.url else []
     if each.source:
@@ -127,6 +162,36 @@ def _cyclonedx_component(each: Component) -> dict[str, Any]:
     return value
 
 
+def _cyclonedx_licenses(texts: Sequence[str]) -> list[dict[str, Any]]:
+    """CycloneDX takes a list of licenses or a single expression, never both."""
+    each = [_expression([text]) for text in texts]
+    if (whole := _expression(texts)) and any(one and " " in one for one in each):
+        return [{"expression": whole}]
+    names = (one if one and " " not in one else text for one, text in zip(each, texts, strict=True))
+    return [{"license": license_of(name)} for name in dict.fromkeys(names)]
+
+
+def _expression(texts: Sequence[str]) -> str | None:
+    """The SPDX expression for all declared licenses; None unless every one is certain."""
+    parts = []
+    for text in texts:
+        terms = license_terms.Terms(text) if text in spdx.ids() else license_terms.read(text)
+        for name in _license_names(terms):
+            # Rules assume a version for a bare `BSD` or `GPL`. An SBOM must not.
+            version = re.search("[0-9]", name)
+            if name not in spdx.ids() or (version and version[0] not in text):
+                return None
+        parts.append(f"({terms})" if terms.parts and len(texts) > 1 else str(terms))
+    return " AND ".join(parts) or None
+
+
+def _license_names(terms: license_terms.Terms) -> Iterator[str]:
+    if not terms.parts:
+        yield terms.name
+    for part in terms.parts:
+        yield from _license_names(part)
+
+
 def license_of(text: str) -> dict[str, str]:
     """By its SPDX id where it is one that CycloneDX lists."""
     known = text in spdx.ids() - NOT_IN_CYCLONEDX
@@ -135,7 +200,8 @@ def license_of(text: str) -> dict[str, str]:
 
 def spdx_document(bill: Bill) -> bytes:
     """The bill as SPDX 2.3 in JSON."""
-    ids = {each.name: f"SPDXRef-Package-{_id(each)}" for each in bill.components}
+    graph = _Graph(bill)
+    ids = _spdx_ids(graph)
     root = "SPDXRef-Project"
     value = {
         "spdxVersion": "SPDX-2.3",
@@ -153,32 +219,31 @@ def spdx_document(bill: Bill) -> bytes:
                 "filesAnalyzed": False,
                 "primaryPackagePurpose": "APPLICATION",
             },
-            *(_spdx_package(each, ids[each.name]) for each in bill.components),
+            *(_spdx_package(each, ids[purl]) for purl, each in graph.components.items()),
         ],
         "relationships": [
             _relation("SPDXRef-DOCUMENT", "DESCRIBES", root),
-            *(_relation(root, "DEPENDS_ON", ids[each.name]) for each in bill.direct),
+            *(_relation(root, "DEPENDS_ON", ids[purl]) for purl in graph.direct),
             *(
-                _relation(ids[each.name], "DEPENDS_ON", needed)
-                for each in bill.components
-                for needed in _known(ids, each.needs)
+                _relation(ids[purl], "DEPENDS_ON", ids[needed])
+                for purl, edges in graph.edges.items()
+                for needed in edges
             ),
+            *(_relation(ids[purl], "DEPENDS_ON", UNKNOWN) for purl in graph.unknown),
         ],
     }
     return msgspec.json.format(msgspec.json.encode(value), indent=2) + b"\n"
 
 
 def _spdx_package(each: Component, id: str) -> dict[str, Any]:
-    declared = bool(each.licenses) and all(map(spdx.is_license, each.licenses))
-    custom = any(text.startswith("LicenseRef-") for text in each.licenses)
     value: dict[str, Any] = {
         "SPDXID": id,
         "name": each.name,
-        "versionInfo": each.version,
+        **({"versionInfo": each.version} if each.version else {}),
         "downloadLocation": each.url or UNKNOWN,
         "filesAnalyzed": False,
         "licenseConcluded": UNKNOWN,
-        "licenseDeclared": " AND ".join(each.licenses) if declared and not custom else UNKNOWN,
+        "licenseDeclared": _expression(each.licenses) or UNKNOWN,
         "copyrightText": UNKNOWN,
         "externalRefs": [
             {
@@ -188,7 +253,7 @@ def _spdx_package(each: Component, id: str) -> dict[str, Any]:
             }
         ],
     }
-    if each.licenses and value["licenseDeclared"] == UNKNOWN:
+    if each.licenses and value["licenseDeclared"] != " AND ".join(each.licenses):
         value["licenseComments"] = f"declared: {without_controls(', '.join(each.licenses))}"
     if each.checksum:
         value["checksums"] = [{"algorithm": "SHA256", "checksumValue": each.checksum}]
@@ -199,17 +264,20 @@ def _spdx_package(each: Component, id: str) -> dict[str, Any]:
     return value
 
 
-def _id(each: Component) -> str:
-    return re.sub(r"[^A-Za-z0-9.-]", "-", f"{each.repository}-{each.name}-{each.version}")
+def _spdx_ids(graph: _Graph) -> dict[str, str]:
+    """A unique ID per package URL. IDs allow few characters, so distinct names can collide."""
+    purls: dict[str, str] = {}
+    for purl, each in graph.components.items():
+        text = f"SPDXRef-Package-{each.repository or 'external'}-{each.name}-{each.version}"
+        id = re.sub(r"[^A-Za-z0-9.-]", "-", text)
+        if id in purls:
+            id += "-" + hashlib.sha256(purl.encode()).hexdigest()[:16]
+        purls[id] = purl
+    return {purl: id for id, purl in purls.items()}
 
 
 def _relation(of: str, kind: str, to: str) -> dict[str, str]:
     return {"spdxElementId": of, "relationshipType": kind, "relatedSpdxElement": to}
-
-
-def _known(refs: Mapping[str, str], names: Sequence[str]) -> list[str]:
-    """Of what a release may need, that which is in the lock: optional packages often are not."""
-    return sorted({refs[name] for name in names if name in refs})
 
 
 def _time(moment: datetime) -> str:

@@ -1,53 +1,66 @@
-"""Checks the releases of lock files: brings the registry's facts, the rules and the lock together."""
+"""Checks locked releases against the registry, stored advisories and rules.
+
+Stored advisories, `deny` rules and removals need only a name and a version, so they apply even
+when the registry entry cannot be loaded.
+"""
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from hexhub.domain import advisories, lock_findings, registry
-from hexhub.domain.lock_findings import Finding, Judged
-from hexhub.domain.release_rules import FREE, Verdict
+from hexhub.derived import turns
+from hexhub.domain import accepted_advisories, advisories, license_rules, lock_findings, registry
+from hexhub.domain.lock_findings import (
+    NO_UPSTREAM,
+    OTHER_REPOSITORY,
+    OUTAGE,
+    CheckedRelease,
+    Finding,
+)
+from hexhub.domain.release_rules import RuleSet
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.lockfile import Locked
 from hexhub.formats.registry_values import RegistryPackage, RegistryRelease
 from hexhub.repositories.active_rules import ActiveRules
-from hexhub.schema import PUBLIC, Package
+from hexhub.schema import PUBLIC, AcceptedAdvisory, Package, Removed
 
 if TYPE_CHECKING:
-    from cluster import Store
+    from cluster import Store, View
     from hexhub.repositories.mirror import Mirror
 
-AT_ONCE = 16
-"""Packages that are asked of the upstream together."""
-KNOWN_MAX = 3000
-"""Releases that are remembered for the next lock file."""
-TURN = 50
-"""Releases that are judged before other requests have their turn."""
+CONCURRENCY = 16
+UPSTREAM_DEADLINE_S = 40.0
+"""Time for all upstream requests of one check; below the usual timeout of a load balancer."""
+REFRESH_AFTER = timedelta(seconds=5)
+"""The age from which a cached entry that contradicts the lock file is fetched again."""
+CACHED_MAX = 3000
+NO_RULES = RuleSet(())
 
-Name = tuple[str, str]
+PackageKey = tuple[str, str]
 """Repository and package."""
-Place = tuple[str, str, str]
-"""Repository, package and version."""
 
 
 @dataclass(frozen=True, slots=True)
-class Facts:
-    """What is known of a release; None: there is no such one.
+class RegistryFacts:
+    """What the registry has for a locked release.
 
-    `ruled`: the rules of its repository apply to it. `whole`: `package` has all versions.
+    For a package hosted here (`own`), `package` lists only that release.
     """
 
-    package: RegistryPackage
-    release: RegistryRelease | None
-    ruled: bool
-    whole: bool
+    package: RegistryPackage | None = None
+    release: RegistryRelease | None = None
+    own: bool = False
+    not_checked: str | None = None
+    stale: bool = False
 
 
 class LockCheck:
-    """For one request, or one round through many lock files: what it learnt of a package stays.
+    """Serves one request or one pass over many lock files, and caches registry data for that long.
 
     `mirror` is None without an upstream.
     """
@@ -56,135 +69,221 @@ class LockCheck:
         self._store = store
         self._rules = rules
         self._mirror = mirror
-        self._known: dict[Place, Facts | HubError | None] = {}
+        self._cached: dict[Locked, RegistryFacts] = {}
 
-    async def judge(
-        self, releases: Sequence[Locked], may_see: Callable[[str], bool]
-    ) -> list[Judged]:
-        """Each release with its findings. Of a repository that the caller may not see nothing is known."""
-        places = dict.fromkeys(map(_place, releases))
-        facts = await self._all_facts([place for place in places if may_see(place[0])])
-        locked = {each.name: each.version for each in releases}
-        needed = _needed(releases, facts)
-        judged = []
-        for n, each in enumerate(releases, 1):
-            judged.append(self._one(each, facts.get(_place(each)), needed, locked))
-            if n % TURN == 0:
-                await asyncio.sleep(0)
-        return judged
-
-    def _one(
+    async def check(
         self,
-        each: Locked,
-        facts: Facts | HubError | None,
-        needed: Mapping[Name, Mapping[str, str]],
-        locked: Mapping[str, str],
-    ) -> Judged:
-        name = (each.organization, each.name)
-        if isinstance(facts, HubError):
-            text = "the upstream does not answer, so nothing is known of it"
-            return Judged(each, (Finding("unknown", "low", "unavailable", text),))
-        if facts is None or facts.release is None:
-            return Judged(each, (self._missing(each, facts),))
-        verdict = self._verdict(name, each.version, facts.package, facts.ruled)
-        findings = lock_findings.of_release(facts.package, facts.release, verdict)
-        if not findings:
-            return Judged(each)
-        package = facts.package
-        if not facts.whole:  # most releases are fine, and need no look at all the others
+        releases: Sequence[Locked],
+        may_see: Callable[[str], bool],
+        organization: str | None = None,
+        project: str = "",
+    ) -> list[CheckedRelease]:
+        """Return each release with its findings, applying the project's accepted advisories."""
+        facts = await self.load(releases, may_see)
+        accepted: Mapping[str, AcceptedAdvisory] = {}
+        if organization is not None:
             with self._store.view() as view:
-                package = registry.facts(view, *name) or package
-        clean, held_by = lock_findings.clean_version(
-            package,
-            each.version,
-            lambda version: self._verdict(name, version, package, facts.ruled),
-            needed.get(name, {}),
-            locked,
+                now = self._rules.now()
+                accepted = accepted_advisories.in_effect(view, organization, project, now)
+        checked = await turns.read(
+            self._store, releases, lambda view, each: self._check(view, each, facts[each], accepted)
         )
-        return Judged(each, tuple(findings), clean, held_by)
+        fixable = [
+            (index, each, self._rules_for(each.release, known))
+            for index, each in enumerate(checked)
+            if each.findings and (known := facts[each.release]).package is not None
+        ]
 
-    def _missing(self, each: Locked, facts: Facts | None) -> Finding:
-        kept = self._mirror.copies.removed if self._mirror and each.organization == PUBLIC else ()
-        if f"tarballs/{each.name}-{each.version}.tar" in kept:
-            return Finding("removed", "high", "upstream", "the upstream took it away")
-        text = "this hub knows no such package" if facts is None else "there is no such release"
+        def suggest_updates() -> None:
+            locked = {(each.organization, each.name): each.version for each in releases}
+            needed = _requirements(facts)
+            for index, each, rules in fixable:
+                known = facts[each.release]
+                checked[index] = self._with_update(each, known, rules, needed, locked, accepted)
+
+        if fixable:  # a package can have thousands of versions to consider
+            await asyncio.to_thread(suggest_updates)
+        return checked
+
+    def _check(
+        self,
+        view: View,
+        locked: Locked,
+        facts: RegistryFacts,
+        accepted: Mapping[str, AcceptedAdvisory],
+    ) -> CheckedRelease:
+        not_checked = facts.not_checked
+        if not_checked == OTHER_REPOSITORY:
+            return CheckedRelease(locked, not_checked=not_checked)
+        rules = self._rules_for(locked, facts)
+        verdict = rules.judge(locked.name, locked.version, facts.package, self._rules.now())
+        blocked_by = verdict.rule.kind if verdict.refused and verdict.rule else None
+        if facts.package is not None and facts.release is not None:
+            found = lock_findings.of_release(locked, facts.package, facts.release)
+            if blocked_by == license_rules.KIND and facts.package.licenses is None:
+                not_checked = OUTAGE
+            elif verdict.refused:
+                found.append(lock_findings.of_verdict(verdict))
+        else:
+            found = _stored_advisories(view, locked)
+            if blocked_by == "deny":
+                found.append(lock_findings.of_verdict(verdict))
+        if (absent := self._absence(view, locked, facts)) is not None:
+            found.append(absent)
+        found.sort(key=lambda each: -lock_findings.rank(each.severity))
+        pairs = [(each, lock_findings.acceptance_of(each, accepted)) for each in found]
+        return CheckedRelease(
+            locked,
+            findings=tuple(each for each, row in pairs if row is None),
+            accepted=tuple((each, row) for each, row in pairs if row is not None),
+            not_checked=not_checked,
+            stale=facts.stale and not_checked is None,
+        )
+
+    def _absence(self, view: View, locked: Locked, facts: RegistryFacts) -> Finding | None:
+        """The finding for a release that was removed or never existed."""
+        if facts.release is not None and not lock_findings.checksum_differs(locked, facts.release):
+            return None
+        key = (locked.organization, locked.name)
+        if view.get(Removed, *key, locked.version) or view.get(Removed, *key, ""):
+            return Finding("removed", "high", "administrator", "removed by an administrator")
+        removed = self._mirror.copies.removed if self._mirror and key[0] == PUBLIC else ()
+        if f"tarballs/{locked.name}-{locked.version}.tar" in removed:
+            return Finding("removed", "high", "upstream", "removed from the upstream")
+        if facts.release is not None or facts.not_checked:
+            return None
+        text = "there is no such release" if facts.package else "this hub knows no such package"
         return Finding("unknown", "medium", "missing", text)
 
-    def _verdict(self, name: Name, version: str, package: RegistryPackage, ruled: bool) -> Verdict:
-        if not ruled:
-            return FREE
-        return self._rules.of(name[0]).judge(name[1], version, package, self._rules.now())
+    def _rules_for(self, locked: Locked, facts: RegistryFacts) -> RuleSet:
+        """The rules of the public repository apply only to upstream releases."""
+        if facts.own and locked.organization == PUBLIC:
+            return NO_RULES
+        return self._rules.of(locked.organization)
 
-    async def _all_facts(self, places: Sequence[Place]) -> dict[Place, Facts | HubError]:
-        """What is known of each release; without packages that nobody knows."""
-        found = {place: self._known[place] for place in places if place in self._known}
-        room = asyncio.Semaphore(AT_ONCE)
+    def _with_update(
+        self,
+        checked: CheckedRelease,
+        facts: RegistryFacts,
+        rules: RuleSet,
+        needed: Mapping[PackageKey, Mapping[str, Sequence[str]]],
+        locked: Mapping[PackageKey, str],
+        accepted: Mapping[str, AcceptedAdvisory],
+    ) -> CheckedRelease:
+        key, package = (checked.release.organization, checked.release.name), facts.package
+        if facts.own:
+            with self._store.view() as view:
+                package = registry.facts(view, *key)
+        if package is None:
+            return checked
+        whole, now = replace(package, repository=key[0]), self._rules.now()
 
-        async def ask(place: Place) -> None:
-            async with room:
-                try:
-                    found[place] = await self._of_upstream(*place)
-                except NotFound:
-                    found[place] = None
-                except HubError as error:
-                    found[place] = error
+        def is_blocked(release: RegistryRelease) -> bool:
+            alone = replace(whole, releases=(release,))  # rules search the list linearly
+            return rules.judge(key[1], release.version, alone, now).refused
 
-        elsewhere = []
-        for n, place in enumerate(places, 1):
-            if place not in found:
-                if (ours := self._own(*place)) is not None:
-                    found[place] = ours
-                else:
-                    elsewhere.append(place)
-            if n % TURN == 0:
+        clean, held_by = lock_findings.clean_version(
+            whole, checked.release.version, is_blocked, needed.get(key, {}), locked, accepted
+        )
+        return replace(checked, clean=clean, held_by=held_by)
+
+    async def load(
+        self, releases: Sequence[Locked], may_see: Callable[[str], bool]
+    ) -> dict[Locked, RegistryFacts]:
+        """Load the registry data of each release.
+
+        An organization that the caller may not see looks exactly like a third-party repository.
+        """
+        found: dict[Locked, RegistryFacts] = {}
+        remote: list[Locked] = []
+
+        def load_local(each: Locked) -> None:
+            if not may_see(each.organization):
+                found[each] = RegistryFacts(not_checked=OTHER_REPOSITORY)
+            elif (facts := self._cached.get(each) or self._local(each)) is not None:
+                found[each] = self._remember(each, facts)
+            else:
+                found[each] = RegistryFacts(not_checked=OUTAGE)  # until the upstream responds
+                remote.append(each)
+
+        async def load_remote(mirror: Mirror, pending: Iterator[Locked]) -> None:
+            for each in pending:
+                with suppress(HubError, TimeoutError):
+                    found[each] = self._remember(each, await self._upstream(mirror, each))
                 await asyncio.sleep(0)
-        for start in range(0, len(elsewhere), TURN):
-            await asyncio.gather(*map(ask, elsewhere[start : start + TURN]))
-        self._known |= found
-        while len(self._known) > KNOWN_MAX:
-            del self._known[next(iter(self._known))]
-        return {place: value for place, value in found.items() if value is not None}
 
-    def _own(self, repository: str, name: str, version: str) -> Facts | None:
-        """What is known of a release that is published here; None where the upstream has the package."""
-        preferred = self._mirror.preferred if self._mirror is not None else frozenset[str]()
-        if repository == PUBLIC and name in preferred:
+        await turns.gather(map(load_local, releases))
+        if remote and self._mirror is not None:
+            # Cached entries first, so that a hanging upstream cannot use up their time.
+            copies = self._mirror.copies
+            cold = await turns.gather(copies.get(f"packages/{one.name}") is None for one in remote)
+            pending = (remote[i] for i in sorted(range(len(remote)), key=cold.__getitem__))
+            with suppress(TimeoutError):
+                async with asyncio.timeout(UPSTREAM_DEADLINE_S):
+                    await asyncio.gather(
+                        *(load_remote(self._mirror, pending) for _ in range(CONCURRENCY))
+                    )
+        return found
+
+    def _remember(self, locked: Locked, facts: RegistryFacts) -> RegistryFacts:
+        if len(self._cached) < CACHED_MAX:
+            self._cached[locked] = facts
+        return facts
+
+    def _local(self, locked: Locked) -> RegistryFacts | None:
+        """The facts from this hub's tables, or None if the upstream must be queried."""
+        repository, name = locked.organization, locked.name
+        if repository == PUBLIC and self._mirror is not None and name in self._mirror.preferred:
             return None
         with self._store.view() as view:
-            package = registry.facts(view, repository, name, version)
-            if package is None and view.get(Package, repository, name) is None:
-                return None
-        release = package.releases[0] if package is not None else None
-        package = package or RegistryPackage(name=name, repository=repository)
-        return Facts(package, release, ruled=repository != PUBLIC, whole=False)
+            if (package := registry.facts(view, repository, name, locked.version)) is not None:
+                return RegistryFacts(package, package.releases[0], own=True)
+            if view.get(Package, repository, name) is not None:
+                return RegistryFacts(RegistryPackage(name, repository), own=True)
+        if repository != PUBLIC:
+            return RegistryFacts(own=True)
+        return RegistryFacts(not_checked=NO_UPSTREAM) if self._mirror is None else None
 
-    async def _of_upstream(self, repository: str, name: str, version: str) -> Facts:
-        """Raises NotFound, and what the mirror raises while the upstream is away."""
-        if repository != PUBLIC or self._mirror is None:
-            raise NotFound
-        package = (await self._mirror.package(name))[1]
+    async def _upstream(self, mirror: Mirror, locked: Locked) -> RegistryFacts:
+        """Raises the mirror's errors while the upstream is unavailable."""
+        try:
+            copy, package = await mirror.package(locked.name)
+            release = _find(package, locked.version)
+            contradicts = release is None or lock_findings.checksum_differs(locked, release)
+            # Downloads may use an expired entry while it is refreshed. A gate would miss advisories.
+            if contradicts or copy.state == "stale":
+                since = mirror.now() - REFRESH_AFTER
+                copy, package = await mirror.package(locked.name, newer_than=since)
+        except NotFound:
+            return RegistryFacts()
         if self._rules.of(PUBLIC).asks_for_licenses:
-            package = await self._mirror.with_licenses(package)
+            with suppress(HubError):
+                package = await mirror.with_licenses(package)
         with self._store.view() as view:
             package = advisories.beside_theirs(view, package)
-        release = next((each for each in package.releases if each.version == version), None)
-        return Facts(package, release, ruled=True, whole=True)
+        release = _find(package, locked.version)
+        not_checked = OUTAGE if release is None and copy.failed else None
+        return RegistryFacts(package, release, not_checked=not_checked, stale=copy.failed)
 
 
-def _place(each: Locked) -> Place:
-    return each.organization, each.name, each.version
+def _find(package: RegistryPackage, version: str) -> RegistryRelease | None:
+    return next((each for each in package.releases if each.version == version), None)
 
 
-def _needed(
-    releases: Sequence[Locked], facts: Mapping[Place, Facts | HubError]
-) -> dict[Name, dict[str, str]]:
-    """The requirements that locked releases have on others, by who has them."""
-    needed: dict[Name, dict[str, str]] = {}
-    for each in releases:
-        known = facts.get(_place(each))
-        release = known.release if isinstance(known, Facts) else None
-        for dependency in release.dependencies if release is not None else ():
-            on = (dependency.repository or each.organization, dependency.package)
-            who = f"{each.name} {each.version} ({dependency.requirement})"
-            needed.setdefault(on, {})[who] = dependency.requirement
+def _stored_advisories(view: View, locked: Locked) -> list[Finding]:
+    key = (locked.organization, locked.name.lower())
+    rows = advisories.of_package(view, *key)
+    return lock_findings.of_advisories(
+        [advisories.entry(row) for row in rows if advisories.may_affect(row, *key, locked.version)]
+    )
+
+
+def _requirements(facts: Mapping[Locked, RegistryFacts]) -> dict[PackageKey, dict[str, list[str]]]:
+    """For each package, the requirements on it and the locked releases that have them."""
+    needed: dict[PackageKey, dict[str, list[str]]] = {}
+    for each, known in facts.items():
+        for dependency in known.release.dependencies if known.release is not None else ():
+            key = (dependency.repository or each.organization, dependency.package)
+            dependents = needed.setdefault(key, {}).setdefault(dependency.requirement, [])
+            dependents.append(f"{each.name} {each.version}")
     return needed

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import re
+
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import permissions, projects
+from hexhub.domain import accepted_advisories, permissions, projects
+from hexhub.errors import BadRequest
 from hexhub.http import responses
 from hexhub.http.call import Call
-from hexhub.http.routes import Routes
+from hexhub.http.routes import Access, Routes
 from hexhub.schema import PUBLIC, ProjectLock
-from hexhub.sites.api import access
+from hexhub.sites.api import access, gate
 from hexhub.sites.api.pipeline import api
 from hexhub.sites.shared import bills, lock_reports, project_locks, project_values
 
@@ -17,6 +20,11 @@ routes = Routes(api)
 
 PATH = "/orgs/{organization}/projects"
 LOCK = PATH + "/{project}/lock"
+ACCEPTED = "/orgs/{organization}/accepted-advisories"
+ACCEPTED_FOR_PROJECT = PATH + "/{project}/accepted-advisories"
+SCOPE = re.compile(r"[a-z0-9_-]{1,128}(?:/[a-z0-9._-]{1,128})?")
+ACCEPTER = Access("members of the organization who may write", credentials=True, permission="write")
+"""Excludes project keys: a build must not be able to waive its own gate."""
 
 
 def _asked(call: Call) -> tuple[str, str, str | None]:
@@ -55,7 +63,7 @@ async def index(call: Call) -> StreamResponse:
 async def show(call: Call) -> StreamResponse:
     """A project with what is wrong in the lock file of a branch."""
     lock = _lock(call)
-    report = await project_locks.kept(call, lock)
+    report = await project_locks.recheck(call, lock)
     return await responses.long_resource(
         call, await project_values.detailed(call.hub, lock, report)
     )
@@ -71,14 +79,15 @@ async def remove(call: Call) -> StreamResponse:
 
 @routes.put(LOCK, allow=access.PROJECT_WRITER)
 async def put_lock(call: Call) -> StreamResponse:
-    """Keep the lock file in the body, and say what is wrong with it."""
+    """Store the lock file in the body and return its findings."""
     _require(call, "write")
-    lock_reports.wanted(call)
+    options = gate.parse_options(call)
     organization, project, ref = _asked(call)
-    lock, report = await project_locks.keep(
-        call, organization, project, ref or projects.ref_name(None)
+    data = await project_locks.receive(call)
+    lock, report = await project_locks.upload(
+        call, data, options.path, organization, project, ref or projects.ref_name(None)
     )
-    return await lock_reports.answer(call, report, project_values.named(call.hub, lock))
+    return await gate.respond(call, options, report, project_values.named(call.hub, lock))
 
 
 @routes.get(LOCK, allow=access.PROJECT_READER)
@@ -99,6 +108,59 @@ async def sbom(call: Call) -> StreamResponse:
 
 @routes.post("/check", allow=access.READER)
 async def check(call: Call) -> StreamResponse:
-    """Say what is wrong with the lock file in the body; nothing is kept."""
-    lock_reports.wanted(call)
-    return await lock_reports.answer(call, await project_locks.checked(call))
+    """Check the lock file in the body without storing it.
+
+    `project` is `ORGANIZATION/PROJECT` or `ORGANIZATION`, whose accepted advisories apply.
+    """
+    options = gate.parse_options(call)
+    organization, project = None, ""
+    if scope := call.query.get("project"):
+        if not SCOPE.fullmatch(scope.lower()):
+            raise BadRequest("project must be ORGANIZATION/PROJECT or ORGANIZATION.")
+        organization, _, project = scope.lower().partition("/")
+        permissions.require_credentials(call.actor)
+        with call.hub.store.view() as view:
+            permissions.require_access(view, call.actor, organization)
+    data = await project_locks.receive(call)
+    report = await project_locks.check(call, data, options.path, organization, project)
+    return await gate.respond(call, options, report)
+
+
+@routes.get(ACCEPTED, allow=access.PROJECT_READER)
+async def list_accepted(call: Call) -> StreamResponse:
+    """The accepted advisories of the organization and its projects."""
+    _require(call)
+    with call.hub.store.view() as view:
+        rows = accepted_advisories.of_organization(view, call.path["organization"])
+    return responses.resource(call, [lock_reports.acceptance_json(row, call.now) for row in rows])
+
+
+def _authorize_acceptance(call: Call) -> tuple[str, str, str]:
+    """Return organization, project and advisory, if the caller may change that acceptance."""
+    project = call.path.get("project", "")
+    _require(call, accepted_advisories.required_role(project))
+    return call.path["organization"], project, call.path["advisory"]
+
+
+@routes.put(ACCEPTED + "/{advisory}", allow=access.ORGANIZATION_ADMIN)
+@routes.put(ACCEPTED_FOR_PROJECT + "/{advisory}", allow=ACCEPTER)
+async def accept(call: Call) -> StreamResponse:
+    """Accept an advisory, with a `reason`, until `expires_on`."""
+    row = await call.hub.store.transact(
+        accepted_advisories.accept,
+        call.origin,
+        *_authorize_acceptance(call),
+        call.body.get("reason"),
+        call.body.get("expires_on"),
+        call.now,
+    )
+    return responses.resource(call, lock_reports.acceptance_json(row, call.now))
+
+
+@routes.delete(ACCEPTED + "/{advisory}", allow=access.ORGANIZATION_ADMIN)
+@routes.delete(ACCEPTED_FOR_PROJECT + "/{advisory}", allow=ACCEPTER)
+async def revoke(call: Call) -> StreamResponse:
+    """Revoke an acceptance."""
+    key = _authorize_acceptance(call)
+    await call.hub.store.revoke(accepted_advisories.revoke, call.origin, *key, call.now)
+    return responses.empty()

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from hexhub.domain import advisories, owners, packages, permissions, projects
 from hexhub.domain.release_rules import Verdict
-from hexhub.errors import Malformed, NotFound
+from hexhub.errors import BadRequest, TooLarge, Malformed, NotFound
 from hexhub.formats import lockfile
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Advisory, Release
@@ -182,12 +182,8 @@ async def changes(call: Call, given: Mapping[str, str]) -> str:
 
 async def check_lock(call: Call, given: Mapping[str, str]) -> str:
     """What is wrong with the releases in a lock file."""
-    text = given["lock"]
     try:
-        kind, lock = lockfile.kind(text), lockfile.parse("", text)
-        projects.check(lock)
-    except Malformed as error:
+        report = await project_locks.check(call, given["lock"].encode())
+    except (BadRequest, TooLarge) as error:
         raise NotFound(str(error)) from None
-    lock = project_locks.placed(call, kind, lock)
-    judged = await call.hub.lock_check.judge(lock.releases, project_locks.sight(call))
-    return lock_reports.as_text(lock_reports.Report(kind, text, judged, lock.other))
+    return await asyncio.to_thread(lock_reports.as_text, report)

@@ -6,12 +6,13 @@ import asyncio
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import advisories, audit
+from hexhub.domain import accepted_advisories, advisories, audit, organizations
 from hexhub.errors import Invalid, Malformed
 from hexhub.formats import osv
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.shared.lock_reports import acceptance_json
 
 routes = Routes(control)
 
@@ -46,3 +47,36 @@ async def index(call: Call) -> StreamResponse:
                 for row in advisories.everything(view)
             ]
         )
+
+
+@routes.get("/accepted-advisories/{organization}", allow=OPERATOR)
+async def list_accepted(call: Call) -> StreamResponse:
+    """The accepted advisories of an organization, or those that apply to its `project`."""
+    project = call.query.get("project")
+    with call.hub.store.view() as view:
+        name = organizations.find(view, call.path["organization"]).name
+        rows = accepted_advisories.of_organization(view, name)
+    chosen = [row for row in rows if not project or row.project in ("", project)]
+    return answer([acceptance_json(row, call.now) for row in chosen])
+
+
+def _acceptance_key(call: Call) -> tuple[str, str, str]:
+    return call.path["organization"], call.query.get("project", ""), call.path["advisory"]
+
+
+@routes.put("/accepted-advisories/{organization}/{advisory}", allow=OPERATOR)
+async def accept(call: Call) -> StreamResponse:
+    """Accept an advisory."""
+    terms = (call.body.get("reason"), call.body.get("expires_on"))
+    row = await call.hub.store.transact(
+        accepted_advisories.accept, audit.OPERATOR, *_acceptance_key(call), *terms, call.now
+    )
+    return answer(acceptance_json(row, call.now))
+
+
+@routes.delete("/accepted-advisories/{organization}/{advisory}", allow=OPERATOR)
+async def revoke(call: Call) -> StreamResponse:
+    """Revoke an acceptance."""
+    key = _acceptance_key(call)
+    await call.hub.store.revoke(accepted_advisories.revoke, audit.OPERATOR, *key, call.now)
+    return answer({"revoked": call.path["advisory"]})

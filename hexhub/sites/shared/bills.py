@@ -3,23 +3,34 @@
 from __future__ import annotations
 
 import asyncio
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import replace
+from urllib.parse import quote, unquote, urlsplit
 
 from aiohttp.web import Response
 
-from hexhub.domain import provenance
+from cluster import View
+from hexhub.derived import turns
+from hexhub.domain import lock_findings, provenance
 from hexhub.errors import HubError, Invalid
 from hexhub.formats import bill_of_materials
 from hexhub.formats.bill_of_materials import CYCLONEDX_VERSIONS, Bill, Component
-from hexhub.formats.lockfile import Locked
+from hexhub.formats.lockfile import External, Locked
 from hexhub.http.call import Call
 from hexhub.hub import Hub
-from hexhub.schema import PUBLIC, Package, ProjectLock, Release
+from hexhub.repositories import release_licenses
+from hexhub.repositories.lock_check import RegistryFacts
+from hexhub.schema import PUBLIC, ProjectLock, Release
 from hexhub.sites.shared import project_locks
 
 FORMATS = ("cyclonedx", "spdx")
-AT_ONCE = 16
-"""Packages whose licence the upstream is asked for together."""
-TURN = 4 * AT_ONCE
+CONCURRENCY = 8
+LICENSES_DEADLINE_S = 15.0
+"""Licenses that take longer to read are reported as unknown."""
+URL_LENGTH_MAX = 2_000
+SCP_URL = re.compile(r"(?:[^@/]++@)?([\w.-]++):(?!//)/?(.+)")
 UPSTREAM = "https://repo.hex.pm"
 
 
@@ -46,16 +57,26 @@ async def answer(call: Call, lock: ProjectLock) -> Response:
 
 
 async def _bill(call: Call, lock: ProjectLock) -> Bill:
-    releases = list(dict.fromkeys(await project_locks.releases_of(call.hub, lock)))
-    room, may_see = asyncio.Semaphore(AT_ONCE), project_locks.sight(call)
+    hub = call.hub
+    loaded = await project_locks.load(hub, lock)
+    facts = await hub.lock_check.load(loaded.releases, project_locks.visibility(call))
+    components = await turns.read(
+        hub.store, loaded.releases, lambda view, each: _component(hub, view, each, facts[each])
+    )
 
-    async def one(each: Locked) -> Component:
-        async with room:
-            return await _component(call.hub, each, may_see(each.organization))
+    async def add_licenses(pending: Iterator[tuple[int, Locked]]) -> None:
+        for index, each in pending:
+            with suppress(HubError, OSError):
+                if licenses := await _licenses(hub, each, facts[each]):
+                    components[index] = replace(components[index], licenses=licenses)
+            await asyncio.sleep(0)
 
-    components: list[Component] = []
-    for start in range(0, len(releases), TURN):  # other requests are answered between two
-        components += await asyncio.gather(*map(one, releases[start : start + TURN]))
+    # Own releases first: they do not depend on the upstream.
+    pending = iter(sorted(enumerate(loaded.releases), key=lambda pair: not facts[pair[1]].own))
+    with suppress(TimeoutError):
+        async with asyncio.timeout(LICENSES_DEADLINE_S):
+            await asyncio.gather(*(add_licenses(pending) for _ in range(CONCURRENCY)))
+    components += await turns.gather(map(_external_component, loaded.external))
     return Bill(
         organization=lock.organization,
         name=lock.project,
@@ -67,43 +88,70 @@ async def _bill(call: Call, lock: ProjectLock) -> Bill:
     )
 
 
-async def _component(hub: Hub, each: Locked, seen: bool) -> Component:
-    """A release with what is known of it here; of the upstream's it is the licence."""
-    repository, key = each.organization, (each.organization, each.name)
-    with hub.store.view() as view:
-        package = view.get(Package, *key) if seen else None
-        release = view.get(Release, *key, each.version) if seen else None
-    preferred = hub.mirror.preferred if hub.mirror is not None else frozenset[str]()
-    ours = package is not None and (repository != PUBLIC or each.name not in preferred)
-    below = "" if repository == PUBLIC else f"/repos/{repository}"
-    if ours or repository != PUBLIC:
-        url = f"{hub.url}{below or '/repo'}/tarballs/{each.name}-{each.version}.tar"
-        licenses = package.meta.licenses if package is not None else ()
-    else:
-        url = f"{UPSTREAM}/tarballs/{each.name}-{each.version}.tar"
-        licenses = await _licenses(hub, each.name)
-    made = release.provenance if release is not None and ours else None
-    checksum = release.outer_checksum.hex() if release is not None and ours else each.checksum
-    return Component(
-        repository=repository,
-        name=each.name,
-        version=each.version,
-        checksum=checksum,
-        hub=hub.url if ours or repository != PUBLIC else None,
-        url=url,
-        licenses=licenses,
-        source=provenance.repository_url(made) if made else None,
-        commit=made.commit if made else None,
-        needs=each.requires or (),
+def _component(hub: Hub, view: View, each: Locked, facts: RegistryFacts) -> Component:
+    """Describe a release. Registry facts are used only if the locked checksum agrees with them."""
+    repository, release = each.organization, facts.release
+    component = Component(
+        repository, each.name, each.version, each.checksum, needs=each.requires, direct=each.direct,
+        hub=hub.url if facts.own else None,
+    )
+    if release is None or lock_findings.checksum_differs(each, release):
+        return component
+    below = "/repo" if repository == PUBLIC else f"/repos/{repository}"
+    base = hub.url + below if facts.own else UPSTREAM
+    row = view.get(Release, repository, each.name, each.version) if facts.own else None
+    built = row.provenance if row is not None else None
+    needs = tuple(one.package for one in release.dependencies)
+    return replace(
+        component,
+        checksum=release.outer_checksum.hex() if release.outer_checksum else each.checksum,
+        url=f"{base}/tarballs/{each.name}-{each.version}.tar",
+        source=provenance.repository_url(built) if built else None,
+        commit=built.commit if built else None,
+        needs=needs if each.requires is None else each.requires,
     )
 
 
-async def _licenses(hub: Hub, name: str) -> tuple[str, ...]:
-    """The licences of a package of the upstream, where somebody can say."""
+async def _licenses(hub: Hub, each: Locked, facts: RegistryFacts) -> tuple[str, ...]:
+    package, release = facts.package, facts.release
+    if package is None or release is None or lock_findings.checksum_differs(each, release):
+        return ()
+    if facts.own and release.outer_checksum:
+        return await release_licenses.of_tarball(hub.storage, release.outer_checksum)
     if hub.mirror is None:
         return ()
+    return await release_licenses.of_upstream(hub.mirror, package, each.version)
+
+
+def _external_component(each: External) -> Component:
+    source = _public_url(each.url or "")
+    revision = f"@{quote(each.commit, safe='')}" if each.commit else ""
+    prefix = "" if source and source.startswith("git:") else "git+"
+    return Component(
+        repository=None,
+        name=each.name,
+        version=each.version or each.commit or "",
+        url=f"{prefix}{source}{revision}" if source else None,
+        source=source,
+        commit=each.commit,
+        needs=each.requires,
+        direct=each.direct,
+    )
+
+
+def _public_url(remote: str) -> str | None:
+    """A Git remote as a URL without credentials, because SBOMs are passed on to other parties."""
+    if len(remote) > URL_LENGTH_MAX:
+        return None
+    if match := SCP_URL.fullmatch(remote):
+        remote = f"ssh://{match[1]}/{match[2]}"
     try:
-        package = (await hub.mirror.package(name))[1]
-        return (await hub.mirror.with_licenses(package)).licenses or ()
-    except HubError:
-        return ()
+        url = urlsplit(remote)
+        port = f":{url.port}" if url.port else ""
+    except ValueError:
+        return None
+    if url.scheme not in ("http", "https", "ssh", "git") or "@" in url.path:
+        return None
+    if not url.hostname or not re.fullmatch(r"[a-z0-9._-]+", url.hostname):
+        return None
+    return f"{url.scheme}://{url.hostname}{port}{quote(unquote(url.path))}"

@@ -1,199 +1,205 @@
-"""What is wrong with a lock file, for programs, people and code scanning."""
+"""The result of a lock file check, as JSON and as text."""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from datetime import datetime
+from functools import cached_property
 from typing import Any
 
-import msgspec
-from aiohttp.web import Response
-
 from hexhub.derived import turns
-from hexhub.domain import lock_findings
-from hexhub.domain.lock_findings import Finding, Judged
-from hexhub.errors import Invalid
-from hexhub.formats.control_characters import for_terminal, without_controls
-from hexhub.http import responses
-from hexhub.http.call import Call
-from hexhub.schema import PUBLIC
+from hexhub.domain import accepted_advisories, lock_findings
+from hexhub.domain.lock_findings import (
+    NO_UPSTREAM,
+    OTHER_REPOSITORY,
+    OUTAGE,
+    CheckedRelease,
+    Finding,
+)
+from hexhub.formats.control_characters import for_terminal
+from hexhub.formats.lockfile import External
+from hexhub.schema import PUBLIC, AcceptedAdvisory
 
-FORMATS = ("json", "text", "sarif")
-SECURITY_SEVERITY = {"critical": "9.5", "high": "8.0", "medium": "5.5", "low": "2.0"}
-"""As code scanning reads it: the middle of each level of CVSS."""
+NOT_CHECKED = {
+    OUTAGE: "the upstream is unavailable",
+    NO_UPSTREAM: "this hub has no upstream",
+    OTHER_REPOSITORY: "third-party repository, or no permission to read it",
+}
+SUMMARY_MAX = 5
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Report:
-    """`file` is the kind of the lock file, `other` what is not of a registry and was not judged."""
+    """`file` is the kind of lock file."""
 
     file: str
-    text: str
-    judged: Sequence[Judged]
-    other: Sequence[str]
+    releases: Sequence[CheckedRelease]
+    external: Sequence[External]
 
-    @property
-    def found(self) -> list[Judged]:
-        """Releases with findings, the worst first."""
-        named = [each for each in self.judged if each.findings]
+    @cached_property
+    def found(self) -> list[CheckedRelease]:
+        """Releases with findings, the most severe first."""
+        named = [each for each in self.releases if each.findings]
         return sorted(named, key=lambda each: -lock_findings.rank(each.worst))
 
-    def fails(self, level: str | None) -> bool:
-        """Whether something is at least as bad as this."""
-        worst = lock_findings.worst(self.judged)
-        return level is not None and lock_findings.rank(worst) >= lock_findings.rank(level)
+    @cached_property
+    def unavailable(self) -> int:
+        """How many releases an upstream outage left unchecked."""
+        return sum(each.not_checked == OUTAGE for each in self.releases)
+
+    @property
+    def worst(self) -> str | None:
+        return self.found[0].worst if self.found else None
+
+    def outcome(self, threshold: str | None = None) -> str:
+        """`failed`, `incomplete` or `passed`. Without a threshold every finding counts."""
+        if self.found and lock_findings.rank(self.worst) >= lock_findings.rank(threshold):
+            return "failed"
+        return "incomplete" if self.unavailable else "passed"
+
+    def not_checked(self) -> Iterator[str]:
+        """The dependencies that were not checked, as `name (reason)`."""
+        yield from map(str, self.external)
+        for each in self.releases:
+            if each.not_checked:
+                yield f"{name(each)} ({NOT_CHECKED[each.not_checked]})"
 
 
-def wanted(call: Call) -> tuple[str, str | None]:
-    """The format of the answer, and from which severity on it is an error. Raises Invalid."""
-    format, fail = call.query.get("format") or "json", call.query.get("fail") or None
-    if format not in FORMATS:
-        raise Invalid({"format": f"must be one of {', '.join(FORMATS)}"})
-    if fail is not None and fail not in lock_findings.LEVELS:
-        raise Invalid({"fail": f"must be one of {', '.join(lock_findings.LEVELS)}"})
-    return format, fail
-
-
-async def answer(call: Call, report: Report, more: dict[str, Any] | None = None) -> Response:
-    """The report as it was asked for: 422 where it has what the caller does not accept."""
-    format, fail = wanted(call)
-    status = 422 if report.fails(fail) else 200
-    if format == "json":
-        value = (more or {}) | await as_json(report)
-        if status == 422:
-            value |= {"status": status, "message": _summary(report)}
-        return await responses.long_resource(call, value, status=status)
-    text = as_text(report) if format == "text" else as_sarif(report, call.hub.url)
-    kind = "text/plain" if format == "text" else "application/sarif+json"
-    headers = {"Cache-Control": "private, max-age=0"}
-    return Response(status=status, text=text, content_type=kind, charset="utf-8", headers=headers)
-
-
-async def as_json(report: Report) -> dict[str, Any]:
-    """For programs."""
+async def as_json(report: Report, threshold: str | None = None) -> dict[str, Any]:
+    """The report for the API."""
     return {
         "file": report.file,
-        "packages": len(report.judged),
-        "worst": lock_findings.worst(report.judged),
-        "findings": await turns.gather(map(release, report.found)),
-        "not_judged": list(report.other),
+        "outcome": report.outcome(threshold),
+        "packages": len(report.releases),
+        "worst": report.worst,
+        "findings": await turns.gather(map(_release_json, report.found)),
+        "accepted": await turns.gather(
+            _identity(each)
+            | _finding_json(one)
+            | {"reason": row.reason, "expires_on": row.expires_on}
+            for each in report.releases
+            for one, row in each.accepted
+        ),
+        "not_checked": await turns.gather(_not_checked_json(report)),
+        "not_judged": await turns.gather(report.not_checked()),
+        "stale": [name(each) for each in report.releases if each.stale],
     }
 
 
-def release(each: Judged) -> dict[str, Any]:
-    """A release with what is wrong with it."""
+def acceptance_json(row: AcceptedAdvisory, now: datetime) -> dict[str, Any]:
+    """An acceptance for the API, the CLI and the pages."""
     return {
-        "repository": each.release.organization,
-        "package": each.release.name,
-        "version": each.release.version,
+        "organization": row.organization,
+        "project": row.project or None,
+        "advisory": row.advisory,
+        "reason": row.reason,
+        "expires_on": row.expires_on,
+        "expired": accepted_advisories.is_expired(row, now),
+        "accepted_by": row.accepted_by,
+        "accepted_at": row.accepted_at,
+    }
+
+
+def _not_checked_json(report: Report) -> Iterator[dict[str, Any]]:
+    for one in report.external:
+        yield {"repository": None, "package": one.name, "version": one.version, "reason": one.source}
+    for each in report.releases:
+        if each.not_checked:
+            yield _identity(each) | {"reason": each.not_checked}
+
+
+def _identity(each: CheckedRelease) -> dict[str, Any]:
+    release = each.release
+    return {"repository": release.organization, "package": release.name, "version": release.version}
+
+
+def _finding_json(one: Finding) -> dict[str, Any]:
+    return {
+        "kind": one.kind,
+        "severity": one.severity,
+        "id": one.id,
+        "aliases": list(one.aliases),
+        "text": one.text,
+        "url": one.url,
+    }
+
+
+def _release_json(each: CheckedRelease) -> dict[str, Any]:
+    return _identity(each) | {
         "severity": each.worst,
-        "reasons": [
-            {
-                "kind": one.kind,
-                "severity": one.severity,
-                "id": one.id,
-                "text": one.text,
-                "url": one.url,
-            }
-            for one in each.findings
-        ],
+        "reasons": list(map(_finding_json, each.findings)),
         "clean_version": each.clean,
         "held_by": list(each.held_by),
     }
 
 
-def name(each: Judged) -> str:
-    """A release as people write it."""
+def name(each: CheckedRelease) -> str:
+    """A release as `jason 1.4.1` or `acme/core 2.0.0`."""
     of = each.release
     return f"{'' if of.organization == PUBLIC else f'{of.organization}/'}{of.name} {of.version}"
 
 
-def way(each: Judged) -> str:
-    """What to do about it."""
+def remedy(each: CheckedRelease) -> str:
+    """The suggested next step."""
+    if any(one.kind == "checksum" for one in each.findings):
+        return "find out whether the release or the lock file was changed, then lock it again"
     if each.clean:
         return f"update to {each.clean}"
     if each.held_by:
-        return f"a clean version would not fit {', '.join(each.held_by)}"
+        return f"a clean version conflicts with {', '.join(each.held_by)}"
     return "no clean version is known"
 
 
-def reason(one: Finding) -> str:
+def describe(one: Finding) -> str:
     """A finding in one line."""
     return f"{one.id}: {one.text}" if one.kind == "advisory" else one.text
 
 
-def _summary(report: Report) -> str:
-    found = report.found
-    named = "; ".join(f"{name(each)} ({each.worst}): {way(each)}" for each in found[:5])
-    return named + (f"; and {len(found) - 5} more" if len(found) > 5 else "")
+def failure_message(report: Report) -> str:
+    """The most severe findings in one line."""
+    first, more = report.found[:SUMMARY_MAX], len(report.found) - SUMMARY_MAX
+    named = "; ".join(f"{name(each)} ({each.worst}): {remedy(each)}" for each in first)
+    return named + (f"; and {more} more" if more > 0 else "")
+
+
+def incomplete_message(report: Report) -> str:
+    """Why the check is incomplete."""
+    return (
+        f"The check is incomplete: {report.unavailable} of {len(report.releases)} releases were "
+        "not checked because the upstream is unavailable."
+    )
 
 
 def as_text(report: Report) -> str:
-    """For a terminal or the log of a build."""
-    found, count = report.found, len(report.judged)
-    lines = [
-        f"{len(found)} of {count} releases in {report.file} have findings"
-        if found
-        else f"{count} releases in {report.file}, nothing found"
-    ]
+    """The report for a terminal or a CI log."""
+    found, count = report.found, len(report.releases)
+    skipped = sum(bool(each.not_checked) for each in report.releases)
+    lines = [incomplete_message(report)] if report.unavailable else []
+    if found:
+        lines.append(f"{len(found)} of {count} releases in {report.file} have findings")
+    elif skipped:
+        lines.append(f"{count - skipped} of {count} releases in {report.file} checked, no findings")
+    else:
+        lines.append(f"{count} releases in {report.file}, nothing found")
     for each in found:
-        lines += ["", f"{each.worst}: {for_terminal(name(each))}"]
+        lines += ["", f"{each.worst}: {name(each)}"]
         for one in each.findings:
-            lines.append(f"  {for_terminal(reason(one))}")
-            lines += [f"  {for_terminal(one.url)}"] if one.url else []
-        lines.append(f"  -> {for_terminal(way(each))}")
-    if report.other:
-        lines += ["", f"not judged: {for_terminal(', '.join(report.other))}"]
-    return "\n".join(lines) + "\n"
-
-
-def as_sarif(report: Report, hub: str) -> str:
-    """For code scanning (SARIF 2.1.0)."""
-    rules: dict[str, dict[str, Any]] = {}
-    results = []
-    for each in report.found:
-        for one in each.findings:
-            id = f"{one.kind}/{one.id or each.release.name}"
-            rules.setdefault(id, _rule(id, one))
-            text = without_controls(f"{name(each)}: {reason(one)} - {way(each)}")
-            results.append(
-                {
-                    "ruleId": id,
-                    "level": "error" if lock_findings.rank(one.severity) >= 3 else "warning",
-                    "message": {"text": text},
-                    "locations": [_location(report, each.release.name)],
-                    "partialFingerprints": {"release/v1": f"{id} {name(each)}"},
-                }
-            )
-    driver = {"name": "HexHub", "informationUri": hub, "rules": list(rules.values())}
-    value = {
-        "$schema": "https://json.schemastore.org/sarif-2.1.0.json",
-        "version": "2.1.0",
-        "runs": [{"tool": {"driver": driver}, "results": results}],
+            lines.append(f"  {describe(one)}")
+            lines += [f"  aliases: {', '.join(one.aliases)}"] if one.aliases else []
+            lines += [f"  {one.url}"] if one.url else []
+        lines.append(f"  -> {remedy(each)}")
+    sections = {
+        "accepted": [
+            f"{name(each)}: {one.id} ({one.severity}) until {row.expires_on}: {row.reason}"
+            for each in report.releases
+            for one, row in each.accepted
+        ],
+        "not checked": list(report.not_checked()),
+        "checked against cached data, because the upstream is unavailable": [
+            name(each) for each in report.releases if each.stale
+        ],
     }
-    return msgspec.json.encode(value).decode()
-
-
-def _rule(id: str, one: Finding) -> dict[str, Any]:
-    rule: dict[str, Any] = {
-        "id": id,
-        "shortDescription": {"text": without_controls(one.text) or id},
-        "properties": {
-            "security-severity": SECURITY_SEVERITY[one.severity],
-            "tags": ["security"],
-        },
-    }
-    return rule | ({"helpUri": one.url} if one.url else {})
-
-
-def _location(report: Report, package: str) -> dict[str, Any]:
-    """The line that names a package."""
-    named = re.search(rf'["{{ ]{re.escape(package)}\b', report.text)
-    line = report.text.count("\n", 0, named.start() + 1) + 1 if named else 1
-    return {
-        "physicalLocation": {
-            "artifactLocation": {"uri": report.file},
-            "region": {"startLine": line},
-        }
-    }
+    for title, entries in sections.items():
+        lines += ["", f"{title}:", *(f"  {entry}" for entry in entries)] if entries else []
+    return "\n".join(map(for_terminal, lines)) + "\n"

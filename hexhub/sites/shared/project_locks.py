@@ -1,4 +1,4 @@
-"""Lock files as they come in: read, checked, and kept for a project."""
+"""Parses and checks uploaded lock files, and stores them for projects."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 import hashlib
 import secrets
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache
@@ -13,11 +14,13 @@ from pathlib import PurePath
 
 from aiohttp.web import Response
 
+from cluster import View
 from hexhub.derived import table_scans, turns
 from hexhub.domain import lock_repositories, packages, permissions, project_alerts, projects
+from hexhub.domain.lock_findings import OTHER_REPOSITORY
 from hexhub.errors import BadRequest, Malformed, TooLarge, Unavailable
 from hexhub.formats import lockfile
-from hexhub.formats.lockfile import Lock, Locked
+from hexhub.formats.lockfile import External, Lock, Locked
 from hexhub.http import bodies
 from hexhub.http.call import Call
 from hexhub.hub import Hub
@@ -27,67 +30,92 @@ from hexhub.sites.shared.lock_reports import Report
 WHOLE_HUB = "hub"
 """How clients call this hub as a whole (docs/clients.md), unless an organization has the name."""
 SIZE_MAX = 4 * 1024 * 1024
-ON_A_THREAD = 16 * 1024
-"""Larger files are read on a thread."""
+INLINE_SIZE_MAX = 4 * 1024
+SMALL_SIZE_MAX = 256 * 1024
+PENDING_MAX = 16
+TOO_LARGE = f"a lock file has at most {SIZE_MAX // 1024**2} MB"
 
 
-async def receive(call: Call, organization: str | None = None) -> tuple[bytes, str, Lock]:
-    """The lock file in the body, of a project of this organization. Raises BadRequest for anything else,
-    TooLarge.
-    """
-    try:
-        data = await bodies.whole(call, SIZE_MAX)
-    except TooLarge:
-        raise TooLarge(f"a lock file has at most {SIZE_MAX // 1024**2} MB") from None
-    given = PurePath(call.query.get("file") or "").name
-    given = given if given in lockfile.NAMES else ""
-    try:
-        if not data.strip():
-            raise Malformed("the body is empty: send the lock file, as curl -T mix.lock does")
-        lock = await _read_aside(given, data)
-        file = given or lockfile.kind(lockfile.text_of(data))
-    except Malformed as error:
-        raise BadRequest(str(error)) from None
-    with call.hub.store.view() as view:
-        if view.get(Organization, WHOLE_HUB) is None:
-            lock = _of_whole_hub(lock)
-    return data, file, placed(call, file, lock, organization)
+class ParserThread:
+    """Parses one file at a time, which bounds memory and keeps the shared thread pool free."""
+
+    def __init__(self, pending_max: int) -> None:
+        self._thread = ThreadPoolExecutor(1, thread_name_prefix="lock-parser")
+        self._room = pending_max
+
+    async def parse(self, name: str, data: bytes) -> Lock:
+        """Raises Malformed, and Unavailable when the queue is full."""
+        if self._room == 0:
+            raise Unavailable("too many lock files are being checked; retry shortly")
+        self._room -= 1
+        try:
+            return await asyncio.wrap_future(self._thread.submit(_parse_now, name, data))
+        finally:
+            self._room += 1
 
 
-def placed(call: Call, file: str, lock: Lock, organization: str | None = None) -> Lock:
-    """The lock with the repositories that rebar3 leaves out, as far as the caller may see them."""
-    if file != "rebar.lock":
-        return lock
-    with call.hub.store.view() as view:
-        there = dict.fromkeys((organization or PUBLIC, *packages.repositories(view, call.actor)))
-        seen = [
-            name for name in there if name != PUBLIC and permissions.may_see(view, call.actor, name)
-        ]
-        return replace(lock, releases=tuple(lock_repositories.placed(view, lock.releases, seen)))
+# Real lock files are small, and never wait behind huge ones.
+_small_files = ParserThread(PENDING_MAX * SIZE_MAX // SMALL_SIZE_MAX)
+_large_files = ParserThread(PENDING_MAX)
 
 
-async def _read_aside(name: str, data: bytes) -> Lock:
-    if len(data) <= ON_A_THREAD:
-        return _read(name, data)
-    return await asyncio.to_thread(_read, name, data)
-
-
-def _of_whole_hub(lock: Lock) -> Lock:
-    """Packages of the repository `hub` are those of the public one."""
-    found = (
-        replace(each, repository=PUBLIC) if each.repository == WHOLE_HUB else each
-        for each in lock.releases
-    )
-    return replace(lock, releases=tuple(found))
-
-
-def _read(name: str, data: bytes) -> Lock:
+def _parse_now(name: str, data: bytes) -> Lock:
     lock = lockfile.read(name, data)
-    projects.check(lock)
+    projects.validate(lock)
     return lock
 
 
-def sight(call: Call) -> Callable[[str], bool]:
+async def _parse(name: str, data: bytes) -> Lock:
+    if len(data) <= INLINE_SIZE_MAX:
+        return _parse_now(name, data)
+    return await (_small_files if len(data) <= SMALL_SIZE_MAX else _large_files).parse(name, data)
+
+
+async def receive(call: Call) -> bytes:
+    """The lock file in the request body. Raises TooLarge."""
+    try:
+        return await bodies.whole(call, SIZE_MAX)
+    except TooLarge:
+        raise TooLarge(TOO_LARGE) from None
+
+
+async def check(
+    call: Call, data: bytes, path: str = "", organization: str | None = None, project: str = ""
+) -> Report:
+    """Check a lock file without storing it. Raises BadRequest, TooLarge, Unavailable."""
+    if len(data) > SIZE_MAX:
+        raise TooLarge(TOO_LARGE)
+    if not data.strip():
+        raise BadRequest("the body is empty: send the lock file, as curl -T mix.lock does")
+    try:
+        # The name only improves the error for TOML; a file without entries must not pass by name.
+        lock = await _parse(PurePath(path).name if path.endswith(".toml") else "", data)
+    except Malformed as error:
+        raise BadRequest(str(error)) from None
+    releases = await _with_repositories(call, lock, organization)
+    checked = await call.hub.lock_check.check(releases, visibility(call), organization, project)
+    return Report(lock.kind, checked, lock.external)
+
+
+async def _with_repositories(call: Call, lock: Lock, organization: str | None) -> list[Locked]:
+    """The releases, with their repositories as this hub names them."""
+    with call.hub.store.view() as view:
+        alias = WHOLE_HUB if view.get(Organization, WHOLE_HUB) is None else None
+        names = dict.fromkeys((organization or PUBLIC, *packages.repositories(view, call.actor)))
+    if lock.kind == "rebar.lock":
+        visible = [name for name in filter(visibility(call), names) if name != PUBLIC]
+        return await turns.read(
+            call.hub.store,
+            lock.releases,
+            lambda view, each: lock_repositories.infer(view, each, visible),
+        )
+    return await turns.gather(
+        replace(each, repository=PUBLIC) if each.repository == alias else each
+        for each in lock.releases
+    )
+
+
+def visibility(call: Call) -> Callable[[str], bool]:
     """Whether the caller may know of the packages of a repository; looked up once for each."""
 
     @cache
@@ -98,16 +126,12 @@ def sight(call: Call) -> Callable[[str], bool]:
     return may_see
 
 
-async def checked(call: Call) -> Report:
-    """Judge the lock file in the body; nothing is kept."""
-    data, file, lock = await receive(call)
-    judged = await call.hub.lock_check.judge(lock.releases, sight(call))
-    return Report(file, lockfile.text_of(data), judged, lock.other)
-
-
-async def keep(call: Call, organization: str, project: str, ref: str) -> tuple[ProjectLock, Report]:
-    """Judge the lock file in the body, and keep it as that of a branch."""
-    data, file, lock = await receive(call, organization)
+async def upload(
+    call: Call, data: bytes, path: str, organization: str, project: str, ref: str
+) -> tuple[ProjectLock, Report]:
+    """Check a lock file and store it for a branch, whatever the outcome."""
+    report = await check(call, data, path, organization, project)
+    releases = [each.release for each in report.releases]
     hub, checksum = call.hub, hashlib.sha256(data).digest()
     with hub.store.view() as view:
         before = view.get(ProjectLock, organization, project, ref)
@@ -115,42 +139,43 @@ async def keep(call: Call, organization: str, project: str, ref: str) -> tuple[P
     if before is not None:
         with suppress(Unavailable):  # another build sent one at the same moment
             known = await releases_of(hub, before)
-    with hub.store.view() as view:
-        places = {each.organization for each in lock.releases} - {PUBLIC, organization}
-        sees = tuple(sorted(each for each in places if sight(call)(each)))
-    judged = await hub.lock_check.judge(lock.releases, sight(call))
-    report = Report(file, lockfile.text_of(data), judged, lock.other)
-    if before is not None and before.checksum == checksum and before.sees == sees:
-        kept = before
+    visible = {
+        each.release.organization for each in report.releases if each.not_checked != OTHER_REPOSITORY
+    }
+    sees = tuple(sorted(visible - {PUBLIC, organization}))
+    # The same rebar.lock can resolve to other repositories than it did before.
+    moved = [each.organization for each in known or ()] != [each.organization for each in releases]
+    if before is not None and before.checksum == checksum and before.sees == sees and not moved:
+        stored = before
         await hub.store.transact(projects.seen_again, before, call.origin.by, call.now)
     else:
-        kept = ProjectLock(
+        stored = ProjectLock(
             organization=organization,
             project=project,
             ref=ref,
             upload=f"{call.now:%Y%m%d%H%M%S%f}{secrets.token_hex(4)}",
-            file=file,
+            file=report.file,
             checksum=checksum,
             size=len(data),
-            packages=len(lock.releases),
-            other=tuple(each[:200] for each in lock.other[:200]),
-            changes=projects.changes(known, lock.releases) if known is not None else (),
+            packages=len(releases),
+            other=tuple(str(each)[:200] for each in report.external[:200]),
+            changes=await asyncio.to_thread(projects.changes, known, releases) if known is not None else (),
             sees=sees,
             uploaded_by=call.origin.by,
             uploaded_at=call.now,
             changed_at=call.now,
             created_at=before.created_at if before else call.now,
         )
-        *first, last = projects.batches(projects.rows(kept, lock.releases, data))
+        *first, last = await asyncio.to_thread(lambda: list(projects.batches(projects.rows(stored, releases, data))))
         for batch in first:
-            await hub.store.transact(projects.put_part, kept, batch, call.now)
-        await hub.store.transact(projects.complete, call.origin, kept, last, call.now)
+            await hub.store.transact(projects.put_part, stored, batch, call.now)
+        await hub.store.transact(projects.complete, call.origin, stored, last, call.now)
         if before is not None:
             left = projects.leftover(before, call.now)
             while await hub.store.transact(projects.clear, left):
                 pass
-    await hub.store.transact(project_alerts.note, kept, judged, call.now)
-    return kept, report
+    await hub.store.transact(project_alerts.note, stored, report.releases, call.now)
+    return stored, report
 
 
 async def releases_of(hub: Hub, lock: ProjectLock) -> list[Locked]:
@@ -158,19 +183,44 @@ async def releases_of(hub: Hub, lock: ProjectLock) -> list[Locked]:
     place = (lock.organization, lock.project)
     rows = await table_scans.listed(hub.store, ProjectRelease, *place, lock.upload)
     with hub.store.view() as view:
-        now = view.get(ProjectLock, *place, lock.ref)
-    if now is None or now.upload != lock.upload:
-        raise Unavailable("a newer lock file came meanwhile: ask again")
+        _require_current(view, lock)
     return await turns.gather(map(projects.locked, rows))
 
 
-async def kept(call: Call, lock: ProjectLock) -> Report:
-    """A lock file that was kept, judged by what is known now. Raises Unavailable."""
-    releases = await releases_of(call.hub, lock)
-    with call.hub.store.view() as view:
+async def load(hub: Hub, lock: ProjectLock) -> Lock:
+    """A stored lock file, with the repositories found at upload. Raises Unavailable."""
+    releases = await releases_of(hub, lock)
+    with hub.store.view() as view:
+        _require_current(view, lock)
         data = projects.content(view, lock)
-    judged = await call.hub.lock_check.judge(releases, sight(call))
-    return Report(lock.file, lockfile.text_of(data), judged, lock.other)
+    try:
+        parsed = await _parse(lock.file, data)
+    except Malformed:  # stored by an earlier release, whose parser was more lenient
+        names = (each.removesuffix(")").rpartition(" (") for each in lock.other)
+        return Lock(lock.file, tuple(releases), tuple(External(a, b) for a, _, b in names))
+    repositories = {(each.name, each.version): each.repository for each in releases}
+    if len(releases) == len(parsed.releases):
+        stored = [each.repository for each in releases]
+    else:  # that parser also skipped some entries
+        stored = [repositories.get((e.name, e.version), e.repository) for e in parsed.releases]
+    pairs = zip(parsed.releases, stored, strict=True)
+    merged = await turns.gather(replace(each, repository=name) for each, name in pairs)
+    return replace(parsed, releases=tuple(merged))
+
+
+def _require_current(view: View, lock: ProjectLock) -> None:
+    current = view.get(ProjectLock, lock.organization, lock.project, lock.ref)
+    if current is None or current.upload != lock.upload:
+        raise Unavailable("the lock file was just replaced; retry the request")
+
+
+async def recheck(call: Call, lock: ProjectLock) -> Report:
+    """Check a stored lock file against current data. Raises Unavailable."""
+    loaded = await load(call.hub, lock)
+    checked = await call.hub.lock_check.check(
+        loaded.releases, visibility(call), lock.organization, lock.project
+    )
+    return Report(lock.file, checked, loaded.external)
 
 
 def download(lock: ProjectLock, data: bytes) -> Response:

@@ -65,6 +65,7 @@ async def overview(hub: Hub, organization: str) -> list[dict[str, Any]]:
                 "packages": main.packages,
                 "worst": worst(counts),
                 "findings": counts,
+                "incomplete": row is None or row.incomplete,
                 "checked_at": row.checked_at if row else None,
             }
         )

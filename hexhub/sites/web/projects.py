@@ -87,7 +87,7 @@ async def _index(call: Call, names: list[str], one: str | None) -> Response:
 async def show(call: Call) -> StreamResponse:
     """A branch of a project: findings, changes, and how findings went over time."""
     lock = _lock(call)
-    report = await project_locks.kept(call, lock)
+    report = await project_locks.recheck(call, lock)
     with call.hub.store.view() as view:
         row = view.get(ProjectFindings, lock.organization, lock.project, lock.ref)
         refs = [each.ref for each in projects.branches(view, lock.organization, lock.project)]

@@ -1,0 +1,64 @@
+"""Reads the licenses of one release from its tarball.
+
+Package metadata, here and in the upstream's API, has only those of the newest release.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import OrderedDict
+from collections.abc import Awaitable, Callable
+from typing import TYPE_CHECKING
+
+from hexhub.errors import HubError, Malformed
+from hexhub.formats import tarball
+from hexhub.formats.version import is_stable
+
+if TYPE_CHECKING:
+    from hexhub.formats.registry_values import RegistryPackage
+    from hexhub.repositories.mirror import Mirror
+    from hexhub.storage import Storage
+
+CACHED_MAX = 20_000
+
+_by_checksum: OrderedDict[bytes, tuple[str, ...]] = OrderedDict()
+
+
+async def of_tarball(storage: Storage, checksum: bytes) -> tuple[str, ...]:
+    """The licenses that a stored tarball declares. Raises the storage's errors."""
+
+    async def read() -> bytes:
+        return await (await storage.open(checksum)).read()
+
+    return await _cached(checksum, read)
+
+
+async def _cached(checksum: bytes, read: Callable[[], Awaitable[bytes]]) -> tuple[str, ...]:
+    if (licenses := _by_checksum.get(checksum)) is None:
+        data = await read()
+        licenses = _by_checksum[checksum] = await asyncio.to_thread(_declared, data)
+        if len(_by_checksum) > CACHED_MAX:
+            _by_checksum.popitem(last=False)
+    return licenses
+
+
+async def of_upstream(
+    mirror: Mirror, package: RegistryPackage, version: str
+) -> tuple[str, ...]:
+    """The licenses of an upstream release; empty if unknown. Never downloads a blocked release."""
+    try:
+        row = mirror.copies.get(f"tarballs/{package.name}-{version}.tar")
+        row = row or (await mirror.tarball(package.name, version)).row
+        return await _cached(row.checksum, lambda: mirror.verified.read(row))
+    except HubError:
+        if package.releases[-1].version != version or not is_stable(version):
+            return ()
+    return (await mirror.with_licenses(package)).licenses or ()
+
+
+def _declared(data: bytes) -> tuple[str, ...]:
+    try:
+        licenses = tarball.read_metadata(data).metadata.get("licenses")
+    except Malformed:
+        return ()
+    return tuple(map(str, licenses)) if isinstance(licenses, list) else ()

@@ -1,0 +1,81 @@
+"""The vulnerability gate: turns the result of a lock file check into an HTTP response."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass
+from pathlib import PurePosixPath
+from typing import Any
+
+from aiohttp.web import Response
+
+from hexhub.domain.lock_findings import LEVELS
+from hexhub.errors import BadRequest, Invalid
+from hexhub.http import parameters, responses
+from hexhub.http.call import Call
+from hexhub.sites.shared import lock_reports, sarif
+from hexhub.sites.shared.lock_reports import Report
+
+FORMATS = ("json", "text", "sarif")
+PATH_SIZE_MAX = 500
+RETRY_AFTER_S = 30
+
+
+@dataclass(frozen=True, slots=True)
+class GateOptions:
+    """`threshold` is the lowest severity that fails the gate; `path` is the lock file's, if given."""
+
+    format: str
+    threshold: str | None
+    allow_incomplete: bool
+    path: str
+
+
+def parse_options(call: Call) -> GateOptions:
+    """Raises BadRequest or Invalid, also for a mistake that would switch the gate off."""
+    parameters.reject_near_misses(call, "fail", "allow_incomplete", known=("file",))
+    format, threshold = call.query.get("format") or "json", call.query.get("fail")
+    if format not in FORMATS:
+        raise Invalid({"format": f"must be one of {', '.join(FORMATS)}"})
+    # An empty value is usually an unset CI variable.
+    if threshold is not None and threshold not in LEVELS:
+        raise Invalid({"fail": f"must be one of {', '.join(LEVELS)}"})
+    if call.query.get("allow_incomplete") == "":
+        raise BadRequest("allow_incomplete must be true or false.")
+    if len(set(call.request.query.getall("fail", ()))) > 1:
+        raise BadRequest("fail is given with different values. Send it once.")
+    path = (call.query.get("file") or "").replace("\\", "/")
+    if not path.isprintable() or len(path.encode()) > PATH_SIZE_MAX:
+        raise BadRequest(f"file must be a path of at most {PATH_SIZE_MAX} bytes.")
+    allow_incomplete = parameters.flag(call, "allow_incomplete")
+    return GateOptions(format, threshold, allow_incomplete, path and str(PurePosixPath(path)))
+
+
+async def respond(
+    call: Call, options: GateOptions, report: Report, extra: dict[str, Any] | None = None
+) -> Response:
+    """With a threshold, a failed check is a 422 and an incomplete one a 503."""
+    outcome = report.outcome(options.threshold)
+    status, message = 200, ""
+    if options.threshold and outcome == "failed":
+        status, message = 422, lock_reports.failure_message(report)
+    elif options.threshold and outcome == "incomplete" and not options.allow_incomplete:
+        advice = "Retry later, or set allow_incomplete=true."
+        status, message = 503, f"{lock_reports.incomplete_message(report)} {advice}"
+    if options.format == "json":
+        value = (extra or {}) | await lock_reports.as_json(report, options.threshold)
+        value |= {"status": status, "message": message} if message else {}
+        response = await responses.long_resource(call, value, status=status)
+    elif options.format == "text":
+        response = Response(status=status, text=await asyncio.to_thread(lock_reports.as_text, report))
+    else:
+        path = options.path or report.file
+        body = await asyncio.to_thread(sarif.render, report, path, call.hub.url)
+        response = Response(
+            status=status, body=body, content_type="application/sarif+json", charset="utf-8"
+        )
+    response.headers["Cache-Control"] = "private, max-age=0"
+    response.headers["X-Check-Outcome"] = outcome
+    if status == 503:
+        response.headers["Retry-After"] = str(RETRY_AFTER_S)
+    return response
