@@ -890,7 +890,23 @@ class ProjectFindings(Record, kw_only=True):
     ref: str
     known: tuple[str, ...] = ()
     days: tuple[DayFindings, ...] = ()
+    incomplete: bool = False
+    """Whether an upstream outage left releases unchecked."""
     checked_at: datetime
+
+
+@schema.table("accepted_advisories", key=("organization", "project", "advisory"))
+class AcceptedAdvisory(Record, kw_only=True):
+    """An advisory that does not fail the gate. `project` is empty for the whole organization."""
+
+    organization: str
+    project: str
+    advisory: str
+    reason: str
+    expires_on: str
+    """The last valid day in UTC, as YYYY-MM-DD."""
+    accepted_by: str
+    accepted_at: datetime
 
 
 @schema.table("project_digests", key=("username",))

@@ -28,9 +28,21 @@ UNAVAILABLE = 6
 @click.option(
     "--hub", envvar="HEX_API_URL", metavar="URL", help="The address of the hub.  [env: HEX_API_URL]"
 )
-@click.option("--fail", type=click.Choice(LEVELS), help="Exit with 5 for a finding at or above this severity, and with 6 for an incomplete check.")
-@click.option("--allow-incomplete", is_flag=True, help="Pass even if an upstream outage leaves packages unchecked.")
-@click.option("--project", metavar="ORG[/PROJECT]", help="Apply the advisories accepted for this project or organization.")
+@click.option(
+    "--fail",
+    type=click.Choice(LEVELS),
+    help="Exit with 5 for a finding at or above this severity, and with 6 for an incomplete check.",
+)
+@click.option(
+    "--allow-incomplete",
+    is_flag=True,
+    help="Pass even if an upstream outage leaves packages unchecked.",
+)
+@click.option(
+    "--project",
+    metavar="ORG[/PROJECT]",
+    help="Apply the advisories accepted for this project or organization.",
+)
 @click.option(
     "--format",
     "format",
@@ -41,7 +53,13 @@ UNAVAILABLE = 6
 )
 @as_json
 def check(
-    lock: str, hub: str | None, fail: str | None, allow_incomplete: bool, project: str | None, format: str, as_json: bool
+    lock: str,
+    hub: str | None,
+    fail: str | None,
+    allow_incomplete: bool,
+    project: str | None,
+    format: str,
+    as_json: bool,
 ) -> None:
     """Check LOCK, a mix.lock, rebar.lock or manifest.toml, for vulnerable releases.
 
@@ -101,7 +119,11 @@ async def _request(url: str, data: bytes, query: dict[str, str]) -> tuple[int, s
         async with client.open(
             "POST", f"{url}/api/check", params=query, data=data, headers=headers
         ) as answer:
-            return answer.status, answer.headers.get("X-Check-Outcome"), await read(answer, ANSWER_MAX)
+            return (
+                answer.status,
+                answer.headers.get("X-Check-Outcome"),
+                await read(answer, ANSWER_MAX),
+            )
     finally:
         await client.close()
 

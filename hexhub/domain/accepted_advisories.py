@@ -9,7 +9,7 @@ from contextlib import suppress
 from datetime import date, datetime
 
 from cluster import Transaction, View
-from hexhub.domain import audit, organizations, projects
+from hexhub.domain import audit, cluster_version, organizations, projects
 from hexhub.domain.audit import Origin
 from hexhub.errors import Errors, Invalid, NotFound
 from hexhub.formats import osv
@@ -105,6 +105,7 @@ def accept(
     if before is None and tx.count(AcceptedAdvisory, name) >= PER_ORGANIZATION_MAX:
         limit = f"{PER_ORGANIZATION_MAX:,} acceptances per organization"
         raise Invalid({"advisory": f"exceeds the limit of {limit}; revoke expired ones"})
+    cluster_version.require(tx, "0.2.0", "accepting an advisory")
     tx.put(row)
     audit.record(tx, origin, "advisory.accept", _audit_params(row), now, organization=name)
     return row

@@ -67,6 +67,8 @@ CHANGES: Mapping[str, str] = {
     "policy.update": "changed the policy {policy}",
     "policy.delete": "deleted the policy {policy}",
     "project.lock": "sent the lock file of {project}",
+    "advisory.accept": "accepted {advisory} for {scope} until {expires_on}",
+    "advisory.revoke": "revoked the acceptance of {advisory} for {scope}",
     "project.remove": "removed the project {project}",
     "publishing.change": "changed what {repository} asks of a publish",
     "quota.set": "set the quota of {repository}",

@@ -104,7 +104,9 @@ def of_advisories(advisories: Sequence[Advisory]) -> list[Finding]:
     """One finding per vulnerability, with the highest rating among its aliased advisories."""
     found = []
     for group in _alias_groups(advisories):
-        first = min(group, key=lambda one: ([not one.id.startswith(p) for p in PREFERRED_IDS], one.id))
+        first = min(
+            group, key=lambda one: ([not one.id.startswith(p) for p in PREFERRED_IDS], one.id)
+        )
         rated = [_severity(each.severity) for each in group if each.severity is not None]
         aliases = sorted({id for each in group for id in (each.id, *each.aliases)} - {first.id})
         severity, url = max(rated, key=rank, default=UNRATED), first.html_url or None

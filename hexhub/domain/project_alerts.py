@@ -14,7 +14,7 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.domain import events, mails, permissions
 from hexhub.domain.actors import Actor
-from hexhub.domain.lock_findings import LEVELS, OUTAGE, Finding, CheckedRelease
+from hexhub.domain.lock_findings import LEVELS, OUTAGE, CheckedRelease, Finding
 from hexhub.schema import (
     PUBLIC,
     DayFindings,
@@ -84,7 +84,9 @@ def note(
     return [each for each in named.values() if known.isdisjoint(_finding_keys(*each))]
 
 
-def checked(tx: Transaction, lock: ProjectLock, results: Sequence[CheckedRelease], now: datetime) -> None:
+def checked(
+    tx: Transaction, lock: ProjectLock, results: Sequence[CheckedRelease], now: datetime
+) -> None:
     """Keep what was found in a lock file that was checked again, and tell what is new."""
     if tx.get(ProjectLock, lock.organization, lock.project, lock.ref) != lock:
         return  # another one came meanwhile, and its sender was told
@@ -94,7 +96,10 @@ def checked(tx: Transaction, lock: ProjectLock, results: Sequence[CheckedRelease
 
 
 def _announce(
-    tx: Transaction, lock: ProjectLock, news: Sequence[tuple[CheckedRelease, Finding]], now: datetime
+    tx: Transaction,
+    lock: ProjectLock,
+    news: Sequence[tuple[CheckedRelease, Finding]],
+    now: datetime,
 ) -> None:
     """Tell webhooks, of packages that every member of the organization may know."""
     known = [
@@ -144,7 +149,10 @@ def line(lock: ProjectLock, result: CheckedRelease, finding: Finding) -> str:
 
 
 def tell(
-    tx: Transaction, lock: ProjectLock, news: Sequence[tuple[CheckedRelease, Finding]], now: datetime
+    tx: Transaction,
+    lock: ProjectLock,
+    news: Sequence[tuple[CheckedRelease, Finding]],
+    now: datetime,
 ) -> None:
     """Put news into the next mail of everybody who reads of this project, and may know the package."""
     for username in readers(tx, lock):

@@ -247,6 +247,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.ProjectRelease: (UPLOAD_PART,),
     s.ProjectFile: (UPLOAD_PART,),
     s.ProjectLeftover: (Standalone("deleted with the last row of its upload"),),
+    s.AcceptedAdvisory: (OF_ORGANIZATION,),
     s.ProjectDigest: (OF_USER,),
     # Mirror
     s.CachedFile: (Standalone("evicted by the mirror"),),

@@ -35,7 +35,13 @@ RATINGS = ("none", "low", "medium", "high", "critical")
 WORDS = {each: each for each in RATINGS} | {"moderate": "medium"}
 
 _READ_ERRORS = (
-    msgspec.DecodeError, zipfile.BadZipFile, zlib.error, ValueError, RuntimeError, EOFError, OverflowError
+    msgspec.DecodeError,
+    zipfile.BadZipFile,
+    zlib.error,
+    ValueError,
+    RuntimeError,
+    EOFError,
+    OverflowError,
 )
 
 Rating = tuple[str | None, float | None, str]
@@ -103,7 +109,9 @@ def read_export(data: bytes, problems: list[str]) -> Iterator[list[tuple[object,
 
 def _skip(problems: list[str], place: str, reason: object) -> None:
     if len(problems) >= MEMBERS_MAX:
-        raise Malformed(f"no OSV export: more than {MEMBERS_MAX:,} errors, the first: {problems[0]}")
+        raise Malformed(
+            f"no OSV export: more than {MEMBERS_MAX:,} errors, the first: {problems[0]}"
+        )
     problems.append(f"{place} skipped: {reason}")
 
 

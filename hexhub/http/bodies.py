@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import asynccontextmanager, contextmanager
 from urllib.parse import parse_qsl
@@ -20,7 +21,7 @@ from hexhub.errors import (
     TooLarge,
     Unavailable,
 )
-from hexhub.formats import erlang_external
+from hexhub.formats import erlang_external, multipart
 from hexhub.http.call import Call
 from hexhub.storage import Spooled
 
@@ -46,11 +47,13 @@ NO_FORM = (
     "Content-Type: application/octet-stream."
 )
 """What curl does with `--data-binary` and no header."""
+FILE_FORMS = re.compile(r"/orgs/[^/]+/projects")
+"""The pages whose form uploads a file."""
 CONTINUED = RequestKey("continued", bool)
 
 
 def kind(request: BaseRequest) -> str | None:
-    """`json`, `erlang`, `form`, or None for a body that is not parsed."""
+    """`json`, `erlang`, `form`, `multipart`, or None for a body that is not parsed."""
     media = request.headers.get("Content-Type", "").partition(";")[0].strip().lower()
     if takes_any_file(request):
         return None
@@ -60,6 +63,8 @@ def kind(request: BaseRequest) -> str | None:
         media.startswith("application/") and media.endswith("+json")
     ):
         return "json"
+    if media == "multipart/form-data" and FILE_FORMS.fullmatch(request.path):
+        return "multipart"
     return "form" if media == "application/x-www-form-urlencoded" else None
 
 
@@ -70,7 +75,7 @@ def takes_any_file(request: BaseRequest) -> bool:
     """
     path = request.raw_path.partition("?")[0].rstrip("/")
     return path in ("/api/check", "/check", "/api/admin/configuration") or (
-        "/projects/" in path and path.endswith("/lock")
+        path.endswith("/lock") and path.split("/")[-3:-2] == ["projects"]
     )
 
 
@@ -97,6 +102,11 @@ async def parse(request: BaseRequest) -> Mapping[str, object]:
     data = await _read(request, PARSED_SIZE_MAX)
     if not data:
         return {}
+    if of == "multipart":
+        try:
+            return multipart.parse(request.headers["Content-Type"], data)
+        except Malformed as error:
+            raise BadRequest(str(error)) from None
     value = _decode(data, of)
     return value if isinstance(value, dict) else {}
 

@@ -42,9 +42,7 @@ async def _cached(checksum: bytes, read: Callable[[], Awaitable[bytes]]) -> tupl
     return licenses
 
 
-async def of_upstream(
-    mirror: Mirror, package: RegistryPackage, version: str
-) -> tuple[str, ...]:
+async def of_upstream(mirror: Mirror, package: RegistryPackage, version: str) -> tuple[str, ...]:
     """The licenses of an upstream release; empty if unknown. Never downloads a blocked release."""
     try:
         row = mirror.copies.get(f"tarballs/{package.name}-{version}.tar")

@@ -6,7 +6,6 @@ import asyncio
 import ssl
 from collections.abc import Callable, Sequence
 from datetime import datetime
-from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -27,7 +26,7 @@ FETCH_EVERY_S = 24 * 3600.0
 RETRY_S = 300.0
 FETCH_S = 300.0
 SIZE_MAX = 64 * 1024 * 1024
-BATCH = 20
+PROBLEMS_LOGGED_MAX = 100
 REDIRECTS_MAX = 5
 OSV_OF_HEX = "https://storage.googleapis.com/osv-vulnerabilities/Hex/all.zip"
 """Where OSV publishes all advisories about Hex packages."""
@@ -71,9 +70,14 @@ class AdvisoryFeed:
         """
         data = await self._download()
         # thousands of small files, so they are read on a thread
-        entries = await asyncio.to_thread(_entries, data)
-        changed, waiting = 0, iter(entries)
-        while batch := list(islice(waiting, BATCH)):
+        problems: list[str] = []
+        batches = await asyncio.to_thread(_read_batches, data, problems)
+        for problem in problems[:PROBLEMS_LOGGED_MAX]:
+            structlog.get_logger().warning(
+                "advisory not fully imported", problem=problem, total=len(problems)
+            )
+        changed = 0
+        for batch in batches:
             changed += len(
                 await self._node.store.transact(advisories.put, FEED, batch, self._now())
             )
@@ -110,11 +114,12 @@ def _trust(ca_file: Path | None) -> ssl.SSLContext:
     return context
 
 
-def _entries(data: bytes) -> Sequence[osv.Vulnerability]:
-    entries = [osv.read(value) for value in osv.documents(data)]
-    if entries and not any(entry.affected for entry in entries):
+def _read_batches(data: bytes, problems: list[str]) -> Sequence[list[osv.Vulnerability]]:
+    batches = [[entry for _, entry in batch] for batch in osv.read_export(data, problems)]
+    entries = [entry for batch in batches for entry in batch]
+    if entries and not any(entry.affected or entry.withdrawn_at for entry in entries):
         raise Malformed(
             f"none of {len(entries)} advisories names a Hex package, as in an index; "
             f"OSV's export is {OSV_OF_HEX}"
         )
-    return entries
+    return batches

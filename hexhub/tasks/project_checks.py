@@ -16,6 +16,7 @@ from cluster import Change, Record, View
 from hexhub.domain import advisories, project_alerts, projects
 from hexhub.schema import (
     PUBLIC,
+    AcceptedAdvisory,
     Advisory,
     CachedFile,
     ProjectFindings,
@@ -35,7 +36,7 @@ SETTLE_S = 2.0
 REMEMBER_S = 600.0
 HOURLY_S = 3600.0
 BATCH_SIZE = 20
-CONCERN = frozenset({Advisory, Release, Rule, CachedFile})
+CONCERN = frozenset({AcceptedAdvisory, Advisory, Release, Rule, CachedFile})
 ENTRY = "packages/"
 """How the paths of registry entries begin, among the cached files of the upstream."""
 CHECK_EVERY = timedelta(days=1)
@@ -120,7 +121,7 @@ class ProjectChecks:
             old = [
                 (row.organization, row.project, row.ref)
                 for row in view.scan(ProjectFindings)
-                if row.checked_at + CHECK_EVERY <= now
+                if row.incomplete or row.checked_at + CHECK_EVERY <= now
             ]
         await self._check_each(old)
 
@@ -142,8 +143,8 @@ class ProjectChecks:
                 return
             releases = projects.releases(view, lock)
         seen = {PUBLIC, lock.organization, *lock.sees}
-        judged = await check.judge(releases, seen.__contains__)
-        await self._store.transact(project_alerts.checked, lock, judged, self._now())
+        results = await check.check(releases, seen.__contains__, lock.organization, lock.project)
+        await self._store.transact(project_alerts.checked, lock, results, self._now())
 
     async def _send(self) -> None:
         now = self._now()
@@ -171,6 +172,8 @@ def _concerned(view: View, record: type[Record], key: tuple[str, ...]) -> Iterat
     """The branches that a changed row is about, found by the index of packages."""
     if record is Rule:
         yield from view.scan(ProjectLock)
+    elif record is AcceptedAdvisory:
+        yield from view.scan(ProjectLock, *filter(None, key[:2]))
     elif record is Release:
         repository, package, version = key
         found = projects.users_of(view, repository, package)

@@ -8,9 +8,9 @@ Releases = Mapping[str, str | tuple[str, Sequence[str]]]
 """`name` or `repository/name` to a version, perhaps with the packages that it needs."""
 
 
-def mix_lock(releases: Releases, *more: str) -> bytes:
+def mix_lock(releases: Releases, *more: str, checksum: str | None = None) -> bytes:
     """A `mix.lock` of these releases; `more` are whole lines."""
-    lines = [_line(name, *_pair(each)) for name, each in sorted(releases.items())]
+    lines = [_line(name, *_pair(each), checksum) for name, each in sorted(releases.items())]
     return "".join(["%{\n", *lines, *(f"  {line},\n" for line in more), "}\n"]).encode()
 
 
@@ -18,7 +18,8 @@ def _pair(each: str | tuple[str, Sequence[str]]) -> tuple[str, Sequence[str]]:
     return (each, ()) if isinstance(each, str) else each
 
 
-def _line(name: str, version: str, needs: Sequence[str]) -> str:
+def _line(name: str, version: str, needs: Sequence[str], checksum: str | None) -> str:
+    outer = f', "{checksum}"' if checksum else ""
     repository, _, package = name.rpartition("/")
     repo = f"hexpm:{repository}" if repository else "hexpm"
     wanted = ", ".join(
@@ -26,5 +27,5 @@ def _line(name: str, version: str, needs: Sequence[str]) -> str:
     )
     return (
         f'  "{package}": {{:hex, :{package}, "{version}", "{"a" * 64}", [:mix], '
-        f'[{wanted}], "{repo}", "{"b" * 64}"}},\n'
+        f'[{wanted}], "{repo}"{outer}}},\n'
     )

@@ -67,7 +67,9 @@ async def respond(
         value |= {"status": status, "message": message} if message else {}
         response = await responses.long_resource(call, value, status=status)
     elif options.format == "text":
-        response = Response(status=status, text=await asyncio.to_thread(lock_reports.as_text, report))
+        response = Response(
+            status=status, text=await asyncio.to_thread(lock_reports.as_text, report)
+        )
     else:
         path = options.path or report.file
         body = await asyncio.to_thread(sarif.render, report, path, call.hub.url)

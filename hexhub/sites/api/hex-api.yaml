@@ -1778,7 +1778,7 @@ paths:
     put:
       tags:
       - projects
-      summary: Keep a lock file and judge it
+      summary: Upload and check a lock file
       operationId: put_orgs_organization_projects_project_lock
       parameters:
       - $ref: '#/components/parameters/organization'
@@ -1789,9 +1789,19 @@ paths:
         description: A branch or tag; the main one where there is none.
         schema:
           type: string
+      - name: allow_incomplete
+        in: query
+        description: Return 200 instead of 503 for an incomplete check.
+        schema:
+          type: boolean
+      - name: file
+        in: query
+        description: The path of the lock file in its source repository, for SARIF.
+        schema:
+          type: string
       - name: fail
         in: query
-        description: Answer 422 where something is at least as bad.
+        description: Return 422 for a finding at or above this severity, else 503 for an incomplete check.
         schema:
           type: string
           enum:
@@ -1940,16 +1950,277 @@ paths:
       - key: []
       - bearer: []
       - basic: []
+  /orgs/{organization}/accepted-advisories:
+    get:
+      tags:
+      - projects
+      summary: List accepted advisories
+      operationId: get_orgs_organization_accepted_advisories
+      parameters:
+      - $ref: '#/components/parameters/organization'
+      responses:
+        '200':
+          description: The acceptances.
+          content:
+            application/json:
+              schema:
+                type: array
+                items:
+                  $ref: '#/components/schemas/AcceptedAdvisory'
+            application/vnd.hex+erlang: {}
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthenticated'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '406':
+          $ref: '#/components/responses/Unacceptable'
+        '413':
+          $ref: '#/components/responses/TooLarge'
+        '422':
+          $ref: '#/components/responses/Invalid'
+        '429':
+          $ref: '#/components/responses/TooManyRequests'
+        '503':
+          $ref: '#/components/responses/Unavailable'
+      security:
+      - key: []
+      - bearer: []
+      - basic: []
+  /orgs/{organization}/accepted-advisories/{advisory}:
+    put:
+      tags:
+      - projects
+      summary: Accept an advisory for an organization
+      operationId: put_orgs_organization_accepted_advisories_advisory
+      parameters:
+      - $ref: '#/components/parameters/organization'
+      - name: advisory
+        in: path
+        required: true
+        description: The advisory ID or any of its aliases.
+        schema:
+          type: string
+      - $ref: '#/components/parameters/otp'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                reason:
+                  type: string
+                expires_on:
+                  type: string
+                  format: date
+              required:
+              - expires_on
+              - reason
+          application/vnd.hex+erlang: {}
+      responses:
+        '200':
+          description: The acceptance.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/AcceptedAdvisory'
+            application/vnd.hex+erlang: {}
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthenticated'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '406':
+          $ref: '#/components/responses/Unacceptable'
+        '409':
+          description: A cluster member runs a release without this feature.
+        '413':
+          $ref: '#/components/responses/TooLarge'
+        '422':
+          $ref: '#/components/responses/Invalid'
+        '429':
+          $ref: '#/components/responses/TooManyRequests'
+        '503':
+          $ref: '#/components/responses/Unavailable'
+      security:
+      - key: []
+      - bearer: []
+      - basic: []
+    delete:
+      tags:
+      - projects
+      summary: Revoke an acceptance for an organization
+      operationId: delete_orgs_organization_accepted_advisories_advisory
+      parameters:
+      - $ref: '#/components/parameters/organization'
+      - name: advisory
+        in: path
+        required: true
+        description: The advisory ID or any of its aliases.
+        schema:
+          type: string
+      - $ref: '#/components/parameters/otp'
+      responses:
+        '204':
+          description: Revoked.
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthenticated'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '406':
+          $ref: '#/components/responses/Unacceptable'
+        '413':
+          $ref: '#/components/responses/TooLarge'
+        '422':
+          $ref: '#/components/responses/Invalid'
+        '429':
+          $ref: '#/components/responses/TooManyRequests'
+        '503':
+          $ref: '#/components/responses/Unavailable'
+      security:
+      - key: []
+      - bearer: []
+      - basic: []
+  /orgs/{organization}/projects/{project}/accepted-advisories/{advisory}:
+    put:
+      tags:
+      - projects
+      summary: Accept an advisory for a project
+      operationId: put_orgs_organization_projects_project_accepted_advisories_advisory
+      parameters:
+      - $ref: '#/components/parameters/organization'
+      - $ref: '#/components/parameters/project'
+      - name: advisory
+        in: path
+        required: true
+        description: The advisory ID or any of its aliases.
+        schema:
+          type: string
+      - $ref: '#/components/parameters/otp'
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              properties:
+                reason:
+                  type: string
+                expires_on:
+                  type: string
+                  format: date
+              required:
+              - expires_on
+              - reason
+          application/vnd.hex+erlang: {}
+      responses:
+        '200':
+          description: The acceptance.
+          content:
+            application/json:
+              schema:
+                $ref: '#/components/schemas/AcceptedAdvisory'
+            application/vnd.hex+erlang: {}
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthenticated'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '406':
+          $ref: '#/components/responses/Unacceptable'
+        '409':
+          description: A cluster member runs a release without this feature.
+        '413':
+          $ref: '#/components/responses/TooLarge'
+        '422':
+          $ref: '#/components/responses/Invalid'
+        '429':
+          $ref: '#/components/responses/TooManyRequests'
+        '503':
+          $ref: '#/components/responses/Unavailable'
+      security:
+      - key: []
+      - bearer: []
+      - basic: []
+    delete:
+      tags:
+      - projects
+      summary: Revoke an acceptance for a project
+      operationId: delete_orgs_organization_projects_project_accepted_advisories_advisory
+      parameters:
+      - $ref: '#/components/parameters/organization'
+      - $ref: '#/components/parameters/project'
+      - name: advisory
+        in: path
+        required: true
+        description: The advisory ID or any of its aliases.
+        schema:
+          type: string
+      - $ref: '#/components/parameters/otp'
+      responses:
+        '204':
+          description: Revoked.
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthenticated'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '406':
+          $ref: '#/components/responses/Unacceptable'
+        '413':
+          $ref: '#/components/responses/TooLarge'
+        '422':
+          $ref: '#/components/responses/Invalid'
+        '429':
+          $ref: '#/components/responses/TooManyRequests'
+        '503':
+          $ref: '#/components/responses/Unavailable'
+      security:
+      - key: []
+      - bearer: []
+      - basic: []
   /check:
     post:
       tags:
       - projects
-      summary: Judge a lock file without keeping it
+      summary: Check a lock file without storing it
       operationId: post_check
       parameters:
+      - name: project
+        in: query
+        description: ORGANIZATION/PROJECT or ORGANIZATION, whose accepted advisories apply.
+        schema:
+          type: string
+      - name: allow_incomplete
+        in: query
+        description: Return 200 instead of 503 for an incomplete check.
+        schema:
+          type: boolean
+      - name: file
+        in: query
+        description: The path of the lock file in its source repository, for SARIF.
+        schema:
+          type: string
       - name: fail
         in: query
-        description: Answer 422 where something is at least as bad.
+        description: Return 422 for a finding at or above this severity, else 503 for an incomplete check.
         schema:
           type: string
           enum:
@@ -7228,6 +7499,8 @@ components:
           - 'null'
         findings:
           $ref: '#/components/schemas/SeverityCounts'
+        incomplete:
+          type: boolean
         checked_at:
           type:
           - string
@@ -7241,9 +7514,107 @@ components:
       - ref
       - sbom_url
       - uploaded_at
+    AcceptedAdvisory:
+      type: object
+      properties:
+        organization:
+          type: string
+        project:
+          type:
+          - string
+          - 'null'
+        advisory:
+          type: string
+        reason:
+          type: string
+        expires_on:
+          type: string
+          format: date
+        expired:
+          type: boolean
+        accepted_by:
+          type: string
+        accepted_at:
+          type: string
+          format: date-time
+      required:
+      - accepted_at
+      - accepted_by
+      - advisory
+      - expired
+      - expires_on
+      - organization
+      - project
+      - reason
+    AcceptedFinding:
+      type: object
+      properties:
+        repository:
+          type: string
+        package:
+          type: string
+        version:
+          type: string
+        kind:
+          type: string
+        severity:
+          type: string
+        id:
+          type: string
+        aliases:
+          type: array
+          items:
+            type: string
+        text:
+          type: string
+        url:
+          type:
+          - string
+          - 'null'
+        reason:
+          type: string
+        expires_on:
+          type: string
+          format: date
+      required:
+      - aliases
+      - expires_on
+      - id
+      - kind
+      - package
+      - reason
+      - repository
+      - severity
+      - text
+      - url
+      - version
+    UncheckedDependency:
+      type: object
+      properties:
+        repository:
+          type:
+          - string
+          - 'null'
+        package:
+          type: string
+        version:
+          type:
+          - string
+          - 'null'
+        reason:
+          type: string
+      required:
+      - package
+      - reason
+      - repository
+      - version
     LockReason:
       type: object
       properties:
+        aliases:
+          type: array
+          items:
+            type: string
         kind:
           type: string
         severity:
@@ -7324,6 +7695,24 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/LockedRelease'
+        outcome:
+          type: string
+          enum:
+          - passed
+          - failed
+          - incomplete
+        accepted:
+          type: array
+          items:
+            $ref: '#/components/schemas/AcceptedFinding'
+        not_checked:
+          type: array
+          items:
+            $ref: '#/components/schemas/UncheckedDependency'
+        stale:
+          type: array
+          items:
+            type: string
         not_judged:
           type: array
           items:
@@ -7401,6 +7790,24 @@ components:
           type: array
           items:
             $ref: '#/components/schemas/LockedRelease'
+        outcome:
+          type: string
+          enum:
+          - passed
+          - failed
+          - incomplete
+        accepted:
+          type: array
+          items:
+            $ref: '#/components/schemas/AcceptedFinding'
+        not_checked:
+          type: array
+          items:
+            $ref: '#/components/schemas/UncheckedDependency'
+        stale:
+          type: array
+          items:
+            type: string
         not_judged:
           type: array
           items:

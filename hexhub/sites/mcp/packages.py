@@ -5,10 +5,9 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping
 
-from hexhub.domain import advisories, owners, packages, permissions, projects
+from hexhub.domain import advisories, owners, packages, permissions
 from hexhub.domain.release_rules import Verdict
-from hexhub.errors import BadRequest, TooLarge, Malformed, NotFound
-from hexhub.formats import lockfile
+from hexhub.errors import BadRequest, NotFound, TooLarge
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Advisory, Release
 from hexhub.search import Query

@@ -92,7 +92,12 @@ def _component(hub: Hub, view: View, each: Locked, facts: RegistryFacts) -> Comp
     """Describe a release. Registry facts are used only if the locked checksum agrees with them."""
     repository, release = each.organization, facts.release
     component = Component(
-        repository, each.name, each.version, each.checksum, needs=each.requires, direct=each.direct,
+        repository,
+        each.name,
+        each.version,
+        each.checksum,
+        needs=each.requires,
+        direct=each.direct,
         hub=hub.url if facts.own else None,
     )
     if release is None or lock_findings.checksum_differs(each, release):

@@ -103,7 +103,12 @@ def acceptance_json(row: AcceptedAdvisory, now: datetime) -> dict[str, Any]:
 
 def _not_checked_json(report: Report) -> Iterator[dict[str, Any]]:
     for one in report.external:
-        yield {"repository": None, "package": one.name, "version": one.version, "reason": one.source}
+        yield {
+            "repository": None,
+            "package": one.name,
+            "version": one.version,
+            "reason": one.source,
+        }
     for each in report.releases:
         if each.not_checked:
             yield _identity(each) | {"reason": each.not_checked}

@@ -140,7 +140,9 @@ async def upload(
         with suppress(Unavailable):  # another build sent one at the same moment
             known = await releases_of(hub, before)
     visible = {
-        each.release.organization for each in report.releases if each.not_checked != OTHER_REPOSITORY
+        each.release.organization
+        for each in report.releases
+        if each.not_checked != OTHER_REPOSITORY
     }
     sees = tuple(sorted(visible - {PUBLIC, organization}))
     # The same rebar.lock can resolve to other repositories than it did before.
@@ -159,14 +161,18 @@ async def upload(
             size=len(data),
             packages=len(releases),
             other=tuple(str(each)[:200] for each in report.external[:200]),
-            changes=await asyncio.to_thread(projects.changes, known, releases) if known is not None else (),
+            changes=await asyncio.to_thread(projects.changes, known, releases)
+            if known is not None
+            else (),
             sees=sees,
             uploaded_by=call.origin.by,
             uploaded_at=call.now,
             changed_at=call.now,
             created_at=before.created_at if before else call.now,
         )
-        *first, last = await asyncio.to_thread(lambda: list(projects.batches(projects.rows(stored, releases, data))))
+        *first, last = await asyncio.to_thread(
+            lambda: list(projects.batches(projects.rows(stored, releases, data)))
+        )
         for batch in first:
             await hub.store.transact(projects.put_part, stored, batch, call.now)
         await hub.store.transact(projects.complete, call.origin, stored, last, call.now)

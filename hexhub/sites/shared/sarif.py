@@ -30,10 +30,12 @@ TITLES = {
 def render(report: Report, path: str, hub_url: str) -> bytes:
     """`path` is the lock file's path in its source repository."""
     rules: dict[str, dict[str, Any]] = {}
-    results, uri = [], quote(path, errors="replace")
-    for each in report.found:
-        for one in each.findings:
-            results.append(_result(each, one, uri, lock_reports.remedy(each), rules))
+    uri = quote(path)
+    results = [
+        _result(each, one, uri, lock_reports.remedy(each), rules)
+        for each in report.found
+        for one in each.findings
+    ]
     for each in report.releases:
         for one, row in each.accepted:
             suppression = {

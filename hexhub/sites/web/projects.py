@@ -6,19 +6,26 @@ from typing import Any
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain import organizations, permissions, projects
-from hexhub.errors import Invalid, NotFound
+from hexhub.domain import accepted_advisories, organizations, permissions, projects
+from hexhub.errors import BadRequest, Errors, Invalid, NotFound, TooLarge
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, ProjectFindings, ProjectLock
 from hexhub.sites.shared import bills, lock_reports, project_locks, project_values
 from hexhub.sites.web import chart, organization_head, pages, setup_lines
-from hexhub.sites.web.account import PERSON, forms, signed_in
+from hexhub.sites.web.account import PERSON, forms, signed_in, text
+from hexhub.sites.web.paging import paged
 
 routes = Routes(forms)
 
 PATH = "/orgs/{name}/projects"
 ONE = PATH + "/{project}"
+FINDINGS_SHOWN_MAX = 500
+CONFIRMATIONS = {
+    "upload": "The lock file was uploaded.",
+    "accept": "The advisory was accepted.",
+    "revoke": "The acceptance was revoked.",
+}
 
 
 def _organization(call: Call, role: str = "read") -> str:
@@ -33,7 +40,9 @@ def _lock(call: Call) -> ProjectLock:
     name = _organization(call)
     with call.hub.store.view() as view:
         project = projects.project_name(call.path["project"])
-        return projects.find(view, name, project, call.query.get("ref") or None)
+        return projects.find(
+            view, name, project, text(call, "ref") or call.query.get("ref") or None
+        )
 
 
 @routes.get("/projects", allow=PERSON)
@@ -51,7 +60,48 @@ async def of_organization(call: Call) -> StreamResponse:
     return await _index(call, [name], name)
 
 
-async def _index(call: Call, names: list[str], one: str | None) -> Response:
+@routes.post(PATH, allow=PERSON)
+async def upload(call: Call) -> StreamResponse:
+    """Upload a lock file, or revoke an acceptance that this page lists."""
+    name = _organization(call, "write")
+    if text(call, "act") == "revoke":
+        await _revoke(call)
+        return pages.redirect(f"/orgs/{name}/projects?done=revoke")
+    data = call.body.get("lock")
+    try:
+        project, ref = (
+            projects.project_name(text(call, "project")),
+            projects.ref_name(text(call, "ref")),
+        )
+        if not isinstance(data, bytes) or not data.strip():
+            raise BadRequest("choose a mix.lock, rebar.lock or manifest.toml that is not empty")
+        lock, _ = await project_locks.upload(call, data, "", name, project, ref)
+    except Invalid as error:
+        return await _index(call, [name], name, error.errors)
+    except (BadRequest, TooLarge) as error:
+        return await _index(call, [name], name, {"lock": str(error)})
+    return pages.redirect(f"{project_values.page(lock)}&done=upload")
+
+
+def _form_values(call: Call, name: str, project: str | None = None) -> dict[str, Any]:
+    """The caller's permissions, the acceptances to list, and the confirmation of a change."""
+    with call.hub.store.view() as view:
+        rows = (
+            accepted_advisories.of_project(view, name, project)
+            if project
+            else accepted_advisories.of_organization(view, name)
+        )
+        return {
+            "writes": permissions.has_role(view, call.actor, name, "write"),
+            "administers": permissions.has_role(view, call.actor, name, "admin"),
+            "acceptances": [lock_reports.acceptance_json(row, call.now) for row in rows],
+            "confirmation": CONFIRMATIONS.get(call.query.get("done", "")),
+        }
+
+
+async def _index(
+    call: Call, names: list[str], one: str | None, errors: Errors | None = None
+) -> Response:
     """With a package in the query, who uses it; else all projects, the worst first."""
     package, asked = (str(call.query.get(each, "")).strip() for each in ("package", "versions"))
     found, wrong = None, None
@@ -68,9 +118,14 @@ async def _index(call: Call, names: list[str], one: str | None) -> Response:
     if one is not None:
         with call.hub.store.view() as view:
             organization = organizations.find(view, one)
-        head = await organization_head.values(call, organization)
-    return pages.page(
+        head = await organization_head.values(call, organization) | _form_values(call, one)
+    with call.hub.store.view() as view:
+        writable = [each for each in names if permissions.has_role(view, call.actor, each, "write")]
+    return await pages.long_page(
         "projects.html",
+        status=422 if errors else 200,
+        errors=errors or {},
+        writable=writable,
         **head,
         owner=names[0] if names else None,
         gate=setup_lines.gate(call.hub.url, names[0]) if names else None,
@@ -85,21 +140,38 @@ async def _index(call: Call, names: list[str], one: str | None) -> Response:
 
 @routes.get(ONE, allow=PERSON)
 async def show(call: Call) -> StreamResponse:
-    """A branch of a project: findings, changes, and how findings went over time."""
-    lock = _lock(call)
+    """A branch of a project: findings, dependencies, SBOM and history."""
+    return await _project_page(call, _lock(call), {})
+
+
+async def _project_page(call: Call, lock: ProjectLock, errors: Errors) -> Response:
     report = await project_locks.recheck(call, lock)
     with call.hub.store.view() as view:
         row = view.get(ProjectFindings, lock.organization, lock.project, lock.ref)
         refs = [each.ref for each in projects.branches(view, lock.organization, lock.project)]
-        writes = permissions.has_role(view, call.actor, lock.organization, "write")
-    return pages.page(
+    dependencies, pager = paged(
+        call, [*report.releases, *report.external], project_values.page(lock)
+    )
+    shown = report.found[:FINDINGS_SHOWN_MAX]
+    return await pages.long_page(
         "project.html",
+        status=422 if errors else 200,
+        errors=errors,
+        dependencies=dependencies,
+        pager_of=pager,
+        found=shown,
+        acceptable={
+            one.id: f"{one.id} ({each.release.name})"
+            for each in shown
+            for one in each.findings
+            if one.kind == "advisory"
+        },
         lock=lock,
         refs=refs,
         report=report,
         reports=lock_reports,
         chart=chart.findings(row.days if row else ()),
-        writes=writes,
+        **_form_values(call, lock.organization, lock.project),
     )
 
 
@@ -119,11 +191,33 @@ async def lock_file(call: Call) -> StreamResponse:
 
 
 @routes.post(ONE, allow=PERSON)
-async def remove(call: Call) -> StreamResponse:
-    """Remove the project."""
-    name = _organization(call, "write")
-    if call.body.get("act") != "remove":
+async def change(call: Call) -> StreamResponse:
+    """Accept an advisory, revoke an acceptance, or remove the project."""
+    name, act = _organization(call, "write"), text(call, "act")
+    lock, store = _lock(call), call.hub.store
+    if act == "remove":
+        await store.transact(projects.remove, call.origin, name, lock.project, None, call.now)
+        return pages.redirect(f"/orgs/{name}/projects")
+    if act == "revoke":
+        await _revoke(call)
+    elif act == "accept":
+        project = "" if text(call, "scope") == "organization" else lock.project
+        _organization(call, accepted_advisories.required_role(project))
+        terms = (text(call, "advisory"), text(call, "reason"), text(call, "expires_on"))
+        try:
+            await store.transact(
+                accepted_advisories.accept, call.origin, name, project, *terms, call.now
+            )
+        except Invalid as error:
+            return await _project_page(call, lock, error.errors)
+    else:
         raise NotFound
-    project = projects.project_name(call.path["project"])
-    await call.hub.store.transact(projects.remove, call.origin, name, project, None, call.now)
-    return pages.redirect(f"/orgs/{name}/projects")
+    return pages.redirect(f"{project_values.page(lock)}&done={act}")
+
+
+async def _revoke(call: Call) -> None:
+    project, advisory = text(call, "project"), text(call, "advisory")
+    name = _organization(call, accepted_advisories.required_role(project))
+    await call.hub.store.revoke(
+        accepted_advisories.revoke, call.origin, name, project, advisory, call.now
+    )

@@ -322,6 +322,19 @@ API = (
         ),
         "GET /orgs/{organization}/projects/{project}/lock": ask(member, found=False),
         "GET /orgs/{organization}/projects/{project}/sbom": ask(member, found=False),
+        "GET /orgs/{organization}/accepted-advisories": ask(member),
+        "PUT /orgs/{organization}/accepted-advisories/{advisory}": ask(
+            administers, {}, path={"advisory": "CVE-1"}
+        ),
+        "DELETE /orgs/{organization}/accepted-advisories/{advisory}": ask(
+            administers, path={"advisory": "CVE-1"}, found=False
+        ),
+        "PUT /orgs/{organization}/projects/{project}/accepted-advisories/{advisory}": ask(
+            sends_locks, {}, path={"advisory": "CVE-1"}
+        ),
+        "DELETE /orgs/{organization}/projects/{project}/accepted-advisories/{advisory}": ask(
+            sends_locks, path={"advisory": "CVE-1"}, found=False
+        ),
         "POST /check": ask(reads, query="?fail=none", data=NO_ARCHIVE),
         "GET /orgs/{organization}/hooks": ask(administers),
         "POST /orgs/{organization}/hooks": ask(administers, {}),
@@ -586,6 +599,7 @@ PAGES = {
         of_role("admin"), fields={"policy": "strict"}, again=_policy
     ),
     "GET /projects": ask(signed_in),
+    "POST /orgs/{name}/projects": ask(of_role("write")),
     "GET /orgs/{name}/projects": ask(of_role("read")),
     "GET /orgs/{name}/projects/{project}": ask(of_role("read"), found=False),
     "POST /orgs/{name}/projects/{project}": ask(

@@ -4,8 +4,12 @@ from __future__ import annotations
 
 from hexhub.domain import release_rules
 from hexhub.domain.audit import OPERATOR
+from hexhub.repositories import lock_check
+from tests.hexhub.domain.test_advisories import put
+from tests.hexhub.formats.test_osv import advisory
 from tests.hexhub.mirrors import Pair
 from tests.support.locks import mix_lock
+from tests.support.packages import tarball
 
 
 async def judged(pair: Pair, lock: bytes) -> dict[str, list[str]]:
@@ -32,7 +36,77 @@ async def test_packages_of_the_upstream_are_judged(pair: Pair) -> None:
     assert pine["clean_version"] == "1.1.0"
 
 
-async def test_an_upstream_that_is_away_is_said(pair: Pair) -> None:
+async def gate(pair, releases, query="fail=low", **more):
+    return await pair.hub.nobody.post(f"/api/check?{query}", data=mix_lock(releases, **more))
+
+
+async def test_an_outage_makes_the_check_incomplete(pair):
     await pair.publish("pine", "1.0.0")
     pair.between.fault = "reset"
-    assert await judged(pair, mix_lock({"pine": "1.0.0"})) == {"pine": ["unknown unavailable"]}
+    lock = {"pine": "1.0.0"}
+    for query, status in {
+        "fail=low": 503,
+        "fail=critical&allow_incomplete=false": 503,
+        "fail=low&allow_incomplete=true": 200,
+        "": 200,
+    }.items():
+        answer = await gate(pair, lock, query)
+        assert (answer.status, answer.value["outcome"]) == (status, "incomplete")
+        assert [each["reason"] for each in answer.value["not_checked"]] == ["upstream_unavailable"]
+    text = await gate(pair, lock, "fail=low&format=text")
+    assert (text.status, text.body[:23]) == (503, b"The check is incomplete")
+    assert b'"executionSuccessful":false' in (await gate(pair, lock, "format=sarif")).body
+
+
+async def test_stored_advisories_and_deny_rules_apply_during_an_outage(pair):
+    pair.between.fault = "reset"
+    await put(pair.hub, advisory())
+    for line in ("deny pine", "cooldown 7d"):
+        rule = release_rules.read(line, pair.hub.hub.now())
+        await pair.hub.hub.store.transact(release_rules.add, OPERATOR, rule)
+    lock = {"acorn": "1.0.0", "pine": "1.0.0", "elm": "1.0.0"}
+    assert await judged(pair, mix_lock(lock)) == {
+        "acorn": ["advisory EEF-CVE-2026-0001"],
+        "pine": ["rule deny pine"],
+    }
+    assert (await gate(pair, lock, "fail=high&allow_incomplete=true")).status == 422
+    assert (await gate(pair, lock, "fail=critical")).status == 503
+
+
+async def test_a_cached_entry_covers_only_the_releases_it_lists(pair):
+    await pair.publish("pine", "1.0.0")
+    assert (await gate(pair, {"pine": "1.0.0"})).value["stale"] == []
+    pair.hub.clock.ahead += 5 * pair.hub.minute
+    pair.between.fault = "reset"
+    cached = await gate(pair, {"pine": "1.0.0"})
+    assert (cached.status, cached.value["stale"]) == (200, ["pine 1.0.0"])
+    assert (await gate(pair, {"pine": "1.1.0"})).status == 503
+
+
+async def test_an_expired_entry_is_refreshed_before_the_check(pair):
+    await pair.publish("acorn", "1.0.0")
+    assert (await gate(pair, {"acorn": "1.0.0"})).status == 200
+    assert (await gate(pair, {"acorn": "1.0.0"}, "fail=high", checksum="ab" * 32)).status == 422
+    await put(pair.upstream, advisory())
+    pair.hub.clock.ahead += 2 * pair.hub.minute
+    assert (await gate(pair, {"acorn": "1.0.0"})).status == 422
+
+
+async def test_packages_left_at_the_deadline_are_unchecked(pair, monkeypatch):
+    await pair.publish("pine", "1.0.0")
+    monkeypatch.setattr(lock_check, "UPSTREAM_DEADLINE_S", 0)
+    assert (await gate(pair, {"pine": "1.0.0"})).status == 503
+
+
+async def test_projects_show_upstream_licenses_and_incomplete_checks(pair):
+    for version, license in (("1.0.0", "AGPL-3.0-only"), ("2.0.0", "MIT")):
+        await pair.author.publish(tarball("pine", version, {"a": b"a"}, licenses=[license]))
+    await pair.hub.organization("team", pair.mara)
+    projects = "/api/orgs/team/projects"
+    await pair.mara.put(f"{projects}/shop/lock", data=mix_lock({"pine": "1.0.0"}))
+    (pine,) = (await pair.mara.get(f"{projects}/shop/sbom")).value["components"]
+    assert pine["licenses"] == [{"license": {"id": "AGPL-3.0-only"}}]
+    assert not (await pair.mara.get(projects)).value[0]["incomplete"]
+    pair.between.fault = "reset"
+    await pair.mara.put(f"{projects}/shop/lock", data=mix_lock({"elm": "1.0.0"}))
+    assert (await pair.mara.get(projects)).value[0]["incomplete"]

@@ -310,7 +310,7 @@ ELSEWHERE = {
 
 IN_THE_MATRIX = (
     *("/hooks", "/invitations", "/publishers", "/trusted-publishing/", "/provenance"),
-    *("/projects", "/check", "/admin/configuration"),
+    *("/projects", "/accepted-advisories", "/check", "/admin/configuration"),
     *("/publishing", "/secrets", "/staged", "/approve", "/reject", "/retention", "/restore"),
 )
 """Parts of paths whose callers tests/hexhub/permission_matrix walks."""

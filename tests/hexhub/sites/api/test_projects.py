@@ -123,15 +123,15 @@ async def test_private_packages_of_rebar3_are_found_by_their_checksum(
         head: "acme",
         head + sums % private.upper(): "acme",
         head + sums % other.upper(): "other",
-        head + sums % ("AB" * 32): "hexpm",
+        head + sums % ("AB" * 32): "acme",
     }.items():
         answer = await mara.put(LOCK, data=lock.encode())
         assert answer.status == 200
-        unknown = [each["package"] for each in answer.value["findings"]]
-        assert unknown == (["core"] if found == "hexpm" else [])
+        kinds = [one["kind"] for each in answer.value["findings"] for one in each["reasons"]]
+        assert kinds == (["checksum"] if "AB" * 32 in lock else [])
         bill = (await mara.get(f"{PROJECTS}/shop/sbom?format=cyclonedx")).value
         purl = bill["components"][0]["purl"]
-        assert purl.startswith(f"pkg:hex/{found}/core@" if found != "hexpm" else "pkg:hex/core@")
+        assert purl.startswith(f"pkg:hex/{found}/core@")
 
 
 async def test_git_dependencies_are_not_judged(hub: TestHub, mara: Person) -> None:
@@ -173,8 +173,11 @@ async def test_members_read_and_strangers_see_nothing(hub: TestHub, mara: Person
     for path in (PROJECTS, LOCK, f"{PROJECTS}/shop/sbom"):
         assert (await stranger.get(path)).status == 404
     theirs = await stranger.put("/api/orgs/other/projects/copy/lock", data=AFFECTED)
-    private = [each for each in theirs.value["findings"] if each["package"] == "core"]
-    assert private[0]["reasons"][0]["text"] == "this hub knows no such package"
+    assert [each["package"] for each in theirs.value["findings"]] == ["acorn"]
+    assert [each["reason"] for each in theirs.value["not_checked"]] == ["other_repository"]
+    hidden = await stranger.post("/api/check", data=AFFECTED)
+    absent = await stranger.post("/api/check", data=AFFECTED.replace(b"acme", b"nope"))
+    assert hidden.body.replace(b"acme", b"nope") == absent.body
 
 
 async def test_a_project_is_removed_by_branch_or_whole(hub: TestHub, mara: Person) -> None:
