@@ -10,7 +10,7 @@ from datetime import datetime
 from cluster import NoLeader, View
 from hexhub.derived import invalidation
 from hexhub.derived.change_counters import EVERYTHING
-from hexhub.domain import permissions, tokens, users
+from hexhub.domain import job_keys, permissions, principals, tokens, users
 from hexhub.domain.actors import NOBODY, Actor
 from hexhub.errors import (
     BadRequest,
@@ -25,7 +25,7 @@ from hexhub.http.call import Call
 from hexhub.http.response_cache.cache import Grant
 from hexhub.hub import Hub
 from hexhub.limits.failed_attempts import SIGN_IN
-from hexhub.schema import Key, Membership, Organization, Session, Token, User
+from hexhub.schema import Key, Membership, Session, Token, User
 
 RIGHT_S = 60.0
 """How long a permission may be cached while no row that gave it has changed."""
@@ -201,15 +201,14 @@ def address_actor(call: Call, secret: str, kind: str, package: str) -> Actor:
 def _key_owner(call: Call, secret: str) -> Actor:
     hub = call.hub
     with hub.store.view() as view:
-        key = _key(view, hub, secret)
-        if key is None:
+        rows = _key_rows(view, hub, secret)
+        if not rows:
             raise unknown(call, Unauthenticated(INVALID_KEY))
-        actor = _owner(view, key)
-    if actor is None:
-        raise Unauthenticated(INVALID_KEY)
-    if key.revoked(call.now) or (actor.user is not None and actor.user.disabled):
-        raise RevokedKey(_ended(key, call.now))
-    hub.counters.key_use(key, call.now, call.ip, call.user_agent)
+        actor = principals.of_key(view, rows, call.now)
+    if actor is None or actor.key is None:
+        raise RevokedKey(_ended(rows[0], call.now))
+    if len(rows) == 1:  # a job's IP address is not disclosed to every owner that names the job
+        hub.counters.key_use(actor.key, call.now, call.ip, call.user_agent)
     return actor
 
 
@@ -221,18 +220,10 @@ def _ended(key: Key, now: datetime) -> str:
     return f"API key expired on {end:%Y-%m-%d at %H:%M} UTC"
 
 
-def _key(view: View, hub: Hub, secret: str) -> Key | None:
+def _key_rows(view: View, hub: Hub, secret: str) -> list[Key]:
     digest = hub.secret_hash(secret)
-    key = view.get(Key, digest[:32])
-    return key if key and hmac.compare_digest(key.verifier, digest[32:]) else None
-
-
-def _owner(view: View, key: Key) -> Actor | None:
-    kind, _, name = key.owner.partition(":")
-    if kind == "org":
-        return Actor(organization=name, key=key) if view.get(Organization, name) else None
-    user = view.get(User, name)
-    return Actor(user=user, key=key) if user else None
+    rows = job_keys.rows_of_secret(view, digest[:32])
+    return [key for key in rows if hmac.compare_digest(key.verifier, digest[32:])]
 
 
 async def _basic(call: Call, encoded: str) -> Actor:

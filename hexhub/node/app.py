@@ -18,7 +18,7 @@ from hexhub import __version__
 from hexhub.backup.restore import unfinished
 from hexhub.config import Config
 from hexhub.derived.invalidation import Memo, TopicCounters
-from hexhub.domain import settings, users
+from hexhub.domain import revocations, settings, users
 from hexhub.domain.audit import OPERATOR
 from hexhub.errors import CannotStart, Invalid, NotFound
 from hexhub.formats import sealed, signing_key
@@ -250,6 +250,7 @@ async def _open_tables(
     node = await _open_node(config, root, discovery)
     stack.push_async_callback(node.close)
     node.store.around = tracing.span
+    node.store.revocation_rules = revocations.RULES
     node.store.on_revoked = lambda index: cut_off.note(node.late(index))
     if not _has_tables(node.store):
         await wait(node)

@@ -28,6 +28,9 @@ async def api(call: Call, handler: Handler) -> StreamResponse:
         if call.route.method != "GET" or auth.header(call) is not None:
             await auth.current(call)
         call.actor = await auth.authenticate(call)
+        if call.actor.is_job:
+            target = call.path.get("organization") or repository(call)
+            call.actor = call.actor.acting_on(target, call.path.get("name"))
         if call.holds_nul:
             raise BadRequest("Bad request")
         if "Origin" in call.request.headers and not _is_upload(call):
@@ -93,7 +96,7 @@ async def _authorize(call: Call) -> None:
         permissions.require_verified(call.actor)
     if allow.project and _is_for_project(call):
         return
-    if allow.permission == "read":
+    if allow.permission == "read" and not _is_job_read(call):
         permissions.require_read(call.actor)
     if allow.permission == "write":
         name = call.path.get("name") if allow.package else None
@@ -105,6 +108,12 @@ async def _authorize(call: Call) -> None:
             publishes=f"{repository(call)}/{name}" if allow.publishing else None,
         )
         otp.check_write(call)
+
+
+def _is_job_read(call: Call) -> bool:
+    """Whether a CI job reads one of the few routes open to it. It has no `api:read` permission."""
+    is_job = permissions.is_publishing_job(call.actor)
+    return is_job and access.JOB_READS.fullmatch(call.route.pattern) is not None
 
 
 def _is_for_project(call: Call) -> bool:
