@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.end_to_end.blocking_proxy import blocking_proxy
 from tests.support.node import RunningNode
 
 
@@ -28,6 +29,13 @@ def node(
     log = running.log_text()
     assert code == 0, f"the node ended with {code}:\n{log[-4000:]}"
     assert "Traceback" not in log, log[-8000:]
+
+
+@pytest.fixture(scope="module")
+def outside():
+    """Blocks HTTPS requests of the clients that are given its environment."""
+    with blocking_proxy() as proxy:
+        yield proxy
 
 
 @pytest.fixture(scope="module")

@@ -62,9 +62,9 @@ def admin(node, mara):
 
 
 @pytest.fixture
-def machine(node, tmp_path):
-    """Creates a clean machine. The mirror variables keep update checks away from hex.pm."""
-    offline = {"MIX_HOME": mix_home(), "HEX_MIRROR": node.url, "HEX_CDN": node.url}
+def machine(outside, tmp_path):
+    """Creates a clean machine without access to hex.pm."""
+    offline = {"MIX_HOME": mix_home(), **outside.environment}
     return lambda project, **variables: Machine(tmp_path / "home", project, offline | variables)
 
 

@@ -13,7 +13,7 @@ from tests.end_to_end.mix import mix_home, write_project
 from tests.support.issuer import issuing_beside
 from tests.support.packages import mix_project, tarball
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.mix, pytest.mark.release]
 
 JOB = {
     "repository": "acme/core",
@@ -27,7 +27,9 @@ JOB = {
 }
 
 
-def test_a_package_with_a_private_dependency_is_published_with_its_docs(node, mara, tmp_path):
+def test_a_package_with_a_private_dependency_is_published_with_its_docs(
+    node, mara, outside, tmp_path
+):
     node.create_organization("acme", admin="mara")
     node.must_publish(tarball("ledger", "1.0.0", mix_project("ledger", "1.0.0")), mara, "acme")
     dependency = '[{:ledger, "~> 1.0", repo: "acme"}]'
@@ -42,7 +44,7 @@ def test_a_package_with_a_private_dependency_is_published_with_its_docs(node, ma
         )
         variables = {
             "MIX_HOME": mix_home(),
-            "HEX_MIRROR": node.url,  # mix looks for a newer Hex
+            **outside.environment,  # mix looks for a newer Hex
             "ACTIONS_ID_TOKEN_REQUEST_URL": f"{issuer.url}/job-token?v=1",
             "ACTIONS_ID_TOKEN_REQUEST_TOKEN": "of this job",
         }

@@ -8,56 +8,29 @@ from __future__ import annotations
 
 import html
 import re
-import socketserver
-import threading
-from collections.abc import Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 import yaml
 
 from hexhub.mail import text
+from tests.end_to_end.blocking_proxy import BlockingProxy
 from tests.end_to_end.clean import Machine
 from tests.end_to_end.mix import mix_home, write_project
 from tests.end_to_end.person import Person
 from tests.end_to_end.rebar3 import require_rebar3
+from tests.hexhub.domain.test_ci_claims import GITHUB
+from tests.support.issuer import issuing_beside
 from tests.support.node import PASSWORD, RunningNode
 from tests.support.packages import mix_project, rebar3_project, tarball
 
-pytestmark = pytest.mark.mix
+pytestmark = [pytest.mark.mix, pytest.mark.release]
 
 COMMANDS = ("mix ", "curl ", "export ", "HEX_")
 PUBLIC = "?repository=hexpm"
 DEPENDENCY = '[{:my_package, "~> 1.0"}]'
 PRIVATE = '[{:ledger, "~> 1.0", repo: "acme"}]'
-
-
-@dataclass
-class Outside:
-    """The way out of this machine, which is closed."""
-
-    port: int = 0
-    asked: list[str] = field(default_factory=list)
-
-
-@pytest.fixture(scope="module")
-def outside() -> Iterator[Outside]:
-    found = Outside()
-
-    class Handler(socketserver.StreamRequestHandler):
-        def handle(self) -> None:
-            found.asked.append(self.rfile.readline().decode("latin-1").strip())
-            self.wfile.write(b"HTTP/1.1 403 Forbidden\r\nConnection: close\r\n\r\n")
-
-    with socketserver.ThreadingTCPServer(("127.0.0.1", 0), Handler) as server:
-        server.daemon_threads = True
-        found.port = server.server_address[1]
-        thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.05})
-        thread.start()
-        yield found
-        server.shutdown()
-        thread.join()
 
 
 @pytest.fixture(scope="module", params=["true", "false"], ids=["open", "closed"])
@@ -71,7 +44,7 @@ class Reader:
 
     node: RunningNode
     person: Person
-    outside: Outside
+    outside: BlockingProxy
     key: str
     folder: Path
 
@@ -94,14 +67,17 @@ class Reader:
 
     def machine(self, name: str, directory: Path, **variables: str) -> Machine:
         """A new home with Hex and nothing more."""
-        proxy = f"http://127.0.0.1:{self.outside.port}"
-        known = {"MIX_HOME": mix_home(), "https_proxy": proxy, "HTTPS_PROXY": proxy}
+        known = {"MIX_HOME": mix_home(), **self.outside.environment}
         return Machine(self.folder / name / "home", directory, known | variables)
 
     def paste(self, machine: Machine, *lines: str) -> None:
         """Run lines with the key in place of KEY, one shell for all; nobody else may be asked."""
-        machine.run("\n".join(re.sub(r"\bKEY\b", self.key, line) for line in lines))
-        assert self.outside.asked == []
+        script = re.sub(r"\bKEY\b", self.key, "\n".join(lines))
+        if any(Path(mix_home()).glob("archives/hex-2.[0-3].*")):
+            script = script.replace(" --no-oauth-exchange", "")  # as the pages instruct
+        self.outside.requests.clear()
+        machine.run(script)
+        assert self.outside.requests == []
 
     def project(self, name: str, dependencies: str) -> Path:
         return write_project(self.folder / name, "consumer", "0.1.0", dependencies)
@@ -109,7 +85,7 @@ class Reader:
 
 @pytest.fixture(scope="module")
 def reader(
-    node: RunningNode, mara: str, outside: Outside, tmp_path_factory: pytest.TempPathFactory
+    node: RunningNode, mara: str, outside: BlockingProxy, tmp_path_factory: pytest.TempPathFactory
 ) -> Reader:
     node.create_organization("acme", admin="mara")
     for name, where in (("my_package", None), ("ledger", "acme")):
@@ -144,8 +120,8 @@ def test_private_packages_are_fetched(reader: Reader, path: str) -> None:
     machine = reader.machine(name, project)
     (add,) = [line for line in reader.lines(path) if "hex.repo add acme" in line]
 
-    # `hexpm` stays hex.pm here, and mix looks there for a newer Hex.
-    reader.paste(machine, add, f"HEX_MIRROR={reader.node.url} mix deps.get")
+    # mix checks `hexpm` for a newer Hex. Hex 2.0 ignores HEX_MIRROR after `hex.repo add`.
+    reader.paste(machine, add, f"mix hex.repo set hexpm --url {reader.node.url}", "mix deps.get")
 
     assert (project / "deps/ledger/mix.exs").exists()
 
@@ -206,6 +182,29 @@ def test_a_build_server_fetches(reader: Reader, tool: str) -> None:
     reader.paste(machine, *(step for step in steps if step != "mix test"))
 
     assert (project / "deps/my_package/mix.exs").exists()
+
+
+def test_the_forgejo_job_publishes_a_public_package(reader: Reader) -> None:
+    node = reader.node
+    node.must_publish(tarball("core", "0.1.0", mix_project("core", "0.1.0")), reader.key)
+    (workflow,) = [each for each in reader.shown("/setup" + PUBLIC) if "openid-connect" in each]
+    script = yaml.safe_load(workflow)["jobs"]["publish"]["steps"][-1]["run"]
+    project = write_project(reader.folder / "forgejo", "core", "1.0.0", DEPENDENCY)
+    with issuing_beside() as issuer:
+        issuer.claims = GITHUB
+        node.command("issuer", "add", "ci", issuer.url, "--kind", "forgejo")
+        node.command(
+            "publisher", "add", "core", "--issuer", "ci", "--claim", "repository=acme/core"
+        )
+        machine = reader.machine(
+            "forgejo",
+            project,
+            ACTIONS_ID_TOKEN_REQUEST_URL=f"{issuer.url}/job-token?v=1",
+            ACTIONS_ID_TOKEN_REQUEST_TOKEN="job",
+        )
+        reader.paste(machine, *(line for line in script.splitlines() if "mix local." not in line))
+
+    assert node.request("GET", "/api/packages/core/releases/1.0.0", key=reader.key).status == 200
 
 
 def test_an_image_is_built(reader: Reader) -> None:

@@ -52,7 +52,10 @@ def tools(target: Target) -> dict[str, list[Step]]:
 
     def step(name: str, action: str, note: str = "") -> Step:
         file = snippets.CATALOG[name].file
-        return Step(f"{action} in {file}" if file else action, snippets.render(name, target), note)
+        text = snippets.render(name, target)
+        if "--no-oauth-exchange" in text:
+            note = f"{note} {OLD_HEX_NOTE}".strip()
+        return Step(f"{action} in {file}" if file else action, text, note)
 
     def with_key(note: str) -> str:
         return note if target.needs_key else ""
@@ -71,11 +74,7 @@ def tools(target: Target) -> dict[str, list[Step]]:
     )
     return {
         "mix": [
-            step(
-                "mix-repository",
-                "Add the repository",
-                "" if target.private else with_key(OLD_HEX_NOTE),
-            ),
+            step("mix-repository", "Add the repository"),
             step("mix-dependency", "Add a dependency"),
             step("mix-publish", publish, publish_note),
         ],

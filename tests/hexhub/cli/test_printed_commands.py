@@ -29,6 +29,7 @@ COMMAND = re.compile(
     r"hexhub ([a-z-](?:(?<= )\"[^\"\n]*\"|(?<= )'[^'\n]*'|\\\||(?![.,:](?:\s|$))[^`\"'\n;()<>|&#])*)",
     re.MULTILINE,
 )
+NOT_COMMANDS = {"open brackets", "--help lists all"}
 PLACEHOLDER = re.compile(r"[A-Z_]+|…|\$.*|\[.*")
 
 
@@ -89,10 +90,29 @@ def test_printed_commands_and_their_options_exist():
     errors = [
         f"{source}: hexhub {line}: {error}"
         for source, line in sorted(found)
-        if (error := usage_error(hexhub, shlex.split(line)))
+        if line not in NOT_COMMANDS and (error := usage_error(hexhub, shlex.split(line)))
     ]
     assert not errors, "\n".join(errors)
     assert len(found) > 150
+
+
+def test_commands_in_code_blocks_have_their_required_arguments():
+    manual = "".join(text for source, text in texts() if source.endswith(".md"))
+    blocks = "".join(re.findall(r"```sh\n(.*?)```", manual, re.DOTALL))
+    lines = COMMAND.findall(re.sub(r"#.*", "", blocks))
+    assert len(lines) > 50
+    for line in lines:
+        command, words = hexhub, shlex.split(line)
+        while True:
+            context = click.Context(command)
+            values, words, _ = command.make_parser(context).parse_args(words)
+            if not (words and isinstance(command, click.Group)):
+                break
+            command = command.get_command(context, words.pop(0))
+        assert not words, line
+        for parameter in command.params:
+            if parameter.required and not parameter.envvar:
+                assert isinstance(values.get(parameter.name), str | list | tuple), line
 
 
 @pytest.mark.parametrize("line", ["usr list", "user list|lst", "user list --all", "--json user"])

@@ -39,7 +39,7 @@ def dockerfile(files):
         for line in file.read_text().replace("\\\n", "").splitlines():
             instruction, _, rest = line.partition(" ")
             assert instruction in ("RUN", "ADD", "ENV")
-            check("sh", "-nc", rest)
+            check("sh", "-nc", re.sub(r"^--mount=\S+", "", rest))
 
 
 def erlang(files):

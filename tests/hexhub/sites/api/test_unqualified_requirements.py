@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from hexhub.domain import publishing_rules
+from hexhub.domain.audit import OPERATOR
 from hexhub.schema import Release
 from tests.hexhub.packages import Requirement, package
 from tests.hexhub.registry import registry_package
@@ -40,3 +42,21 @@ async def test_a_private_dependency_is_accepted_with_an_upstream(pair):
 
     with pair.hub.hub.store.view() as view:
         assert view.get(Release, "acme", "outer", "1.0.0").requirements[0].repository == "acme"
+
+
+async def test_a_package_awaiting_approval_never_resolves_to_its_public_namesake(hub, mara):
+    async def require_approvals(count):
+        rule = ("acme", "", {"approvals": count}, hub.hub.now())
+        await hub.hub.store.transact(publishing_rules.change, OPERATOR, *rule)
+
+    await hub.organization("acme", mara)
+    await mara.publish(package("inner"))
+    await require_approvals(1)
+    await mara.publish(package("inner"), repository="acme")
+    await require_approvals(0)
+
+    response = await mara.publish(package("outer", requirements={"inner": ANY}), repository="acme")
+
+    assert response.errors["requirements"] == {
+        "inner": 'package does not exist in repository "acme"'
+    }
