@@ -40,6 +40,7 @@ def _user(user: User) -> dict[str, object]:
         "email_verified": user.verified,
         "admin": user.admin,
         "disabled": user.disabled,
+        "suspended_by": user.suspended_by,
         "password": user.password_hash is not None,
         "created_at": user.created_at,
     }
