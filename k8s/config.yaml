@@ -1,4 +1,4 @@
-# What an operator changes; every name is in docs/configuration.md.
+# Settings: see docs/configuration.md. Pods read them at startup.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import helm_python
@@ -9,13 +10,18 @@ import helm_python
 K8S = Path(__file__).resolve().parents[1] / "k8s"
 VALUES = {"secrets": {"generate": False}}
 """Without Helm nobody makes a secret, or keeps the one that is there."""
+CHECKSUM = re.compile(r"^ +checksum/.*\n", re.MULTILINE)
+"""Only Helm keeps these annotations up to date."""
 
 
 def plain() -> dict[str, str]:
     """The text of each manifest, by the name of its file."""
     with helm_python.Chart.load(str(K8S / "chart")) as chart:
         rendered = chart.render(VALUES, name="hexhub", namespace="default")
-    found = {path.rpartition("/")[2]: text.lstrip("\n") for path, text in rendered.items()}
+    found = {
+        path.rpartition("/")[2]: CHECKSUM.sub("", text).lstrip("\n")
+        for path, text in rendered.items()
+    }
     return {name: text for name, text in found.items() if name.endswith(".yaml") and text}
 
 

@@ -1,7 +1,7 @@
-# The name of every object. It, and what is marked (kept), cannot be changed after the installation.
+# The name of every object. It cannot be changed after installation.
 name: hexhub
 
-# What clients call the hub.
+# The public URL of the hub.
 url: "https://hub.example.org"
 
 image:
@@ -10,36 +10,36 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# 1 or 3. Three go on while one is away.
+# 1 or 3. A three-node cluster tolerates one node failure.
 replicas: 3
+# Allows going from 3 to 1. Set it only after the other two members have left the cluster.
+confirmScaleDown: false
 
 # Any setting of docs/configuration.md, such as LOG_FORMAT. Secrets belong below `secrets`.
 settings: {}
 
-# The set-up of the hub, as `hexhub export` writes it: organizations, members, rules, webhooks. The
-# leader applies each change of it. Variables that it names belong below `secrets.settings`.
+# Configuration as code, in the format of `hexhub export`. Changes apply without a restart. Define the
+# environment variables that it refers to in `secrets.settings`.
 hub: {}
 
-# Addresses of the ingress: the pods' network.
+# IP addresses of the ingress controller, usually the pod network.
 behindProxy: "10.0.0.0/8"
 
 secrets:
-  # An existing Secret with the key secret_key_base, and below names of settings with their values,
-  # such as SMTP_URL. Empty: the chart makes one.
+  # An existing Secret with the key secret_key_base and a key for each name in `secrets.settings`.
+  # If empty, the chart creates one.
   existing: ""
-  # 64 random hex digits (openssl rand -hex 32). Empty: made once, and kept when the chart is removed.
-  # Keep a copy where the cluster cannot lose it: nodes refuse to start with another one later. Tools
-  # that only render, such as Argo CD, would make another each time: bring a Secret there.
+  # The root secret (openssl rand -hex 32). If empty, it is generated once and survives an uninstall.
+  # Back it up. Tools that only render, such as Argo CD, would regenerate it: use `existing` there.
   secretKeyBase: ""
   generate: true
-  # Settings that are secrets, by their names. With `existing` only the names count, and ports in URLs.
+  # Secret settings. With `existing`, only their names and the ports in their URLs are used.
   settings: {}
 
+# Cannot be changed after installation.
 storage:
-  # (kept) Where the default class is NFS, EFS or SMB, name one of block volumes: LMDB's tables can be
-  # damaged on file systems of the network.
+  # Use block storage. NFS, EFS and SMB can corrupt the database.
   class: ""
-  # (kept)
   size: 20Gi
 
 # Objects in a bucket instead of on the disks.
@@ -53,12 +53,14 @@ ingress:
   enabled: false
   class: ""
   annotations: {}
+  # Upload limit for ingress-nginx, whose default is 1 MB. The hub enforces HEXHUB_PACKAGE_SIZE itself.
+  bodySize: 129m
   # A Secret with the certificate for the host of `url`, which cert-manager can make; empty: no TLS.
   tlsSecret: ""
 
 networkPolicy:
   enabled: true
-  # Further ports that pods may reach. The usual ones are open, and those that settings name.
+  # Additional egress ports. Common ports, and those of URLs in these values, are already open.
   ports: []
 
 disruptionBudget:
@@ -78,3 +80,15 @@ resources:
 
 nodeSelector: {}
 tolerations: []
+podAnnotations: {}
+
+# For example, to give the pods an IAM role for S3.
+serviceAccount:
+  create: false
+  # Defaults to `name` if the chart creates the account, and to the namespace's default otherwise.
+  name: ""
+  annotations: {}
+
+# For example, a backup volume or a CA certificate.
+extraVolumes: []
+extraVolumeMounts: []

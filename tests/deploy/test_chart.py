@@ -46,6 +46,13 @@ SETS: dict[str, dict[str, Any]] = {
         },
         "serviceMonitor": {"enabled": True},
     },
+    "a service account and volumes": {
+        "serviceAccount": {"create": True, "annotations": {"example.org/lifetime": 3600}},
+        "podAnnotations": {"example.org/enabled": True},
+        "extraVolumes": [{"name": "backups", "persistentVolumeClaim": {"claimName": "backups"}}],
+        "extraVolumeMounts": [{"name": "backups", "mountPath": "/backups"}],
+        "hub": {"rules": ["deny oak"]},
+    },
     "a secret of one's own": {
         "name": "hex",
         "image": {"repository": "registry.acme.example/hexhub", "pullSecrets": ["pull"]},
@@ -100,11 +107,7 @@ def test_what_it_makes_fits_kubernetes(tmp_path: Path, values: dict[str, Any]) -
 def test_the_plain_manifests_are_made_from_it() -> None:
     rendered({})
     made = runpy.run_path(str(ROOT / "scripts/manifests.py"))["plain"]()
-    there = {
-        path.name: path.read_text("utf-8")
-        for path in (ROOT / "k8s").glob("*.yaml")
-        if path.name != "kustomization.yaml"
-    }
+    there = {path.name: path.read_text("utf-8") for path in (ROOT / "k8s").glob("*.yaml")}
     assert made == there, "run .venv/bin/python scripts/manifests.py"
 
 

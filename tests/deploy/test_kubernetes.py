@@ -26,7 +26,7 @@ LABELS = {"app.kubernetes.io/name": "hexhub"}
 
 
 def manifests() -> list[dict[str, Any]]:
-    files = yaml.safe_load((ROOT / "k8s/kustomization.yaml").read_text())["resources"]
+    files = yaml.safe_load((ROOT / "k8s/Kustomization").read_text())["resources"]
     return [
         value for file in files for value in yaml.safe_load_all((ROOT / "k8s" / file).read_text())
     ]
@@ -43,8 +43,8 @@ def pod() -> dict[str, Any]:
 
 
 def test_every_file_is_in_the_kustomization_and_fits_its_kind() -> None:
-    listed = set(yaml.safe_load((ROOT / "k8s/kustomization.yaml").read_text())["resources"])
-    there = {path.name for path in (ROOT / "k8s").glob("*.yaml")} - {"kustomization.yaml"}
+    listed = set(yaml.safe_load((ROOT / "k8s/Kustomization").read_text())["resources"])
+    there = {path.name for path in (ROOT / "k8s").glob("*.yaml")}
     assert listed == there
     for release in RELEASES:
         for manifest in manifests():

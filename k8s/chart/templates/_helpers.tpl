@@ -3,7 +3,7 @@
 {{ .Values.secrets.existing | default .Values.name }}
 {{- end }}
 
-{{/* What is given, else what is there, else a new one: nodes do not start with another one later. */}}
+{{/* The given root secret, else the installed one, else a new one. */}}
 {{- define "hexhub.secretKeyBase" -}}
 {{- $there := lookup "v1" "Secret" .Release.Namespace .Values.name -}}
 {{- if .Values.secrets.secretKeyBase -}}
@@ -13,6 +13,18 @@
 {{- else if .Values.secrets.generate -}}
 {{ randBytes 48 | sha256sum }}
 {{- end -}}
+{{- end }}
+
+{{/* A value as text. Helm reads every number as a float, which prints as 3.3554432e+07. */}}
+{{- define "hexhub.text" -}}
+{{- if kindIs "float64" . }}{{ toJson . }}{{ else }}{{ toString . }}{{ end -}}
+{{- end }}
+
+{{/* Annotations as JSON. Kubernetes accepts only strings as their values. */}}
+{{- define "hexhub.annotations" -}}
+{{- $found := dict -}}
+{{- range $name, $value := . }}{{ $_ := set $found $name (include "hexhub.text" $value) }}{{ end -}}
+{{ toJson $found }}
 {{- end }}
 
 {{/* Settings beyond those that every installation has. */}}
@@ -26,22 +38,62 @@
 {{- if .port }}{{ $_ := set $found "AWS_S3_PORT" (toString .port) }}{{ end -}}
 {{- end -}}
 {{- end -}}
-{{- range $name, $value := .Values.settings }}{{ $_ := set $found $name (toString $value) }}{{ end -}}
+{{- range $name, $value := .Values.settings -}}
+{{- $text := include "hexhub.text" $value -}}
+{{- /* Helm reads an unquoted `off` as false. */ -}}
+{{- if and (eq $text "false") (has (trimPrefix "HEXHUB_" $name) (list "SECRET_SCAN" "DEPENDENCY_CHECK")) -}}
+{{- $text = "off" -}}
+{{- end -}}
+{{- $_ := set $found $name $text -}}
+{{- end -}}
 {{ toYaml $found }}
 {{- end }}
 
-{{/* Ports of what settings name, other than those that are always open. */}}
+{{/* The ports of URLs in the values, except those that are always open. */}}
 {{- define "hexhub.ports" -}}
 {{- $open := list 443 80 3128 8080 25 465 587 9000 4318 4000 -}}
 {{- $found := .Values.networkPolicy.ports -}}
 {{- if .Values.s3.port }}{{ $found = append $found (int .Values.s3.port) }}{{ end -}}
-{{- range $name, $value := merge (dict) .Values.settings .Values.secrets.settings -}}
-{{- if contains "://" (toString $value) -}}
-{{- $port := regexFind ":[0-9]+$" (urlParse (toString $value)).host -}}
-{{- if $port }}{{ $found = append $found (trimPrefix ":" $port | int) }}{{ end -}}
-{{- end -}}
+{{- $texts := toJson (list .Values.settings .Values.secrets.settings .Values.hub) -}}
+{{- range regexFindAll `://[^/?#" ]+` $texts -1 -}}
+{{- $port := regexFind ":[0-9]+$" . | trimPrefix ":" | atoi -}}
+{{- if and (gt $port 0) (lt $port 65536) }}{{ $found = append $found $port }}{{ end -}}
 {{- end -}}
 {{- $more := list -}}
 {{- range $found }}{{ if not (has (int .) $open) }}{{ $more = append $more (int .) }}{{ end }}{{ end -}}
 {{ $more | uniq | toYaml }}
+{{- end }}
+
+{{/* hub.yaml, with `off` restored where Helm has read it as false. */}}
+{{- define "hexhub.hubFile" -}}
+{{ regexReplaceAll `(?m)^( *secret_scan): false$` (toYaml .Values.hub) `${1}: "off"` }}
+{{- end }}
+
+{{/* Changes with the pods' environment. `hub` is left out, because running nodes apply it. */}}
+{{- define "hexhub.settingsChecksum" -}}
+{{ list .Values.url .Values.behindProxy (include "hexhub.settings" .) | toJson | sha256sum }}
+{{- end }}
+
+{{/* Changes with the secrets. A generated root secret is left out, because it never changes. */}}
+{{- define "hexhub.secretsChecksum" -}}
+{{- $existing := dict -}}
+{{- with .Values.secrets.existing }}{{ $existing = lookup "v1" "Secret" $.Release.Namespace . }}{{ end -}}
+{{ list .Values.secrets.secretKeyBase .Values.secrets.settings $existing.data | toJson | sha256sum }}
+{{- end }}
+
+{{/* Empty for the namespace's default account. */}}
+{{- define "hexhub.serviceAccount" -}}
+{{- with .Values.serviceAccount -}}
+{{- if .name }}{{ .name }}{{ else if .create }}{{ $.Values.name }}{{ end -}}
+{{- end -}}
+{{- end }}
+
+{{/* Deleted pods remain Raft members. The ConfigMap has the size even while no pod is running. */}}
+{{- define "hexhub.checkQuorum" -}}
+{{- $pods := lookup "apps/v1" "StatefulSet" .Release.Namespace .Values.name | dig "spec" "replicas" 0 -}}
+{{- $expected := lookup "v1" "ConfigMap" .Release.Namespace .Values.name | dig "data" "CLUSTER_EXPECT" 0 -}}
+{{- $members := max $pods $expected -}}
+{{- if and (le (mul 2 .Values.replicas) $members) (not .Values.confirmScaleDown) -}}
+{{- fail (printf "Scaling from %d replicas to %d would lose the quorum. First run `hexhub cluster leave` in each pod that will be deleted, then upgrade with --set confirmScaleDown=true." $members (int .Values.replicas)) -}}
+{{- end -}}
 {{- end }}

@@ -1,4 +1,4 @@
-# What an operator changes; every name is in docs/configuration.md.
+# Settings: see docs/configuration.md. Pods read them at startup.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -23,5 +23,5 @@ metadata:
   name: {{ $.Values.name }}-set-up
   labels: {app.kubernetes.io/name: {{ $.Values.name }}}
 data:
-  hub.yaml: {{ toYaml . | quote }}
+  hub.yaml: {{ include "hexhub.hubFile" $ | quote }}
 {{- end }}

@@ -5,8 +5,13 @@ kind: Ingress
 metadata:
   name: {{ .Values.name }}
   labels: {app.kubernetes.io/name: {{ .Values.name }}}
-{{- with .Values.ingress.annotations }}
-  annotations: {{ toJson . }}
+{{- $annotations := deepCopy (.Values.ingress.annotations | default dict) }}
+{{- $bodySize := "nginx.ingress.kubernetes.io/proxy-body-size" }}
+{{- if and .Values.ingress.bodySize (not (hasKey $annotations $bodySize)) }}
+{{- $_ := set $annotations $bodySize .Values.ingress.bodySize }}
+{{- end }}
+{{- with $annotations }}
+  annotations: {{ include "hexhub.annotations" . }}
 {{- end }}
 spec:
 {{- with .Values.ingress.class }}

@@ -1,3 +1,4 @@
+{{- include "hexhub.checkQuorum" . }}
 {{- if eq (int .Values.replicas) 3 }}
 # Three members, each with a disk of its own, on machines of their own.
 {{- end }}
@@ -21,7 +22,15 @@ spec:
         prometheus.io/scrape: "true"
         prometheus.io/port: "4000"
         prometheus.io/path: /metrics
+        checksum/settings: {{ include "hexhub.settingsChecksum" . | quote }}
+        checksum/secrets: {{ include "hexhub.secretsChecksum" . | quote }}
+{{- range $name, $value := .Values.podAnnotations }}
+        {{ $name | quote }}: {{ include "hexhub.text" $value | quote }}
+{{- end }}
     spec:
+{{- with include "hexhub.serviceAccount" . }}
+      serviceAccountName: {{ . | quote }}
+{{- end }}
       enableServiceLinks: false
       automountServiceAccountToken: false
       terminationGracePeriodSeconds: 40
@@ -79,6 +88,7 @@ spec:
             - {name: SECRET_KEY_BASE_FILE, value: /run/secrets/hexhub/secret_key_base}
 {{- if .Values.hub }}
             - {name: HEXHUB_APPLY, value: /etc/hexhub}
+            - {name: HEXHUB_APPLY_SHARED, value: "true"}
 {{- end }}
 {{- range $name, $value := .Values.secrets.settings }}
             - name: {{ $name }}
@@ -105,7 +115,7 @@ spec:
               exec: {command: ["sleep", "5"]}
           resources:
 {{- range $name, $value := .Values.resources }}
-            {{ $name }}: { {{- $first := true }}{{ range $kind, $size := $value }}{{ if not $first }}, {{ end }}{{ $kind }}: {{ $size }}{{ $first = false }}{{ end -}} }
+            {{ $name }}: { {{- $first := true }}{{ range $kind, $size := $value }}{{ if not $first }}, {{ end }}{{ $kind }}: {{ include "hexhub.text" $size }}{{ $first = false }}{{ end -}} }
 {{- end }}
           securityContext:
             allowPrivilegeEscalation: false
@@ -118,6 +128,9 @@ spec:
 {{- if .Values.hub }}
             - {name: set-up, mountPath: /etc/hexhub, readOnly: true}
 {{- end }}
+{{- range .Values.extraVolumeMounts }}
+            - {{ toJson . }}
+{{- end }}
       volumes:
         - name: secret
           secret: {secretName: {{ include "hexhub.secret" . }}, defaultMode: 0440}
@@ -126,6 +139,9 @@ spec:
 {{- if .Values.hub }}
         - name: set-up
           configMap: {name: {{ .Values.name }}-set-up}
+{{- end }}
+{{- range .Values.extraVolumes }}
+        - {{ toJson . }}
 {{- end }}
   volumeClaimTemplates:
     - metadata:

@@ -1,0 +1,157 @@
+"""The chart and the manifests with the real helm and kubectl, which read YAML their own way."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+from typing import get_args, get_type_hints
+
+import pytest
+import yaml
+
+from hexhub.config import Config, load
+from hexhub.formats import hub_file
+from tests.deploy import kube_api
+from tests.deploy.test_chart import CHART, ROOT, SETS, egress
+from tests.programs import require
+
+pytestmark = pytest.mark.release
+
+
+@pytest.fixture
+def installed(tmp_path):
+    with kube_api.serving(tmp_path / "kubeconfig") as objects:
+        yield objects
+
+
+@pytest.fixture
+def run(tmp_path, installed):
+    def run(program, *arguments, stdin="", code=0):
+        require(program)
+        env = {"PATH": os.environ["PATH"], "HOME": tmp_path, "KUBECONFIG": tmp_path / "kubeconfig"}
+        done = subprocess.run(
+            [program, *arguments],
+            input=stdin,
+            env=env,
+            cwd=ROOT,
+            capture_output=True,
+            text=True,
+            check=False,
+        )
+        assert done.returncode == code, done.stderr
+        return done.stderr if code else done.stdout
+
+    return run
+
+
+@pytest.fixture
+def render(run):
+    def render(values, *options):
+        text = run("helm", "template", "hexhub", CHART, "-f", "-", *options, stdin=values)
+        return {(o["kind"], o["metadata"]["name"]): o for o in yaml.safe_load_all(text) if o}
+
+    return render
+
+
+LIVE = ("--dry-run=server", "--disable-openapi-validation", "--take-ownership")
+
+
+def pod(objects):
+    return objects["StatefulSet", "hexhub"]["spec"]["template"]
+
+
+def test_lint(run):
+    assert "0 chart(s) failed" in run("helm", "lint", "--strict", CHART)
+
+
+@pytest.mark.parametrize("option", ["-f", "-k"])
+def test_kubectl_applies_the_manifests(run, installed, option):
+    run("kubectl", "apply", option, "k8s/", "--validate=false")
+    assert len(installed) == 7
+
+
+def test_pods_roll_exactly_when_their_environment_changes(render):
+    changes = (
+        "{}",
+        "url: https://other.example.org",
+        "behindProxy: 10.1.0.0/16",
+        "s3: {bucket: hub}",
+        "settings: {ANONYMOUS_READ: false}",
+        "secrets: {secretKeyBase: new}",
+        "secrets: {settings: {HEXHUB_OIDC_CLIENT_SECRET: old}}",
+        "secrets: {settings: {HEXHUB_OIDC_CLIENT_SECRET: new}}",
+    )
+    assert len({json.dumps(pod(render(values))) for values in changes}) == len(changes)
+    assert pod(render("hub: {rules: [deny oak]}")) == pod(render("hub: {rules: [deny elm]}"))
+
+
+def test_pods_roll_when_an_existing_secret_changes(render, installed):
+    secret = {"apiVersion": "v1", "kind": "Secret", "data": {"SMTP_URL": "b2xk"}}
+    installed["/api/v1/namespaces/default/secrets/vault"] = secret
+    before = pod(render("secrets: {existing: vault}", *LIVE))
+    secret["data"]["SMTP_URL"] = "bmV3"
+    assert pod(render("secrets: {existing: vault}", *LIVE)) != before
+
+
+def test_numbers_and_off_survive_in_settings(render, tmp_path):
+    names = [name for name, kind in get_type_hints(Config).items() if "off" in get_args(kind)]
+    values = "settings:\n  HEXHUB_MIRROR_QUOTA: 10737418240\n  BASIC_AUTH: off\n"
+    values += "".join(f"  HEXHUB_{name.upper()}: off\n" for name in names)
+    data = render(values)["ConfigMap", "hexhub"]["data"]
+    config = load(data | {"SECRET_KEY_BASE": "a" * 64}, checkout=tmp_path)
+    assert (config.mirror_quota, config.basic_auth) == (10737418240, False)
+    assert {getattr(config, name) for name in names} == {"off"}
+
+
+def test_numbers_and_off_survive_in_the_hub_file(render):
+    hub = "{organizations: {acme: {publishing: {secret_scan: off}, seats: 10000000}}}"
+    text = render(f"hub: {hub}")["ConfigMap", "hexhub-set-up"]["data"]["hub.yaml"]
+    assert hub_file.read(text) == hub_file.read(hub)
+
+
+def test_egress_covers_urls_in_the_hub_file(render):
+    values = """hub:
+      hooks: {chat: {url: "https://user:1234@chat.example.org:8065/in"}}
+      issuers: {ci: {url: "https://[2001:db8::1]:8443"}}
+    """
+    assert egress(render(values)) - egress(render("{}")) == {8065, 8443}
+
+
+def test_service_account_and_extra_volumes(render):
+    values = SETS["a service account and volumes"]
+    objects = render(json.dumps(values))
+    spec = pod(objects)["spec"]
+    assert ("ServiceAccount", spec["serviceAccountName"]) in objects
+    assert spec["volumes"][-1:] == values["extraVolumes"]
+    assert spec["containers"][0]["volumeMounts"][-1:] == values["extraVolumeMounts"]
+
+
+def test_the_ingress_admits_the_largest_package_unless_overridden(render):
+    key = "nginx.ingress.kubernetes.io/proxy-body-size"
+    for given, size in (({}, "129m"), ({key: 0}, "0")):
+        objects = render(json.dumps({"ingress": {"enabled": True, "annotations": given}}))
+        assert objects["Ingress", "hexhub"]["metadata"]["annotations"] == {key: size}
+
+
+def test_scaling_below_the_quorum_is_refused(run, render, installed):
+    assert render("replicas: 1", *LIVE)
+    run("kubectl", "apply", "-f", "k8s/", "--validate=false")
+    existing = ("--set", "secrets.existing=hexhub", *LIVE)
+    for running in (3, 0):
+        installed["/apis/apps/v1/namespaces/default/statefulsets/hexhub"]["spec"]["replicas"] = (
+            running
+        )
+        error = run("helm", "template", "hexhub", CHART, "--set", "replicas=1", *existing, code=1)
+        assert "would lose the quorum" in error
+    assert render("replicas: 3", *existing)
+    assert render("{replicas: 1, confirmScaleDown: true}", *existing)
+
+
+def test_the_documented_values_render(render):
+    page = (ROOT / "docs/operations/kubernetes.md").read_text("utf-8")
+    examples = re.findall(r"```yaml\n(.+?)```", page, re.DOTALL)
+    assert examples
+    for values in examples:
+        assert pod(render(values))
