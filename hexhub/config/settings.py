@@ -563,6 +563,13 @@ class Config:
         bare=False,
         live=True,
     )
+    apply_shared: bool = _setting(
+        v.boolean,
+        False,
+        "All nodes read the same copy of HEXHUB_APPLY, such as a ConfigMap, so earlier content "
+        "found at startup is a rollback and is applied",
+        bare=False,
+    )
     apply_prune: bool = _setting(
         v.boolean,
         False,
@@ -650,7 +657,7 @@ class Config:
     upstream_ca_file: Path | None = _setting(
         v.path,
         None,
-        "Additional certificate authorities (PEM) for all outbound HTTPS connections",
+        "Additional certificate authorities (PEM) for outbound HTTPS connections",
         shown="the system's",
         bare=False,
     )
