@@ -43,7 +43,9 @@ from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.spool import Spool
 from hexhub.task_runner import TaskRunner
 from hexhub.tasks.clock_skew import ClockSkew
+from hexhub.tasks.garbage_collection import GarbageCollector
 from hexhub.tasks.jobs import Jobs
+from hexhub.tasks.storage_integrity import StorageIntegrity
 from hexhub.tasks.usage_counters import UsageCounters
 from hexhub.unpacked import Unpacked
 
@@ -142,6 +144,8 @@ class Hub:
     node: Node
     store: Store
     storage: Storage
+    collector: GarbageCollector
+    integrity: StorageIntegrity
     spool: Spool
     own: Own
     filtered: FilteredRepositories

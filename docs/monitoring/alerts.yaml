@@ -49,7 +49,32 @@ groups:
       - alert: HexHubDamagedObjects
         expr: hexhub_storage_damaged{job="hexhub"} > 0
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} found {{ $value }} damaged objects: check its disk"}
+        annotations: {summary: "{{ $labels.instance }} found {{ $value }} missing or corrupt objects: run hexhub storage verify --repair"}
+      - alert: HexHubObjectsLost
+        expr: hexhub_storage_missing{job="hexhub"} > 0
+        for: 15m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} cannot repair {{ $value }} missing objects: run hexhub storage verify"}
+      - alert: HexHubStorageNotWritable
+        expr: hexhub_storage_writable{job="hexhub"} == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations: {summary: "{{ $labels.instance }} cannot write to its storage"}
+      - alert: HexHubStorageSecondWriter
+        expr: hexhub_storage_other_writers{job="hexhub"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} shares its storage with another cluster: run hexhub doctor"}
+      - alert: HexHubGarbageCollectionDisabled
+        expr: hexhub_storage_gc_enabled{job="hexhub"} == 0
+        for: 1h
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} may not delete objects: run hexhub doctor"}
+      - alert: HexHubGarbageCollectionHalted
+        expr: hexhub_storage_gc_halted{job="hexhub"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} stopped a sweep that would delete most objects: review hexhub storage sweep --dry-run"}
       - alert: HexHubObjectsMissing
         expr: hexhub_storage_behind{job="hexhub"} > 0
         for: 30m

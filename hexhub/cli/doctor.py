@@ -12,6 +12,7 @@ import click
 from hexhub import snippets
 from hexhub.cli import checks_around as around, checks_cluster, checks_here as here, checks_sso
 from hexhub.cli.checks_here import Finding, now
+from hexhub.cli.checks_storage import check_storage
 from hexhub.cli.node import Failed, Options, as_json, show
 
 LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
@@ -39,6 +40,7 @@ def examine(options: Options) -> Iterator[Finding]:
     yield from around.members(options)
     yield from checks_cluster.background_tasks(options)
     yield from around.bucket(config)
+    yield from check_storage(options)
     yield from around.mail(config)
     yield from around.upstream(config)
 

@@ -1,9 +1,12 @@
-"""Commands about stored objects: how many there are, deleting unused ones, moving them."""
+"""Commands for object storage: statistics, garbage collection, ownership, verification, migration."""
 
 from __future__ import annotations
 
 import asyncio
+import json
+import sys
 import tempfile
+from collections.abc import Iterator
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
@@ -15,7 +18,7 @@ from hexhub.cli.progress import Progress
 from hexhub.errors import HubError
 from hexhub.local.ownership import give_to_owner
 
-PARTIAL = 10
+UNAVAILABLE, DAMAGED, PARTIAL = 6, 7, 10
 
 
 @click.group("storage")
@@ -41,14 +44,97 @@ def stats(options: Options, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def sweep(options: Options, dry_run: bool, hours: int, as_json: bool) -> None:
-    """Delete unused objects. Younger ones may belong to uploads in progress."""
+    """Delete unused objects. Younger ones may belong to uploads in progress.
+
+    Exit code 5: this cluster is not the owner and only writer of the storage.
+    """
     body = {"dry_run": dry_run, "older_than_s": hours * 3600}
     value = options.ask("POST", "/storage/sweep", body=body, timeout_s=600)
+    if skipped := value.get("skipped"):
+        click.echo(f"hexhub: sweep skipped: {skipped}", err=True)
     if dry_run:
         lines = [f"{each['object']}  {each['bytes']} bytes" for each in value["objects"]]
         show(value, as_json, "\n".join([*lines, f"{value['would_delete']} would be deleted"]))
     else:
         show(value, as_json, f"{value['deleted']} deleted")
+
+
+@storage.command("claim")
+@click.option("--dry-run", is_flag=True, help="Only list the other clusters that use the storage.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation on a terminal.")
+@as_json
+@click.pass_obj
+def claim(options: Options, dry_run: bool, yes: bool, as_json: bool) -> None:
+    """Make this cluster the owner of its bucket or STORAGE_PATH.
+
+    This enables garbage collection, which deletes every object that this cluster does not
+    reference. Stop all other clusters that use the storage first.
+    """
+    value = options.ask("POST", "/storage/claim", body={"dry_run": True})
+    others = ", ".join(f"cluster {m['cluster']} (node {m['node']})" for m in value["displaced"])
+    used = f"Other clusters registered in this storage: {others or 'none'}."
+    if dry_run:
+        show(value, as_json, used)
+        return
+    if value["problem"] and not yes and sys.stdin.isatty():
+        question = "Objects that this cluster does not reference will be deleted. Claim it?"
+        click.confirm(f"{used}\n{question}", abort=True, err=True)
+    value = options.ask("POST", "/storage/claim", body={"dry_run": False})
+    if value["problem"]:
+        raise Failed(f"{value['problem']}. Stop that cluster and run this command again.", 5)
+    text = f"Cluster {value['cluster']} owns the storage. Garbage collection is enabled."
+    show(value, as_json, text + (f"\nUnregistered: {others}" if others else ""))
+
+
+@storage.command("verify")
+@click.option("--deep", is_flag=True, help="Also read every object and verify its checksum.")
+@click.option("--repair", is_flag=True, help="Replace damaged objects from peers or the upstream.")
+@as_json
+@click.pass_obj
+def verify(options: Options, deep: bool, repair: bool, as_json: bool) -> None:
+    """Check that every referenced object exists. With local storage, run it on each node.
+
+    Exit codes: 6 the check could not be completed, 7 objects are missing or corrupt.
+    """
+    report = _run_verification(options, {"deep": deep, "repair": repair})
+    damaged, repaired = report["damaged"], report["repaired"]
+    lines = [_describe(each, "repaired") for each in repaired]
+    lines += [_describe(each, each["problem"]) for each in damaged]
+    lines.append(f"{report['checked']} checked, {len(repaired)} repaired, {len(damaged)} damaged")
+    show(report, as_json, "\n".join(lines))
+    if damaged:
+        advice = "restore them from a backup" if repair else "run this command with --repair"
+        raise Failed(f"objects are missing or corrupt: {advice}", DAMAGED)
+
+
+def _describe(finding: dict[str, Any], state: str) -> str:
+    reason = f" ({finding['error']})" if finding["error"] else ""
+    return f"{state}  {finding['object']}  {', '.join(finding['used_by'])}{reason}"
+
+
+def _run_verification(options: Options, body: dict[str, bool]) -> Any:
+    bar = Progress("objects")
+    last: dict[str, Any] = {}
+    try:
+        with options.streamed("/storage/verify", body) as pieces:
+            for last in _json_lines(pieces):
+                if "checked" in last:
+                    bar.show(last["checked"], last["total"], f", {last['repaired']} repaired")
+    finally:
+        bar.end()
+    if "result" not in last:
+        reason = last.get("error", "the node closed the connection")
+        raise Failed(f"verification could not be completed: {reason}", UNAVAILABLE)
+    return last["result"]
+
+
+def _json_lines(pieces: Iterator[bytes]) -> Iterator[dict[str, Any]]:
+    pending = bytearray()
+    for piece in pieces:
+        pending += piece
+        if b"\n" in piece:
+            *lines, pending = pending.split(b"\n")
+            yield from map(json.loads, lines)
 
 
 @storage.command("migrate")

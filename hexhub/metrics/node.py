@@ -151,7 +151,14 @@ def _assistants(hub: Hub) -> Metric:
 
 
 def _storage(hub: Hub) -> Iterator[Metric]:
-    yield _gauge("hexhub_storage_damaged", "Objects found damaged.", hub.storage.damaged)
+    yield _gauge("hexhub_storage_damaged", "Missing or corrupt objects.", hub.storage.damaged)
+    yield _gauge(
+        "hexhub_storage_missing", "Referenced objects that are missing.", hub.storage.damage.missing
+    )
+    yield _gauge(
+        "hexhub_storage_writable", "1 if the storage accepts writes.", hub.integrity.writable
+    )
+    yield from _garbage_collection(hub)
     repaired = CounterMetricFamily(
         "hexhub_storage_repaired", "Damaged objects that gave way to a good copy."
     )
@@ -174,6 +181,27 @@ def _storage(hub: Hub) -> Iterator[Metric]:
         reads.add_metric(["hit"], hub.storage.hits)
         reads.add_metric(["miss"], hub.storage.misses)
         yield reads
+
+
+def _garbage_collection(hub: Hub) -> Iterator[Metric]:
+    collector = hub.collector
+    status = collector.ownership.status
+    yield _gauge(
+        "hexhub_storage_gc_enabled", "1 if this cluster may delete objects.", not status.problem
+    )
+    yield _gauge(
+        "hexhub_storage_other_writers",
+        "Other clusters that write to this storage.",
+        len(status.other_writers),
+    )
+    yield _gauge(
+        "hexhub_storage_gc_halted",
+        "1 if the safety limit stopped the last sweep.",
+        bool(collector.halted),
+    )
+    yield CounterMetricFamily(
+        "hexhub_storage_gc_deleted", "Objects deleted by garbage collection.", collector.deleted
+    )
 
 
 def _connections(listening: Listening) -> Iterator[Metric]:

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from cluster import ClusterError, Node, NodeSettings, Store
 from cluster.discovery import Discovery
 from hexhub import __version__
+from hexhub.backup import copied_tables
 from hexhub.backup.restore import unfinished
 from hexhub.config import Config
 from hexhub.derived.invalidation import Memo, TopicCounters
@@ -39,7 +40,7 @@ from hexhub.limits.rate_limits import Limits
 from hexhub.limits.retry_after import RetryAfter
 from hexhub.mail import Sender
 from hexhub.metrics.page import Metrics
-from hexhub.node import branding, keyring
+from hexhub.node import branding, keyring, storage_ownership
 from hexhub.node.components import (
     catch_up,
     open_issuers,
@@ -71,7 +72,9 @@ from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.spool import Spool
 from hexhub.tasks.clock_skew import ClockSkew
+from hexhub.tasks.garbage_collection import GarbageCollector
 from hexhub.tasks.jobs import Jobs
+from hexhub.tasks.storage_integrity import StorageIntegrity
 from hexhub.tasks.usage_counters import UsageCounters
 from hexhub.telemetry import tracing
 from hexhub.unpacked import Unpacked
@@ -154,7 +157,9 @@ async def open_hub(
         stack.callback(own.close)
         passwords = Passwords()
         stack.callback(passwords.close)
+        await copied_tables.replicate(node)
         files = await _open_files(stack, config, node)
+        ownership = storage_ownership.enforce(config, node, files.storage, now)
         docs_search = _open_docs_search(stack, config, store, files.unpacked)
         rendering = Rendering()
         stack.push_async_callback(rendering.close)
@@ -177,6 +182,8 @@ async def open_hub(
             node=node,
             store=store,
             storage=files.storage,
+            collector=GarbageCollector(node, files.storage, ownership),
+            integrity=StorageIntegrity(node, files.storage, mirror.repair if mirror else None, now),
             spool=files.spool,
             small_blobs=files.small_blobs,
             own=own,
@@ -305,7 +312,7 @@ async def _begin(stack: AsyncExitStack, config: Config, hub: Hub) -> None:
     stack.push_async_callback(_last_flush, hub)
     stack.push_async_callback(hub.jobs.close)
     if isinstance(hub.storage, PeerStorage):
-        catching_up = asyncio.create_task(catch_up(hub.storage, hub.store).run())
+        catching_up = asyncio.create_task(hub.tasks.run(catch_up(hub.storage, hub.store).task()))
         stack.push_async_callback(end, catching_up)
     await _first_administrator(config, hub)
     if hub.node.leading:

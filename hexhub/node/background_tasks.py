@@ -7,16 +7,13 @@ from contextlib import suppress
 from functools import partial
 from typing import Any
 
-import structlog
-
 from cluster import ClusterError
 from hexhub import __version__
 from hexhub.config import Config
-from hexhub.derived import table_scans
 from hexhub.domain import backups
 from hexhub.hub import Hub
 from hexhub.limits.rate_limit_sync import LimitExchange
-from hexhub.node import set_up_file, startup_message
+from hexhub.node import set_up_file, startup_message, storage_tasks
 from hexhub.sites.shared import hub_setup
 from hexhub.task_runner import Task
 from hexhub.tasks import (
@@ -33,9 +30,6 @@ from hexhub.tasks.advisory_feed import AdvisoryFeed
 from hexhub.tasks.hook_sender import HookSender
 from hexhub.tasks.project_checks import ProjectChecks
 from hexhub.tasks.removed_objects import Eraser
-
-SWEEP_EVERY_S = 3600.0
-SWEEP_GRACE_S = 24 * 3600.0
 
 
 def all_of(hub: Hub, config: Config, log: object) -> Iterator[Coroutine[Any, Any, None]]:
@@ -66,7 +60,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield webhooks.cleanup_task()
     yield set_up_file.task(hub)
     yield hub_setup.task(hub)
-    yield Task("storage_sweep", partial(_sweep, hub), SWEEP_EVERY_S)
+    yield from storage_tasks.configured(hub, config)
     if config.advisories_url is not None and not config.offline:
         yield AdvisoryFeed(hub.node, config.advisories_url, now, config.upstream_ca_file).task()
     if hub.node.clustered:
@@ -106,12 +100,3 @@ async def _record_backup(hub: Hub, outcome: backups.Outcome) -> None:
     """Replicate the result of a backup. A backup is valid even if this fails."""
     with suppress(ClusterError):
         await hub.store.transact(backups.note, hub.node.settings.name, outcome)
-
-
-async def _sweep(hub: Hub) -> None:
-    """Delete unreferenced objects that are at least a day old."""
-    await hub.store.barrier()  # a partitioned node does not know every reference
-    keep = await table_scans.pointed_to(hub.store)
-    deleted = await hub.storage.sweep(keep, older_than_s=SWEEP_GRACE_S, applied=hub.store.applied)
-    if deleted:
-        structlog.get_logger().info("deleted unreferenced objects", deleted=deleted)

@@ -25,7 +25,7 @@ class _Tenant:
         self.node = node.settings.name
 
     def is_member(self) -> bool:
-        return not self._node.removed
+        return not (self._node.removed or self._node.former_member)
 
     def own_objects(self) -> list[bytes]:
         if is_copy(self._node):

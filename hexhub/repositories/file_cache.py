@@ -21,7 +21,8 @@ from hexhub.repositories.cache_index import CacheIndex
 from hexhub.repositories.fetch_coordinator import FetchCoordinator, ValidatedFile
 from hexhub.repositories.upstream import Fetched, Site, Upstream
 from hexhub.schema import CachedFile
-from hexhub.storage import Storage
+from hexhub.storage import Storage, open_referenced
+from hexhub.storage.damage import Damaged
 from hexhub.storage.memory import SmallBlobs
 
 T = TypeVar("T")
@@ -99,6 +100,8 @@ class FileCache:
         self._checked: dict[str, datetime] = {}
         self._absent: dict[str, datetime] = {}
         self._failed: dict[str, tuple[datetime, HubError]] = {}
+        self._unreadable: dict[str, None] = {}
+        """Paths whose next fetch must download and store the file again."""
         self._storing = asyncio.Semaphore(STORED_AT_ONCE)
         self.landing = 0
         """Small files that are being written to storage."""
@@ -125,12 +128,54 @@ class FileCache:
         self._copies.used(path, self.now())
         return copy
 
+    async def read(
+        self,
+        find: Callable[[], Awaitable[CacheResult]],
+        use: Callable[[CacheResult], Awaitable[T]],
+    ) -> tuple[CacheResult, T]:
+        """Find a file and use it. If its object cannot be read, fetch it again and retry once.
+
+        The row is never dropped: the storage may recover, and the upstream may not have the file.
+        """
+        copy = await find()
+        try:
+            return copy, await use(copy)
+        except (Unavailable, BadUpstreamResponse):
+            _remember(self._unreadable, copy.row.path, None)
+        try:
+            again = await find()
+        finally:
+            self._unreadable.pop(copy.row.path, None)
+        return again, await use(again)
+
+    async def repair(self, path: str, kind: Kind, at: str) -> None:
+        """Download a cached file again and wait until it is stored."""
+        await self._fetch(path, kind, at, None, lost=True)
+
+    def _is_lost(self, row: CachedFile) -> bool:
+        return row.path in self._unreadable or (
+            row.checksum in self._storage.damage and self._small.get(row.checksum) is None
+        )
+
+    async def _refetched(self, row: CachedFile, kind: Kind, at: str) -> CacheResult:
+        """Replace a lost object. On failure return the old row, which reads as 503 and not 404."""
+        absent_until = self._absent.get(row.path)
+        if absent_until is not None and self.now() < absent_until:
+            return CacheResult(row, "stale", self._age(row))
+        if row.path in self._fetches:  # possibly a conditional request, which stores nothing
+            copy = await self._revalidated(row, kind, at, kind.wait_s)
+            if copy.failed or not self._is_lost(copy.row):
+                return copy
+        return await self._revalidated(row, kind, at, kind.wait_s)
+
     async def _get(
         self, path: str, kind: Kind, at: str, newer_than: datetime | None
     ) -> CacheResult:
         row = self._copies.get(path)
         if row is None:
             return CacheResult(await self._cold(path, kind, at), "miss", timedelta())
+        if self._is_lost(row):
+            return await self._refetched(row, kind, at)
         age = self._age(row)
         if newer_than is not None and self.checked_at(row) <= newer_than:
             return await self._revalidated(row, kind, at)
@@ -155,11 +200,13 @@ class FileCache:
         except TimeoutError:
             raise Unreachable("the upstream is slow; the file is still being fetched", 5) from None
 
-    async def _revalidated(self, row: CachedFile, kind: Kind, at: str) -> CacheResult:
+    async def _revalidated(
+        self, row: CachedFile, kind: Kind, at: str, wait_s: float | None = None
+    ) -> CacheResult:
         if self._has_failed(row.path) is not None:
             return CacheResult(row, "stale", self._age(row), failed=True)
         try:
-            new = await self._outcome(row.path, kind, at, self._upstream.settings.wait_s)
+            new = await self._outcome(row.path, kind, at, wait_s or self._upstream.settings.wait_s)
         except NotFound:
             # object stores also answer so when a permission is missing: one answer alone removes nothing
             if kind.removed is not None and await kind.removed(row):
@@ -204,11 +251,14 @@ class FileCache:
             outcome.set_result(row)
 
         try:
-            vouched = await self._from_another(path)
+            old = self._copies.get(path)
+            lost = old is not None and self._is_lost(old)
+            # Another member would only return the row of the lost object again.
+            vouched = None if lost else await self._from_another(path)
             if vouched is not None:
                 settle(vouched.row, vouched.checked_at)
             else:
-                settle(await self._fetch(path, kind, at, settle))
+                settle(await self._fetch(path, kind, at, settle, lost=lost))
         except asyncio.CancelledError:
             self._fetches.pop(path, None)
             outcome.cancel()
@@ -240,16 +290,30 @@ class FileCache:
             raise Unreachable("the upstream cannot be asked here")
         async with asyncio.timeout(COLD_WAIT_S):
             await self._copies.landing(path)
+            await open_referenced(self._storage, copy.row.checksum)  # storing may have failed
         return ValidatedFile(copy.row, self.checked_at(copy.row))
 
     async def _fetch(
-        self, path: str, kind: Kind, at: str, settle: Callable[[CachedFile], None]
+        self,
+        path: str,
+        kind: Kind,
+        at: str,
+        settle: Callable[[CachedFile], None] | None,
+        *,
+        lost: bool,
     ) -> CachedFile:
         old = self._copies.get(path)
 
         async def take(fetched: Fetched) -> CachedFile:
+            early = settle if kind.early else None
+            if lost and old is not None and old.checksum == fetched.checksum:
+                await self._store_again(old, fetched, early)
+                return old
             await kind.verify(path, fetched, old)
-            return await self._keep(path, fetched, old, settle if kind.early else None)
+            row = await self._keep(path, fetched, old, early)
+            if lost and old is not None:
+                self._storage.damage.discard(old.checksum)
+            return row
 
         try:
             new = await self._upstream.fetch(
@@ -257,7 +321,7 @@ class FileCache:
                 at,
                 take,
                 size_max=kind.size_max,
-                etag=old.etag if old else None,
+                etag=old.etag if old and not lost else None,
                 accept=kind.accept,
             )
         except NotFound:
@@ -269,6 +333,16 @@ class FileCache:
         row = new if new is not None else old
         assert row is not None
         return row
+
+    async def _store_again(
+        self, row: CachedFile, fetched: Fetched, settle: Callable[[CachedFile], None] | None
+    ) -> None:
+        """Store the object of an existing row. It was verified when the row was written."""
+        self._unreadable.pop(row.path, None)
+        if settle is not None and isinstance(fetched.held, bytes) and self.landing < LANDING_MAX:
+            self._small.put(fetched.checksum, fetched.held)
+            settle(row)
+        await self._store(fetched, 0.0)
 
     async def _keep(
         self,
@@ -336,6 +410,11 @@ class FileCache:
         """
         old = self._copies.get(path)
         if old is not None and old.checksum == fetched.checksum:
+            try:
+                await open_referenced(self._storage, old.checksum)
+            except Damaged:
+                await self._store(fetched, 0.0)
+                return old, True
             return old, False
         await kind.verify(path, fetched, old)
         self._absent.pop(path, None)

@@ -148,8 +148,9 @@ class Mirror:
 
     async def entries(self, path: str) -> tuple[CacheResult, dict[str, bytes]]:
         """`names` or `versions` and its encoded entries by package."""
-        copy = await self.listing(path)
-        return copy, await self.verified.list_of(copy.row)
+        return await self.mirrored.read(
+            lambda: self.listing(path), lambda copy: self.verified.list_of(copy.row)
+        )
 
     async def package(
         self, name: str, *, newer_than: datetime | None = None
@@ -157,14 +158,10 @@ class Mirror:
         """A package as the upstream signed it, and its decoded content."""
         self.require_askable(name)
         path = f"packages/{name}"
-        copy = await self.mirrored.get(path, self.verified.package, newer_than=newer_than)
-        try:
-            return copy, await self.verified.package_of(copy.row)
-        except HubError:
-            # the cached bytes were lost or damaged: fetch them again
-            self.mirrored.forget(path)
-            copy = await self.mirrored.get(path, self.verified.package)
-            return copy, await self.verified.package_of(copy.row)
+        return await self.mirrored.read(
+            lambda: self.mirrored.get(path, self.verified.package, newer_than=newer_than),
+            lambda copy: self.verified.package_of(copy.row),
+        )
 
     async def tarball(self, name: str, version: str) -> CacheResult:
         """A tarball with the checksum of the signed registry, unless a rule blocks it."""
@@ -319,6 +316,16 @@ class Mirror:
             name, _, rest = path.removeprefix("tarballs/").partition("-")
             await self._package_with(name, rest.removesuffix(".tar"))
         return await self.mirrored.vouch(path, kind, newer_than)
+
+    async def repair(self, path: str) -> None:
+        """Download a cached file whose object is missing or corrupt."""
+        if path.startswith("api/"):
+            self.require_askable(path.removeprefix("api/packages/").partition("/")[0])
+            kind = self.verified.document
+        else:
+            kind = await self.kind_of(path)
+        await self.mirrored.repair(path, kind, path.removeprefix("api/"))
+        await self.copies.flush()
 
     # Private names
 

@@ -129,6 +129,8 @@ async def health(call: Call) -> StreamResponse:
                     "ok": writable and call.hub.storage.damaged == 0,
                     "writable": writable,
                     "damaged": call.hub.storage.damaged,
+                    "missing": call.hub.storage.damage.missing,
+                    "ownership": call.hub.collector.ownership.status.state,
                     "behind": call.hub.storage.behind,
                 },
                 **_upstream(call.hub),

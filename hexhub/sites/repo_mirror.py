@@ -9,7 +9,7 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.derived import invalidation
 from hexhub.derived.change_counters import Stamp
-from hexhub.errors import HubError, NotFound, RefusedByRule, Unavailable
+from hexhub.errors import NotFound, RefusedByRule
 from hexhub.formats import resource_path
 from hexhub.http import blobs, responses
 from hexhub.http.call import Call
@@ -131,20 +131,13 @@ async def _answer(
     stamp: Stamp | None = None,
 ) -> StreamResponse:
     """Serve a mirrored file. With a `stamp`, the response may be cached."""
-    copy = await find()
-    if stamp is not None:
-        _allow_caching(call, mirror, copy, stamp)
-    try:
+
+    async def respond(copy: CacheResult) -> StreamResponse:
+        if stamp is not None:
+            _allow_caching(call, mirror, copy, stamp)
         return await _of(call, copy, scope, age)
-    except Unavailable as lost:
-        # Our bytes are lost or damaged: they are to be had where they came from.
-        mirror.mirrored.forget(copy.row.path)
-        try:
-            again = await find()
-        except HubError:
-            mirror.copies.put(copy.row)  # another node may have the bytes
-            raise lost from None
-        return await _of(call, again, scope, age)
+
+    return (await mirror.mirrored.read(find, respond))[1]
 
 
 def has_permanent_files(call: Call) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Awaitable, Callable, Iterable
 
 import structlog
@@ -10,6 +11,7 @@ import structlog
 from cluster import Change, Record, Store
 from hexhub.errors import HubError
 from hexhub.storage.peers import PeerStorage
+from hexhub.task_runner import Task
 
 SETTLE_S = 0.5
 """The publishing node is most likely sending a new object here already."""
@@ -40,6 +42,8 @@ class Backfill:
         self._pointed_to = pointed_to
         self._new: dict[bytes, None] = {}
         self._everything = True
+        self._retry_s = AGAIN_S
+        self._compare_at = 0.0
         self._wake = asyncio.Event()
         store.subscribe(self._changed)
 
@@ -56,26 +60,29 @@ class Backfill:
                 self._new |= dict.fromkeys(self._of(view.get(kind, *key)))
         self._wake.set()
 
-    async def run(self) -> None:
-        """Fetch what is missing, for ever; what no peer has now is asked for again later."""
-        pause = AGAIN_S
-        while True:
-            await self._note_missing()
-            before = self._storage.behind
-            await self._fetch()
-            left = self._storage.behind
-            pause = AGAIN_S if left < before or not left else min(pause * 2, AGAIN_MOST_S)
-            await self._rest(pause if left else LOOK_EVERY_S)
+    def task(self) -> Task:
+        return Task(
+            "storage_backfill",
+            self._step,
+            AGAIN_S,
+            initial_delay_s=0,
+            wake=self._wake,
+            debounce_s=SETTLE_S,
+        )
 
-    async def _rest(self, seconds: float) -> None:
-        """Until something changed, or it is time to compare everything again."""
-        try:
-            async with asyncio.timeout(seconds):
-                await self._wake.wait()
-                self._wake.clear()
-                await asyncio.sleep(SETTLE_S)
-        except TimeoutError:
-            self._everything = True
+    async def _step(self) -> None:
+        """Fetch missing objects. Objects that no peer has are requested again with backoff."""
+        self._everything |= time.monotonic() >= self._compare_at
+        if not (self._everything or self._new):
+            return
+        self._compare_at = 0.0  # if this run fails, the next one compares everything
+        await self._note_missing()
+        before = self._storage.behind
+        await self._fetch()
+        left = self._storage.behind
+        stalled = left and left >= before
+        self._retry_s = min(self._retry_s * 2, AGAIN_MOST_S) if stalled else AGAIN_S
+        self._compare_at = time.monotonic() + (self._retry_s if left else LOOK_EVERY_S)
 
     async def _note_missing(self) -> None:
         wanted, self._new = self._new, {}

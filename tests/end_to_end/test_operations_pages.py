@@ -36,7 +36,8 @@ def test_the_lines_on_installing_and_storage_do_what_the_pages_say(
     try:
         node.create_user("mara")
         node.must_publish(package("one"), node.create_key("mara", "api"))
-        for line in (*lines("operations/install.md"), *lines("operations/storage.md")):
+        pages = ("install", "storage", "garbage-collection", "storage-verification")
+        for line in (line for page in pages for line in lines(f"operations/{page}.md")):
             if line.startswith(ELSEWHERE) or line == "hexhub serve":  # it runs already
                 continue
             if line == "hexhub serve --dry-run":

@@ -1,31 +1,51 @@
-"""The operator's routes for stored objects: their size, and deleting unused ones."""
+"""Operator routes for object storage: statistics, ownership, garbage collection, verification."""
 
 from __future__ import annotations
 
-from datetime import timedelta
+import asyncio
+from collections.abc import AsyncIterator
 
+import msgspec
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import objects
-from hexhub.errors import BadRequest
+from cluster import ClusterError
+from hexhub.derived import table_scans
+from hexhub.errors import BadRequest, HubError, Unavailable
 from hexhub.http import parameters
+from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
-from hexhub.http.routes import Routes
+from hexhub.http.routes import Handler, Routes
+from hexhub.hub import Hub
 from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.tasks.garbage_collection import GRACE_S
+from hexhub.tasks.storage_integrity import Report
 
-routes = Routes(control)
-GRACE_S = 24 * 3600
-"""An upload is stored before a row refers to it, so younger objects are not deleted."""
 GRACE_MIN_S = 3600
+GRACE_MAX_S = 50 * 365 * 24 * 3600
 LISTED_MAX = 1000
+PROGRESS_EVERY_S = 0.25
+
+
+async def _pipeline(call: Call, handler: Handler) -> StreamResponse:
+    """Report a file system error as 503 with its cause."""
+
+    async def handle(call: Call) -> StreamResponse:
+        try:
+            return await handler(call)
+        except OSError as error:
+            raise Unavailable(f"the storage cannot be accessed: {error}") from error
+
+    return await control(call, handle)
+
+
+routes = Routes(_pipeline)
 
 
 @routes.get("/storage", allow=OPERATOR)
 async def stats(call: Call) -> StreamResponse:
     """Number and size of all stored objects, and of the unused ones."""
     hub = call.hub
-    with hub.store.view() as view:
-        keep = set(objects.pointed_to(view))
+    keep = await table_scans.pointed_to(hub.store, settle_s=0)
     count = size = stray = stray_size = 0
     async for checksum, each, _ in hub.storage.names():
         count, size = count + 1, size + each
@@ -39,6 +59,7 @@ async def stats(call: Call) -> StreamResponse:
             "unreferenced": stray,
             "unreferenced_bytes": stray_size,
             "damaged": hub.storage.damaged,
+            "missing": hub.storage.damage.missing,
             "behind": hub.storage.behind,
         }
     )
@@ -51,16 +72,78 @@ async def sweep(call: Call) -> StreamResponse:
     older = call.body.get("older_than_s", GRACE_S)
     if not isinstance(older, int) or older < GRACE_MIN_S:
         raise BadRequest(f"older_than_s: {GRACE_MIN_S} seconds at least")
-    with hub.store.view() as view:
-        keep = set(objects.pointed_to(view))
-        applied = view.applied
+    older, collector = min(older, GRACE_MAX_S), hub.collector
     if not parameters.dry_run(call):
-        deleted = await hub.storage.sweep(keep, older_than_s=older, applied=applied)
-        return answer({"deleted": deleted})
-    oldest = call.now - timedelta(seconds=older)
-    stray = [
-        {"object": checksum.hex(), "bytes": size, "at": moment.isoformat()}
-        async for checksum, size, moment in hub.storage.names()
-        if checksum not in keep and moment < oldest
+        deleted = await collector.sweep(older)
+        return answer({"deleted": deleted, "skipped": None if deleted else collector.skip_reason()})
+    problem = (await collector.ownership.refresh()).problem
+    garbage = [] if problem else (await collector.plan(older)).garbage
+    listed = [
+        {"object": checksum.hex(), "bytes": size, "at": modified.isoformat()}
+        for checksum, size, modified in garbage[:LISTED_MAX]
     ]
-    return answer({"would_delete": len(stray), "objects": stray[:LISTED_MAX]})
+    return answer({"would_delete": len(garbage), "objects": listed, "skipped": problem})
+
+
+@routes.get("/storage/status", allow=OPERATOR)
+async def status(call: Call) -> StreamResponse:
+    """The owner of the storage, other writers, and known damage."""
+    await call.hub.collector.ownership.refresh()
+    return answer(_status(call.hub))
+
+
+@routes.post("/storage/claim", allow=OPERATOR)
+async def claim(call: Call) -> StreamResponse:
+    """Make this cluster the owner; `dry_run` only reports the effect."""
+    hub, dry_run = call.hub, parameters.dry_run(call)
+    ownership = hub.collector.ownership
+    await hub.store.barrier()  # a partitioned node may have been removed from its cluster
+    before = await ownership.refresh()
+    markers = (before.owner, *before.other_writers)
+    displaced = {m.cluster: m for m in markers if m and m.cluster != ownership.cluster}
+    if not dry_run:
+        await ownership.claim()
+    return answer(_status(hub) | {"claimed": not dry_run, "displaced": list(displaced.values())})
+
+
+def _status(hub: Hub) -> dict[str, object]:
+    ownership = hub.collector.ownership
+    return {
+        "cluster": ownership.cluster,
+        "ownership": ownership.status.state,
+        "owner": ownership.status.owner,
+        "other_writers": ownership.status.other_writers,
+        "problem": ownership.status.problem,
+        "halted": hub.collector.halted,
+        "damaged": len(hub.storage.damage),
+        "missing": hub.storage.damage.missing,
+    }
+
+
+@routes.post("/storage/verify", allow=OPERATOR)
+async def verify(call: Call) -> StreamResponse:
+    """Verify every referenced object. Streams JSON lines: progress, then `result` or `error`."""
+    deep, repair = parameters.flag(call, "deep"), parameters.flag(call, "repair")
+    await call.hub.store.barrier()  # stale tables would leave the newest objects unchecked
+    lines = _verification(call.hub, deep=deep, repair=repair)
+    return Streamed(200, {"Content-Type": "application/x-ndjson"}, lines)
+
+
+async def _verification(hub: Hub, *, deep: bool, repair: bool) -> AsyncIterator[bytes]:
+    report = Report()
+    task = asyncio.create_task(hub.integrity.verify(report, deep=deep, repair=repair))
+    try:
+        while not task.done():
+            yield _line(checked=report.checked, total=report.total, repaired=len(report.repaired))
+            await asyncio.wait([task], timeout=PROGRESS_EVERY_S)
+        task.result()
+    except (HubError, ClusterError, OSError) as error:
+        yield _line(error=str(error))
+    else:
+        yield _line(result=report)
+    finally:
+        task.cancel()
+
+
+def _line(**fields: object) -> bytes:
+    return msgspec.json.encode(fields) + b"\n"

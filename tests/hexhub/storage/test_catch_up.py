@@ -18,6 +18,7 @@ from hexhub.domain import objects
 from hexhub.schema import CachedFile, schema
 from hexhub.storage import backfill
 from hexhub.storage.backfill import Backfill
+from hexhub.task_runner import TaskRunner
 from tests.hexhub.storage.several import One, several
 
 CONTENT = b"an object"
@@ -40,7 +41,7 @@ async def _catching_up(node: One, store: Store) -> AsyncIterator[None]:
         objects.of,
         partial(table_scans.pointed_to, settle_s=0),
     )
-    task = asyncio.create_task(work.run())
+    task = asyncio.create_task(TaskRunner().run(work.task()))
     try:
         yield
     finally:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain import objects
+from hexhub.derived import table_scans
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
@@ -48,7 +48,7 @@ def routes(used: usage.Usage) -> Routes:
 
 async def _page(call: Call, used: usage.Usage, steps: list[Step] | None = None) -> Response:
     hub = call.hub
-    status = hub.node.status()
+    status, ownership = hub.node.status(), hub.collector.ownership.status
     cached = hub.storage if isinstance(hub.storage, HybridStorage) else None
     return gate.page(
         "storage.html",
@@ -60,6 +60,8 @@ async def _page(call: Call, used: usage.Usage, steps: list[Step] | None = None) 
         free=status.disk_free,
         damaged=hub.storage.damaged,
         behind=hub.storage.behind,
+        gc_disabled=None if ownership.state == "unknown" else ownership.problem,
+        gc_halted=hub.collector.halted,
         cached=cached,
         steps=steps,
         failed=next((step for step in steps or () if step.wrong), None),
@@ -82,8 +84,7 @@ def counting(hub: Hub) -> Work:
     """The job that counts all objects, and the unused and missing ones."""
 
     async def work(progress: Progress) -> str:
-        with hub.store.view() as view:
-            keep = set(objects.pointed_to(view))
+        keep = await table_scans.pointed_to(hub.store, settle_s=0)
         progress.expect(len(keep))
         count = total = stray = stray_size = since = 0
         async for checksum, octets, _ in hub.storage.names():
@@ -98,7 +99,9 @@ def counting(hub: Hub) -> Work:
         progress.step(since)
         said = f"{counted(count, 'object')}, {size(total)}."
         if stray:
-            said += f" {stray:,} of them are unused ({size(stray_size)}) and will be deleted."
+            collects = not (hub.collector.ownership.status.problem or hub.collector.halted)
+            said += f" {stray:,} of them are unused ({size(stray_size)})"
+            said += " and will be deleted." if collects else "."
         if keep:
             progress.step(0, failed=True, note=f"missing: {sorted(keep)[0].hex()}")
             said += f" {counted(len(keep), 'object')} missing here."

@@ -1,0 +1,40 @@
+"""The background tasks that maintain object storage and clear degraded states."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+
+from hexhub.config import Config
+from hexhub.hub import Hub
+from hexhub.task_runner import Task
+from hexhub.tasks import garbage_collection, storage_integrity
+
+PROBE_INTERVAL_S = 3.0
+OWNERSHIP_INTERVAL_S = 30.0
+REPAIR_INTERVAL_S = 300.0
+FIRST_SCRUB_S = 60.0
+SCAN_RETRY_S = 60.0
+
+
+def configured(hub: Hub, config: Config) -> Iterator[Task]:
+    collector, integrity = hub.collector, hub.integrity
+    ownership = collector.ownership
+    yield Task("storage_ownership", ownership.refresh, OWNERSHIP_INTERVAL_S, initial_delay_s=0)
+    yield Task(
+        "storage_sweep",
+        collector.run_scheduled,
+        garbage_collection.INTERVAL_S,
+        retry_s=SCAN_RETRY_S,
+    )
+    yield Task(
+        "storage_scrub",
+        partial(integrity.scrub, config.scrub_days),
+        storage_integrity.SCRUB_INTERVAL_S,
+        initial_delay_s=FIRST_SCRUB_S,
+        retry_s=SCAN_RETRY_S,
+    )
+    yield Task("storage_repair", integrity.repair_known, REPAIR_INTERVAL_S)
+    yield Task("storage_probe", integrity.probe, PROBE_INTERVAL_S)
+    if hub.mirror is not None:
+        yield Task("upstream_probe", hub.mirror.upstream.probe, PROBE_INTERVAL_S)

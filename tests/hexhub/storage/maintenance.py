@@ -1,0 +1,65 @@
+"""Helpers for tests of garbage collection, ownership and verification."""
+
+import hashlib
+import json
+import os
+import time
+
+import pytest
+
+from hexhub import config
+from hexhub.cli.checks_storage import check_storage
+from hexhub.derived import table_scans
+from hexhub.node import background_tasks
+from tests.hexhub.packages import package
+
+
+@pytest.fixture(autouse=True)
+def fast_scans(monkeypatch):
+    monkeypatch.setattr(table_scans, "SETTLE_S", 0)
+    monkeypatch.setattr(table_scans, "PAUSE_S", 0)
+    monkeypatch.setattr("hexhub.cli.doctor.examine", check_storage)
+
+
+def path_of(folder, body):
+    name = hashlib.sha256(body).hexdigest()
+    return folder / name[:2] / name
+
+
+def plant(folder, body):
+    """Store an object that no row references."""
+    path = path_of(folder, body)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_bytes(body)
+    return path
+
+
+def backdate(folder):
+    """Make every object older than the grace period."""
+    then = time.time() - 3 * 86400
+    for path in folder.glob("??/*"):
+        os.utime(path, (then, then))
+
+
+async def publish(hub, name):
+    body = package(name)
+    assert (await (await hub.user(f"{name}_author")).publish(body)).status == 201
+    return body
+
+
+async def run_task(hub, name, **settings):
+    """Run one step of a background task as a serving node configures it."""
+    loaded = config.load({"UPSTREAM_ENABLED": "false"} | settings, checkout=hub.folder)
+    (task,) = (each for each in background_tasks.configured(hub.hub, loaded) if each.name == name)
+    await task.step()
+
+
+async def metric(hub, name):
+    lines = (await hub.nobody.get("/metrics")).body.decode().splitlines()
+    return next(float(line.split()[1]) for line in lines if line.startswith(f"{name} "))
+
+
+async def doctor(node):
+    """The storage findings of `hexhub doctor`, as text."""
+    findings = json.loads((await node("doctor", "--json")).out)["findings"]
+    return "\n".join(f"{each['level']}: {each['said']}; {each['fix']}" for each in findings)

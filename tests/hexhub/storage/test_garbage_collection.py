@@ -1,0 +1,76 @@
+"""The scheduled sweep: its keep-set, grace period and safety limit."""
+
+from datetime import timedelta
+
+import pytest
+
+from tests.hexhub import hubs
+from tests.hexhub.cli.commands import operated
+from tests.hexhub.packages import docs, package
+from tests.hexhub.storage import buckets
+from tests.hexhub.storage.maintenance import (
+    backdate,
+    doctor,
+    fast_scans as fast_scans,
+    metric,
+    path_of,
+    plant,
+    publish,
+    run_task,
+)
+from tests.hexhub.storage.test_s3 import settings
+
+
+async def test_scheduled_sweep_deletes_only_old_unreferenced_objects(pair):
+    hub, folder = pair.hub, pair.hub.folder / "data/storage"
+    assert (await pair.mara.publish(package("acorn"))).status == 201
+    assert (
+        await pair.mara.post("/api/packages/acorn/releases/1.0.0/docs", data=docs())
+    ).status == 201
+    mirrored = await pair.publish("oak", "1.0.0")
+    assert (await pair.get("/tarballs/oak-1.0.0.tar")).status == 200
+    await hub.settled(lambda: not hub.hub.mirror.mirrored.under_way)
+    await hub.hub.mirror.copies.flush()
+    old = plant(folder, b"old")
+    backdate(folder)
+    plant(folder, b"upload in progress")
+
+    await run_task(hub, "storage_sweep")
+
+    assert not old.exists()
+    for body in (package("acorn"), docs(), mirrored, b"upload in progress"):
+        assert path_of(folder, body).exists()
+    assert await metric(hub, "hexhub_storage_gc_deleted_total") == 1
+
+
+@pytest.mark.parametrize(("published", "unreferenced"), [(False, 2), (True, 11)])
+async def test_implausible_sweep_halts_until_an_operator_runs_it(tmp_path, published, unreferenced):
+    folder = tmp_path / "data/storage"
+    async with operated(tmp_path) as node:
+        if published:
+            await publish(node.hub, "acorn")
+        garbage = [plant(folder, bytes([number])) for number in range(unreferenced)]
+        backdate(folder)
+
+        await run_task(node.hub, "storage_sweep")
+
+        assert all(path.exists() for path in garbage)
+        assert await metric(node.hub, "hexhub_storage_gc_halted") == 1
+        assert f"bad: halted: a sweep would delete {unreferenced} of" in await doctor(node)
+        assert (await node("storage", "sweep")).out.splitlines()[-1] == f"{unreferenced} deleted"
+        assert await metric(node.hub, "hexhub_storage_gc_halted") == 0
+
+
+async def test_object_uploaded_again_after_the_listing_is_kept(tmp_path, s3_server, monkeypatch):
+    bucket = await buckets.make_bucket(s3_server)
+    async with hubs.running(tmp_path, **settings(s3_server, bucket.name)) as hub:
+        await publish(hub, "acorn")
+        storage = hub.hub.storage
+        ((checksum, size, modified),) = [each async for each in storage.names()]
+
+        async def outdated_listing():
+            yield checksum, size, modified - timedelta(days=2)
+
+        monkeypatch.setattr(storage, "names", outdated_listing)
+        assert await storage.sweep([], older_than_s=3600) == 0
+        assert await storage.missing([checksum]) == []

@@ -1,0 +1,201 @@
+"""Missing and corrupt objects are detected, reported and repaired; degraded states clear."""
+
+import hashlib
+import json
+from datetime import timedelta
+
+import pytest
+
+from hexhub.errors import Unavailable
+from hexhub.repositories.fetch_coordinator import ValidatedFile
+from hexhub.storage import s3, s3_client
+from hexhub.tasks import storage_integrity
+from tests.hexhub.cli.commands import operated
+from tests.hexhub.packages import package
+from tests.hexhub.storage import buckets
+from tests.hexhub.storage.maintenance import (
+    doctor,
+    fast_scans as fast_scans,
+    metric,
+    path_of,
+    plant,
+    publish,
+    run_task,
+)
+from tests.hexhub.storage.test_s3 import settings
+from tests.support import members
+
+TARBALL = "/tarballs/oak-1.0.0.tar"
+
+
+async def test_verify_reports_missing_and_corrupt_objects(tmp_path):
+    folder = tmp_path / "data/storage"
+    async with operated(tmp_path) as node:
+        acorn, birch = await publish(node.hub, "acorn"), await publish(node.hub, "birch")
+        assert (await node("storage", "verify", "--deep")).code == 0
+        path_of(folder, acorn).write_bytes(acorn[::-1])
+        assert (await node("storage", "verify")).code == 0
+        path_of(folder, birch).unlink()
+
+        output = await node("storage", "verify", "--deep", "--repair", "--json")
+
+        assert output.code == 7
+        found = {each["problem"]: each["used_by"] for each in json.loads(output.out)["damaged"]}
+        assert found == {
+            "corrupt": ["hexpm/acorn 1.0.0 tarball"],
+            "missing": ["hexpm/birch 1.0.0 tarball"],
+        }
+        assert "bad: 1 missing, 1 corrupt" in await doctor(node)
+        plant(folder, acorn)
+        plant(folder, birch)
+        assert (await node("storage", "verify")).out == "2 checked, 0 repaired, 0 damaged\n"
+        assert await metric(node.hub, "hexhub_storage_damaged") == 0
+
+
+async def test_failed_download_raises_the_alarm_until_the_object_returns_or_is_unused(hub, mara):
+    folder, body = hub.folder / "data/storage", package("oak")
+    await mara.publish(body)
+    path_of(folder, body).unlink()
+    assert (await mara.get(TARBALL)).status == 503
+    health = (await mara.get("/health")).value["parts"]["storage"]
+    assert (health["ok"], health["damaged"], health["missing"]) == (False, 1, 1)
+
+    plant(folder, body)
+    await run_task(hub, "storage_probe")
+    assert await metric(hub, "hexhub_storage_missing") == 0
+
+    path_of(folder, body).unlink()
+    await run_task(hub, "storage_scrub")
+    assert await metric(hub, "hexhub_storage_missing") == 1
+    assert (await mara.delete("/api/packages/oak/releases/1.0.0")).status == 204
+    await run_task(hub, "storage_repair")
+    assert await metric(hub, "hexhub_storage_missing") == 0
+
+
+async def test_scrub_hashes_every_object_within_its_period(hub):
+    for name in ("acorn", "birch", "cedar"):
+        path_of(hub.folder / "data/storage", await publish(hub, name)).write_bytes(b"corrupt")
+    for days, damaged in (("0", 0), ("1", 3)):
+        for _ in range(5):
+            hub.clock.ahead += timedelta(hours=5)
+            await run_task(hub, "storage_scrub", HEXHUB_SCRUB_DAYS=days)
+        assert hub.hub.storage.damaged == damaged
+
+
+async def test_bucket_outage_clears_without_traffic_and_cache_repairs_bucket(
+    tmp_path, s3_server, monkeypatch
+):
+    monkeypatch.setattr(s3, "LOOK_AGAIN_S", 0)
+    monkeypatch.setattr(s3, "LOOK_S", 60)
+    monkeypatch.setattr(s3_client, "TRIES", 1)
+    bucket = await buckets.make_bucket(s3_server)
+    async with (
+        buckets.faulty(s3_server) as (address, faults),
+        operated(tmp_path, **settings(address, bucket.name, "hybrid")) as node,
+    ):
+        hub, mara = node.hub, await node.hub.user("mara")
+        body = await publish(hub, "acorn")
+        for failed_write in (False, True):
+            faults.down = True
+            if failed_write:
+                assert (await mara.publish(package("birch"))).status == 503
+            await run_task(hub, "storage_probe")
+            assert await metric(hub, "hexhub_storage_writable") == 0
+            assert (await node("storage", "verify")).code == 6
+            faults.down = False
+            await run_task(hub, "storage_probe")
+            assert faults.seen[-1][0] == ("PUT" if failed_write else "HEAD")
+            assert await metric(hub, "hexhub_storage_writable") == 1
+            assert (await mara.get("/health/ready")).status == 200
+
+        await hub.hub.storage.bucket.erase(hashlib.sha256(body).digest())
+        assert (await node("storage", "verify")).code == 7
+        assert "1 repaired, 0 damaged" in (await node("storage", "verify", "--repair")).out
+        assert (await node("storage", "verify", "--deep")).code == 0
+
+
+async def cache_and_lose(pair, *paths):
+    """Cache files of the upstream, then delete their objects and every copy in memory."""
+    hub = pair.hub.hub
+    await pair.publish("oak", "1.0.0")
+    for path in paths:
+        assert (await pair.get(path)).status == 200
+    await pair.hub.settled(lambda: not hub.mirror.mirrored.under_way)
+    await hub.mirror.copies.flush()
+    for row in hub.mirror.copies.all():
+        await hub.storage.erase(row.checksum)
+    hub.small_blobs.__init__()
+    hub.mirror.verified._decoded.clear()
+    hub.mirror.verified._lists.clear()
+
+
+@pytest.mark.parametrize("age_s", [0, 90])
+async def test_lost_mirror_objects_are_refetched_although_a_peer_vouches(pair, age_s):
+    paths = ("/packages/oak", TARBALL, "/names", "/versions")
+    await cache_and_lose(pair, *paths)
+    mirror = pair.hub.hub.mirror
+    rows = {row.path: row for row in mirror.copies.all()}
+
+    class Peer:
+        async def fetch(self, path, newer_than):
+            return ValidatedFile(rows[path], mirror.now())
+
+    mirror.mirrored.coordinator = Peer()
+    pair.hub.clock.ahead = timedelta(seconds=age_s)
+    for path in paths:
+        assert (await pair.get(path)).status == 200, path
+    await pair.hub.settled(lambda: not mirror.mirrored.under_way)
+    assert await pair.hub.hub.storage.missing(row.checksum for row in rows.values()) == []
+    assert pair.hub.hub.storage.damaged == 0
+
+
+@pytest.mark.parametrize("fault", ["404", "503"])
+async def test_lost_mirror_object_is_503_when_the_upstream_cannot_supply_it(pair, fault):
+    await cache_and_lose(pair, TARBALL, "/names")
+    pair.between.fault = fault
+    with pytest.raises(Unavailable):
+        await pair.hub.hub.mirror.vouch("packages/oak", None)
+    for path in (TARBALL, "/packages/oak", "/repo/packages/oak", "/names") * 2:
+        assert (await pair.get(path)).status == 503, path
+
+
+async def test_scrub_repairs_from_the_upstream(pair):
+    await cache_and_lose(pair, TARBALL, "/names", "/api/packages/oak")
+    await pair.publish("oak", "1.1.0")
+    await run_task(pair.hub, "storage_scrub")
+    assert pair.hub.hub.storage.damaged == 0
+    report = storage_integrity.Report()
+    await pair.hub.hub.integrity.verify(report, deep=True, repair=False)
+    assert (report.checked, report.damaged) == (4, [])
+
+
+async def test_upstream_probe_closes_the_circuit_but_respects_retry_after(pair):
+    circuit = pair.hub.hub.mirror.upstream.circuit
+    await run_task(pair.hub, "upstream_probe")
+    circuit.open("status 429", 200)
+    await run_task(pair.hub, "upstream_probe")
+    assert pair.between.total == 0
+
+    pair.hub.clock.ahead = timedelta(seconds=201)
+    pair.between.fault = "503"
+    await run_task(pair.hub, "upstream_probe")
+    assert circuit.state != "closed"
+    pair.between.fault = None
+    await run_task(pair.hub, "upstream_probe")
+    assert circuit.state == "closed"
+
+
+@pytest.mark.release
+def test_verify_repairs_from_a_peer(tmp_path):
+    cluster = members.start(tmp_path, 3)
+    try:
+        cluster.wait_until_healthy()
+        node = cluster.leader
+        node.create_user("mara")
+        node.must_publish(package("oak"), node.create_key("mara", "api"))
+        path = path_of(tmp_path / node.name / "data/storage", package("oak"))
+        path.write_bytes(b"corrupt")
+        assert "0 damaged" in node.command("storage", "verify", "--deep", "--repair")
+        assert path.read_bytes() == package("oak")
+    finally:
+        cluster.stop()
