@@ -24,6 +24,7 @@ from hexhub.schema import (
     Organization,
     Owner,
     Package,
+    Publisher,
     Release,
     ReservedName,
     Rule,
@@ -39,7 +40,7 @@ if TYPE_CHECKING:
 Topic: TypeAlias = tuple[str, str]
 """Repository and package; the package is empty for what concerns all packages of a repository."""
 
-OF_A_PACKAGE: frozenset[type[Record]] = frozenset({Package, Release, Owner})
+OF_A_PACKAGE: frozenset[type[Record]] = frozenset({Package, Release, Owner, Publisher})
 OF_EVERYTHING: frozenset[type[Record]] = frozenset(
     {Advisory, AllowedName, Organization, ReservedName, Rule, Setting, User}
 )

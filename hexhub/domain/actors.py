@@ -13,6 +13,7 @@ class JobGrant:
 
     repository: str
     package: str
+    publisher_id: str
     permissions: tuple[Permission, ...]
     creator: str
     owner: Actor

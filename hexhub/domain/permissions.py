@@ -10,7 +10,17 @@ from hexhub.domain import organization_keys, organizations, scopes
 from hexhub.domain.actors import Actor
 from hexhub.domain.organization_keys import ADMINISTERS
 from hexhub.errors import Forbidden, NotFound, Unauthenticated
-from hexhub.schema import PUBLIC, Key, Organization, Owner, Package, Permission, Token
+from hexhub.schema import (
+    PUBLIC,
+    Key,
+    Organization,
+    Owner,
+    Package,
+    Permission,
+    Publisher,
+    Token,
+    User,
+)
 
 ASSISTANT = "mcp"
 """The permission to read packages and their documentation by the tools for assistants, and no other way."""
@@ -24,6 +34,7 @@ LEVELS = ("maintainer", "full")
 ROLE_OF_LEVEL = {"maintainer": "write", "full": "admin"}
 
 MISSING = "missing authentication information"
+REVOKED_KEY = "API key revoked"
 NOT_AUTHORIZED = "key not authorized for this action"
 READS_ONLY = (
     "this client may only read: sign in again and let it write, "
@@ -218,7 +229,7 @@ def may_fetch(view: View, actor: Actor, repository: str) -> bool:
 def is_owner(view: View, actor: Actor, repository: str, package: str, level: str) -> bool:
     """Whether the actor has this level on an existing package (rule *package-owner*)."""
     if actor.is_job:
-        return level == "maintainer" and allows(actor, PUBLISH, f"{repository}/{package}")
+        return level == "maintainer" and _job_publishes(view, actor, repository, package)
     if repository != PUBLIC and not has_role(view, actor, repository, "read"):
         return False
     role = ROLE_OF_LEVEL[level]
@@ -227,6 +238,26 @@ def is_owner(view: View, actor: Actor, repository: str, package: str, level: str
     return any(
         _owns(view, actor, owner, level, role) for owner in view.scan(Owner, repository, package)
     )
+
+
+def _job_publishes(view: View, actor: Actor, repository: str, package: str) -> bool:
+    # The rows are read again because an upload can finish long after it was authenticated.
+    return allows(actor, PUBLISH, f"{repository}/{package}") and any(
+        view.get(Publisher, repository, package, grant.publisher_id)
+        and (repository != PUBLIC or view.get(Owner, PUBLIC, package, grant.owner.name or ""))
+        for grant in actor.job
+        if (grant.repository, grant.package) == (repository, package)
+    )
+
+
+def _require_unrevoked(view: View, actor: Actor) -> None:
+    """Raise 401 if the key was revoked, or its user suspended, while the request was in progress."""
+    if actor.credential is None:
+        return
+    key = view.get(Key, actor.key_lookup) if actor.key_lookup else None
+    user = view.get(User, actor.user.username) if actor.user else None
+    if (key and key.revoked(key.updated_at)) or (actor.user and (user is None or user.disabled)):
+        raise Unauthenticated(REVOKED_KEY)
 
 
 def _owns(view: View, actor: Actor, owner: Owner, level: str, role: str) -> bool:
@@ -238,6 +269,7 @@ def _owns(view: View, actor: Actor, owner: Owner, level: str, role: str) -> bool
 
 def require_owner(view: View, actor: Actor, repository: str, package: str, level: str) -> None:
     """The rule *package-owner*; an unknown package asks for the right to create it."""
+    _require_unrevoked(view, actor)
     if repository != PUBLIC:
         require_access(view, actor, repository)
     if actor.is_job or view.get(Package, repository, package) is not None:

@@ -58,6 +58,7 @@ def _job_grants(view: View, owner: Actor, key: Key) -> list[JobGrant]:
         JobGrant(
             row.repository,
             row.package,
+            row.id,
             tuple(each for each in job_keys.permissions_of(view, row) if each in issued),
             grants.creator(view, row.created_by, row.created_at),
             owner,

@@ -9,7 +9,7 @@ from datetime import datetime
 
 from cluster import NoLeader, View
 from hexhub.derived import invalidation
-from hexhub.derived.change_counters import EVERYTHING
+from hexhub.derived.change_counters import EVERYTHING, place
 from hexhub.domain import job_keys, permissions, principals, tokens, users
 from hexhub.domain.actors import NOBODY, Actor
 from hexhub.errors import (
@@ -31,7 +31,6 @@ RIGHT_S = 60.0
 """How long a permission may be cached while no row that gave it has changed."""
 
 INVALID_KEY = "invalid API key"
-REVOKED_KEY = "API key revoked"
 BASIC_OFF = "Basic authentication is disabled. Update your client to use OAuth or an API key."
 PASSWORDS_OFF = "This hub takes no passwords."
 
@@ -91,6 +90,12 @@ def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant
         return None
     if actor.user is not None:
         rows.append(invalidation.of_row(Membership, repository, actor.user.username))
+    for grant in actor.job:
+        rows += (
+            place(grant.repository, grant.package),  # the publisher and the package's owners
+            invalidation.of_row(Key, grant.owner.key_lookup or ""),
+            invalidation.of_row(Membership, repository, grant.creator.partition(":")[2]),
+        )
     return Grant(
         scope=f"{action} {repository}",
         stamp=hub.topics.counters.stamp((EVERYTHING, *rows)),
@@ -216,7 +221,7 @@ def _ended(key: Key, now: datetime) -> str:
     """Whether somebody ended the key, or its day came."""
     end = key.revoke_at
     if end is None or not key.updated_at < end <= now:
-        return REVOKED_KEY
+        return permissions.REVOKED_KEY
     return f"API key expired on {end:%Y-%m-%d at %H:%M} UTC"
 
 

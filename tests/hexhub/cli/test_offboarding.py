@@ -8,7 +8,16 @@ import shlex
 import msgspec
 import pytest
 
-from hexhub.domain import accounts, audit, keys, organizations, publishing_rules, suspension, users
+from hexhub.domain import (
+    accounts,
+    audit,
+    group_roles,
+    keys,
+    organizations,
+    publishing_rules,
+    suspension,
+    users,
+)
 from hexhub.domain.audit import OPERATOR
 from hexhub.schema import Delivery, Hook, Invitation, Mail, StagedRelease
 from tests.hexhub.browser import Browser
@@ -173,3 +182,26 @@ async def test_webhook_events_of_one_transaction_keep_their_order(node):
 
     written, due = await operate(node, queued)
     assert [(row.by, row.n) for row in due] == [(row.by, row.n) for row in written]
+
+
+@pytest.mark.parametrize("source", ["file", "group"])
+async def test_pruning_and_losing_a_group_offboard(node, tmp_path, source):
+    hub, file = node.hub.hub, tmp_path / "hub.yaml"
+    olaf = await node.hub.user("olaf")
+
+    async def set_member(member):
+        listed = ", olaf: admin" if member and source == "file" else ""
+        members = f"{{mara: admin, vera: admin{listed}}}"
+        file.write_text(
+            f"groups: {{leads: ['acme:admin']}}\norganizations:\n  acme:\n    members: {members}\n"
+        )
+        applied = await node("apply", "-f", str(file), "--prune")
+        assert applied.code == 0, applied
+        groups = ["leads"] if member and source == "group" else []
+        await hub.store.transact(group_roles.apply, "olaf", groups, "scim", hub.now())
+
+    await set_member(True)
+    sent = await olaf.post(f"{ORG}/invitations", INVITED | {"email": "olaf@example.net"})
+    assert sent.status == 201
+    await set_member(False)
+    assert [row.address for row in rows(node, Invitation)] == [INVITED["email"]]

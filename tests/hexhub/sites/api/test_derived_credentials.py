@@ -5,7 +5,8 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from hexhub.domain import access_review, issuers, job_keys, principals
+from hexhub.domain import access_review, issuers, job_keys, permissions, principals, suspension
+from hexhub.errors import Forbidden, Unauthenticated
 from hexhub.schema import Key, Publisher, Token
 from tests.hexhub.grants import bearer, exchange
 from tests.hexhub.hubs import Person
@@ -171,3 +172,23 @@ async def test_the_creator_stays_accountable_through_every_derivation(hub, mara,
     assert [row["created_by"] for row in (await mara.get(PUBLISHERS)).value] == ["user:mara"] * 2
     await rewrite(hub, Publisher, created_by="org:acme")
     assert principal(hub, job).accountable == ("mara",)
+
+
+async def test_access_lost_during_an_upload_is_noticed_before_the_commit(hub, mara, ci, published):
+    await add_publisher(mara, "hexpm/acorn")
+    job = principal(hub, await ci.key()).acting_on("hexpm", "acorn")
+    vera = principal(hub, await hub.user("vera"))
+
+    async def commit(actor):
+        await hub.hub.store.transact(
+            permissions.require_owner, actor, "hexpm", "acorn", "maintainer"
+        )
+
+    await commit(job)
+    await mara.put("/api/packages/acorn/owners/vera", {"level": "full", "transfer": True})
+    with pytest.raises(Forbidden):
+        await commit(job)
+    await commit(vera)
+    await operate(hub, suspension.suspend, "vera")
+    with pytest.raises(Unauthenticated):
+        await commit(vera)
