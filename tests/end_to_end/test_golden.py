@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import shutil
 from pathlib import Path
 from typing import Any
 
@@ -10,6 +11,7 @@ import pytest
 
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.registry import read_names, read_package
+from tests.programs import require
 from tests.support.node import Answer, RunningNode
 from tests.support.packages import mix_project, tarball
 
@@ -156,9 +158,10 @@ def test_an_organization_may_leave_out_what_only_public_packages_need(
 
 @pytest.mark.mix
 def test_mix_fetches_and_unpacks_the_golden_packages(
-    node: RunningNode, answers: dict[str, Answer], tmp_path: Path
+    node: RunningNode, answers: dict[str, Answer], outside, tmp_path: Path
 ) -> None:
-    mix = Mix(tmp_path / "home")
+    require("rebar3")  # otherwise mix downloads it for the Erlang packages
+    mix = Mix(tmp_path / "home", {"MIX_REBAR3": shutil.which("rebar3"), **outside.environment})
     pem = tmp_path / "hub.pem"
     pem.write_text(node.public_key())
     url = node.url + "/repo"

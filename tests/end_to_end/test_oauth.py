@@ -14,7 +14,7 @@ from typing import Any
 import pyotp
 import pytest
 
-from tests.end_to_end.mix import Mix, write_project
+from tests.end_to_end.mix import Mix, hex_predates_oauth, write_project
 from tests.end_to_end.person import Person
 from tests.support.node import PASSWORD, Answer, RunningNode
 from tests.support.packages import tarball
@@ -106,6 +106,7 @@ def _shown_address(process: subprocess.Popen[str]) -> str:
 
 
 @pytest.mark.mix
+@pytest.mark.skipif(hex_predates_oauth(), reason="the device flow needs Hex 2.4 or later")
 class TestMix:
     def test_it_knows_who_is_signed_in(self, signed_in: Mix, tmp_path: Path) -> None:
         assert signed_in.run(tmp_path, "hex.user", "whoami").strip() == "mara"

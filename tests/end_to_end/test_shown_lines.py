@@ -17,7 +17,7 @@ import yaml
 from hexhub.mail import text
 from tests.end_to_end.blocking_proxy import BlockingProxy
 from tests.end_to_end.clean import Machine
-from tests.end_to_end.mix import mix_home, write_project
+from tests.end_to_end.mix import hex_predates_oauth, mix_home, write_project
 from tests.end_to_end.person import Person
 from tests.end_to_end.rebar3 import require_rebar3
 from tests.hexhub.domain.test_ci_claims import GITHUB
@@ -73,7 +73,7 @@ class Reader:
     def paste(self, machine: Machine, *lines: str) -> None:
         """Run lines with the key in place of KEY, one shell for all; nobody else may be asked."""
         script = re.sub(r"\bKEY\b", self.key, "\n".join(lines))
-        if any(Path(mix_home()).glob("archives/hex-2.[0-3].*")):
+        if hex_predates_oauth():
             script = script.replace(" --no-oauth-exchange", "")  # as the pages instruct
         self.outside.requests.clear()
         machine.run(script)
