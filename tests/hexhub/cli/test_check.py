@@ -59,3 +59,46 @@ async def test_what_cannot_be_checked_names_the_cause(node: Node, tmp_path: Path
     lock = str(tmp_path / "mix.lock")
     assert (await node("check", lock)).code == USAGE
     assert (await node("check", lock, "--hub", "http://127.0.0.1:1")).code == AWAY
+
+
+async def test_sarif_has_the_path_from_the_git_root(node, tmp_path):
+    for folder in (".git", "apps/shop"):
+        (tmp_path / folder).mkdir(parents=True)
+    output = await check(
+        node, tmp_path / "apps/shop", mix_lock({"acorn": "1.0.0"}), "--format", "sarif"
+    )
+    assert '"uri":"apps/shop/mix.lock"' in output.out
+
+
+async def test_an_incomplete_check_exits_with_6(node, pair, tmp_path):
+    pair.between.fault = "reset"
+    arguments = (mix_lock({"pine": "1.0.0"}), "--hub", pair.hub.url, "--fail", "high")
+    output = await check(node, tmp_path, *arguments)
+    assert output.code == AWAY
+    assert "pine 1.0.0 (the upstream is unavailable)" in output.out
+    assert (await check(node, tmp_path, *arguments, "--allow-incomplete")).code == 0
+
+
+async def test_accept_list_and_revoke(node):
+    await node.hub.organization("acme", await node.hub.user("ada"))
+    terms = ("CVE-2026-0001", "--reason", "Not reachable", "--expires", "2999-01-01")
+    assert (await node("advisory", "accept", "acme/", *terms)).code == USAGE
+    assert (await node("advisory", "accept", "acme/shop", *terms)).code == 0
+    assert "Not reachable" in (await node("advisory", "accepted", "acme")).out
+    assert "Not reachable" not in (await node("advisory", "accepted", "acme/blog")).out
+    assert (await node("advisory", "revoke", "acme/shop", "cve-2026-0001")).code == 0
+    assert json.loads((await node("advisory", "accepted", "acme", "--json")).out) == []
+
+
+async def test_an_import_continues_after_bad_records_and_exits_with_10(node, tmp_path):
+    lines = [
+        json.dumps(advisory(id="A-1")),
+        "{broken",
+        '{"id": "A-2"}',
+        json.dumps(advisory(id="A-3")),
+    ]
+    (tmp_path / "osv.jsonl").write_text("\n".join(lines))
+    output = await node("advisory", "import", str(tmp_path / "osv.jsonl"))
+    assert (output.code, output.out) == (10, "2 read, 2 new or changed\n")
+    assert "line 2 skipped" in output.err
+    assert "line 3 skipped: A-2" in output.err

@@ -89,3 +89,12 @@ async def test_an_advisory_of_our_own_leads_to_what_it_names(hub: TestHub, mara:
     await put(hub, advisory(id="ACME-2026-1", references=references))
     (entry,) = (await registry_package(hub, "acorn")).advisories
     assert entry.html_url == page
+
+
+async def test_an_older_record_undoes_neither_a_correction_nor_a_withdrawal(hub, mara):
+    await publish(mara, "1.0.0")
+    await put(hub, advisory(summary="Corrected", modified="2026-03-01T00:00:00Z"))
+    assert await put(hub, advisory()) == []
+    later = "2026-04-01T00:00:00Z"
+    await put(hub, {"id": advisory()["id"], "modified": later, "withdrawn": later}, advisory())
+    assert (await registry_package(hub, "acorn")).advisories == ()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import contextlib
+import random
 import re
 
 import pytest
@@ -137,11 +137,69 @@ def test_what_is_wrong_with_a_file_is_said(name: str, data: bytes, said: str) ->
         lockfile.read(name, data)
 
 
-def test_the_time_to_read_grows_with_the_size() -> None:
-    """What would take for ever if it were tried in every way: a quarter of a second or less."""
-    for piece in ("{", '"', " ", "#", "[", '"a": ', "=>", "\\"):
-        with contextlib.suppress(Malformed):
-            lockfile.parse("mix.lock", "%{" + piece * 50_000)
+@pytest.mark.parametrize("start", ["", "%{", '[{<<"', "packages = []\n"])
+def test_repetitive_input_is_rejected(start):
+    """A quadratic parser needs minutes or gigabytes for some of these."""
+    for piece in ("\n", "{", '"', " ", "#", "[", '"a": ', "=>", "\\", "a.", '"a" .', "1", '<<"'):
+        with pytest.raises(Malformed):
+            lockfile.parse("", start + piece * (60_000 // len(piece)) + "\nx.")
+
+
+@pytest.mark.parametrize(
+    "string", ['"#"', "'\"'", '"""a"b""\\"\n""""', "'" * 3 + "\\" + "'" * 4, '"' * 6]
+)
+def test_no_string_hides_a_long_toml_key(string):
+    head = f"packages = []\nx = {{y = {string}, "
+    assert lockfile.parse("", head + "a.a = 1}").releases == ()
+    with pytest.raises(Malformed, match="more than 8 parts"):
+        lockfile.parse("", head + "a." * 20 + "a = 1}")
+
+
+def test_the_number_of_entries_is_limited(monkeypatch):
+    monkeypatch.setattr(lockfile, "ENTRIES_MAX", 4)
+    with pytest.raises(Malformed, match="more than 4 dependencies"):
+        lockfile.parse("", MIX)
+
+
+def test_entries_have_their_own_line():
+    gleam = '# name = "gleam_stdlib"\n' + GLEAM
+    for text, lines in ((MIX, [2, 3, 4, 5]), (REBAR, [2, 3]), (gleam, [3])):
+        assert [each.line for each in lockfile.parse("", text).releases] == lines
+
+
+def test_rebar3_layout_and_comments_make_no_difference():
+    spaced = REBAR.replace("{", "{ ").replace(",", " ,\n").replace("<<", "<< ")
+    comment = '% {<<"x">>,{pkg,<<"x">>,<<"1.0.0">>},0}\n'
+    assert lockfile.parse("", comment + spaced + comment) == lockfile.parse("", REBAR)
+
+
+def test_a_damaged_checksum_is_rejected():
+    for text in (MIX, REBAR, GLEAM):
+        with pytest.raises(Malformed, match="64 hexadecimal digits"):
+            lockfile.parse("", text.replace(B, "abc").replace(B.upper(), "abc"))
+
+
+def mutations(seed, count):
+    """Valid lock files with one or two tokens replaced."""
+    chance = random.Random(seed)
+    for _ in range(count):
+        tokens = re.findall(r"\w+|\W", chance.choice((MIX, REBAR, GLEAM)))
+        for _ in range(chance.randint(1, 2)):
+            odd = ("", "\0", "é", "{}", "[]", "nil", "9" * 5000, "@", "/")
+            tokens[chance.randrange(len(tokens))] = chance.choice(chance.choice((tokens, odd)))
+        yield "".join(tokens)
+
+
+def test_mutated_files_are_parsed_or_rejected():
+    parsed = 0
+    for text in mutations(seed=1, count=2000):
+        try:
+            lock = lockfile.parse("", text)
+        except Malformed:
+            continue
+        parsed += 1
+        assert all(1 <= each.line <= text.count("\n") + 1 for each in lock.releases)
+    assert 0 < parsed < 2000
 
 
 @pytest.mark.parametrize("text", ["", "\n", "%{\n}\n", "%{}\n", "[].\n"])

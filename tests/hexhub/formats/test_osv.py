@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+import io
+import json
+import random
+import zipfile
 from typing import Any
 
 import pytest
@@ -106,3 +110,89 @@ def test_a_broken_vector_has_no_score(vector: str) -> None:
 def test_scores_have_words() -> None:
     words = [cvss_score.rating(value) for value in (0.0, 0.1, 4.0, 7.0, 9.0)]
     assert words == ["none", "low", "medium", "high", "critical"]
+
+
+def with_events(*events, name="acorn", **more):
+    ranges = [{"type": "SEMVER", "events": [dict([each.split()]) for each in events]}]
+    return advisory(
+        affected=[{"package": {"ecosystem": "Hex", "name": name}, "ranges": ranges} | more]
+    )
+
+
+def test_ranges_agree_with_the_osv_evaluation_algorithm():
+    chance, versions = random.Random(1), [f"1.{n}.0" for n in range(10)]
+    for _ in range(500):
+        kinds = [
+            "introduced",
+            *chance.choices(["introduced", "fixed", "last_affected", "limit"], k=4),
+        ]
+        events = list(zip(chance.sample(versions, 5), kinds, strict=True))
+        chance.shuffle(events)
+        entry = osv.read(with_events(*(f"{kind} {at}" for at, kind in events)))
+        limit = max((at for at, kind in events if kind == "limit"), default="2")
+        for version in versions:
+            expected = False
+            for at, kind in sorted(events):
+                if kind != "limit" and (
+                    version > at or (version == at and kind != "last_affected")
+                ):
+                    expected = kind == "introduced"
+            assert (expected and version < limit) == any(
+                each.introduced <= version < (each.fixed or "2") and version <= (each.last or "2")
+                for each in entry.affected[0].ranges
+            ), events
+
+
+@pytest.mark.parametrize(
+    ("events", "expected", "problems"),
+    [
+        (["introduced v1.0", "fixed 1.2"], ("1.0.0", "1.2.0"), 0),
+        (["introduced 0", "introduced 2.0", "fixed 2.0", "fixed 3.0"], (None, "3.0.0"), 0),
+        (["last_affected 1.0", "introduced 1.0"], ("1.0.0", None, "1.0.0"), 0),
+        (["introduced 1.0", "fixed soon"], ("1.0.0",), 1),
+        (["introduced early", "fixed 1.0"], (None, "1.0.0"), 1),
+        (["fixed 1.0"], (None, "1.0.0"), 1),
+    ],
+)
+def test_bounds_are_read_or_reported_and_left_open(events, expected, problems):
+    entry = osv.read(with_events(*events, name="Samly"))
+    assert entry.affected == (osv.Affected("hexpm", "samly", (osv.Range(*expected),)),)
+    assert len(entry.problems) == problems
+
+
+def test_no_package_or_severity_is_dropped_silently():
+    value = with_events("introduced 0", severity=[{"type": "CVSS_V4", "score": V4}])
+    assert osv.read(value).rating == "critical"
+    assert len(osv.read(advisory(affected=advisory()["affected"] * 300)).affected) == 300
+    mistyped = osv.read(advisory(severity=[], database_specific={"severity": "CRITCAL"}))
+    assert mistyped.problems == ("cannot read the severity 'CRITCAL'",)
+
+
+def test_mutated_exports_are_read_or_rejected():
+    chance, plain, zipped = random.Random(1), json.dumps(advisory()).encode(), io.BytesIO()
+    with zipfile.ZipFile(zipped, "w") as archive:
+        archive.writestr(zipfile.ZipInfo("a.json"), plain, zipfile.ZIP_DEFLATED)
+    rejected = 0
+    for _ in range(2000):
+        data = bytearray(chance.choice((plain, zipped.getvalue())))
+        data[chance.randrange(len(data))] = chance.randrange(256)
+        try:
+            list(osv.read_export(bytes(data), []))
+        except Malformed:
+            rejected += 1
+    assert 0 < rejected < 2000
+
+
+def test_wrong_types_at_any_depth_are_tolerated():
+    chance = random.Random(1)
+
+    def mutate(value):
+        if chance.random() < 0.08:
+            return chance.choice([None, 1.5, True, "", "x", [], [[]], {}, {"a": {}}])
+        if isinstance(value, dict):
+            return {key: mutate(each) for key, each in value.items()}
+        return list(map(mutate, value)) if isinstance(value, list) else value
+
+    for _ in range(1000):
+        entry = osv.read(advisory(affected=mutate(advisory()["affected"])))
+        assert entry.problems or all(each.ranges or each.versions for each in entry.affected)

@@ -17,6 +17,7 @@ from hexhub.formats.bill_of_materials import Component
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.sites.api.test_projects import AFFECTED, LOCK, PROJECTS, mara
 from tests.support.locks import mix_lock
+from tests.support.packages import tarball
 
 __all__ = ["mara"]
 SBOM = f"{PROJECTS}/shop/sbom"
@@ -84,3 +85,62 @@ def test_every_id_that_we_write_is_one_to_cyclonedx() -> None:
         ],
     }
     assert JsonStrictValidator(SchemaVersion.V1_6).validate_str(json.dumps(bill)) is None
+
+
+async def validated(hub, mara, lock):
+    """The CycloneDX and SPDX documents of a lock file."""
+    assert (await mara.put(LOCK, data=lock)).status == 200
+    cyclonedx = (await mara.get(SBOM)).body.decode()
+    assert JsonStrictValidator(SchemaVersion.V1_6).validate_str(cyclonedx) is None
+    text = (
+        (await mara.get(f"{SBOM}?format=spdx"))
+        .body.decode()
+        .replace(hub.hub.url, "https://hub.example")
+    )
+    assert validate_full_spdx_document(JsonLikeDictParser().parse(json.loads(text))) == []
+    return json.loads(cyclonedx), json.loads(text)
+
+
+async def test_git_third_party_and_twice_locked_dependencies(hub, mara):
+    lock = mix_lock(
+        {"acorn": "1.2.0", "vendor/paid": "1.0.0"},
+        '"again": {:hex, :acorn, "1.2.0"}',
+        '"older": {:hex, :acorn, "1.0.0"}',
+        '"fork": {:git, "https://ci:hunter2@example.org/fork.git?token=hunter2", "0123abc", []}',
+        '"scp": {:git, "git@example.org:team/scp.git", "0123abc", []}',
+    )
+    bom, document = await validated(hub, mara, lock)
+    assert "hunter2" not in json.dumps([bom, document])
+    assert len({each["SPDXID"] for each in document["packages"]}) == len(document["packages"]) == 6
+    located = {each["name"]: each["downloadLocation"] for each in document["packages"]}
+    assert located["fork"] == "git+https://example.org/fork.git@0123abc"
+    assert located["scp"] == "git+ssh://example.org/team/scp.git@0123abc"
+    assert located["paid"] == "NOASSERTION"
+    purls = {each["name"]: each["purl"] for each in bom["components"]}
+    assert purls["paid"] == "pkg:hex/vendor/paid@1.0.0"
+    assert purls["fork"] in bom["compositions"][0]["dependencies"]
+    assert purls["fork"] not in [each["ref"] for each in bom["dependencies"]]
+
+
+async def test_the_rebar3_graph_comes_from_the_registry(hub, mara):
+    lock = b'[{<<"a">>,{pkg,<<"acorn">>,<<"1.2.0">>},1},{<<"b">>,{pkg,<<"birch">>,<<"0.3.0">>},0}].'
+    bom, _ = await validated(hub, mara, lock)
+    acorn, birch = (each["purl"] for each in bom["components"])
+    edges = {each["ref"]: each["dependsOn"] for each in bom["dependencies"]}
+    assert edges == {"acme/shop@main": [birch], birch: [acorn], acorn: []}
+    assert "compositions" not in bom
+
+
+async def test_each_release_has_its_own_license(hub, mara):
+    expected = {
+        "AGPL-3.0-only": "AGPL-3.0-only",
+        "Apache 2.0": "Apache-2.0",
+        "MIT OR Apache-2.0": "MIT OR Apache-2.0",
+        "BSD": "NOASSERTION",
+    }
+    for n, text in enumerate(expected):
+        package = tarball("lib", f"1.{n}.0", {"a": b"a"}, licenses=[text])
+        assert (await mara.publish(package, repository="acme")).status == 201
+    lines = (f'"lib{n}": {{:hex, :lib, "1.{n}.0", "", [], [], "acme"}}' for n in range(4))
+    _, document = await validated(hub, mara, mix_lock({}, *lines))
+    assert [each["licenseDeclared"] for each in document["packages"][1:]] == [*expected.values()]

@@ -1,0 +1,168 @@
+"""The vulnerability gate on a hub without an upstream: findings, acceptances and SARIF."""
+
+from __future__ import annotations
+
+import json
+from datetime import timedelta
+
+from hexhub.domain import removals
+from hexhub.domain.audit import OPERATOR
+from tests.hexhub.domain.test_advisories import put
+from tests.hexhub.formats.test_lockfile import mutations
+from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.sites.api.test_projects import AFFECTED, FILE, LOCK, PROJECTS, mara
+from tests.support.locks import mix_lock
+from tests.support.packages import Requirement, tarball
+
+__all__ = ["mara"]
+FOR_SHOP = f"{PROJECTS}/shop/accepted-advisories/cve-2026-0001"
+FOR_ALL = "/api/orgs/acme/accepted-advisories/EEF-CVE-2026-0001"
+
+
+def terms(hub, days=1):
+    return {"reason": "Not reachable", "expires_on": str(hub.hub.now().date() + timedelta(days))}
+
+
+async def findings(who, lock):
+    value = (await who.post("/api/check", data=lock)).value
+    return [
+        (one["kind"], one["id"], one["severity"])
+        for each in value["findings"]
+        for one in each["reasons"]
+    ]
+
+
+async def status(who, project):
+    return (await who.put(f"{PROJECTS}/{project}/lock?fail=low", data=AFFECTED)).status
+
+
+async def test_unknowable_dependencies_pass_unless_an_advisory_is_stored(hub):
+    lock = mix_lock(
+        {"acorn": "1.0.0"},
+        '"paid": {:hex, :paid, "1.0.0", "", [:mix], [], "Some-Vendor.io"}',
+        '"fork": {:git, "https://example.org/fork.git", "0123abc", []}',
+    )
+    answer = await hub.nobody.post("/api/check?fail=low", data=lock)
+    assert (answer.status, answer.value["outcome"]) == (200, "passed")
+    reasons = {each["package"]: each["reason"] for each in answer.value["not_checked"]}
+    assert reasons == {"acorn": "no_upstream", "paid": "other_repository", "fork": "git"}
+    await put(hub, advisory())
+    answer = await hub.nobody.post("/api/check?fail=high", data=lock)
+    assert (answer.status, answer.value["outcome"]) == (422, "failed")
+
+
+async def test_a_mistyped_parameter_never_disables_the_gate(hub):
+    for query, expected in {
+        "fail_on=high": 400,
+        "fail=": 422,
+        "fail=low&fail=critical": 400,
+        "fail=high&allow_incomplete=maybe": 400,
+        "fail=high&allow_incomplete=": 400,
+        "project=acme/": 400,
+    }.items():
+        assert (await hub.nobody.post(f"/api/check?{query}", data=b"%{}")).status == expected, query
+
+
+async def test_wrong_checksums_and_removed_releases_are_high(hub, mara):
+    checksum = (await mara.get("/api/packages/acorn/releases/1.2.0")).value["checksum"]
+    assert await findings(mara, mix_lock({"acorn": "1.2.0"}, checksum=checksum.upper())) == []
+    assert await findings(mara, mix_lock({"acorn": "2.0.0"}, checksum=checksum)) == [
+        ("checksum", "mismatch", "high")
+    ]
+    for release in (
+        ("hexpm", "acorn", "1.2.0"),
+        ("hexpm", "birch", "0.3.0"),
+        ("acme", "core", "3.0.0"),
+    ):
+        await hub.hub.store.transact(
+            removals.remove_release, OPERATOR, *release, "malware", hub.hub.now()
+        )
+    removed = [("removed", "administrator", "high")]
+    lock = mix_lock({"acorn": "1.2.0", "birch": "0.3.0", "acme/core": "3.0.0"})
+    assert await findings(mara, lock) == removed * 3
+    assert await findings(mara, b'[{<<"core">>,{pkg,<<"core">>,<<"3.0.0">>},0}].') == removed
+
+
+async def test_transitive_aliases_are_one_finding_with_the_highest_rating(hub, mara):
+    critical = {"severity": [], "database_specific": {"severity": "CRITICAL"}}
+    await put(
+        hub,
+        advisory(id="GHSA-aaaa"),
+        advisory(id="ACME-1", aliases=["GHSA-aaaa"], **critical),
+        advisory(id="ACME-2", aliases=[]),
+    )
+    assert await findings(mara, AFFECTED) == [
+        ("advisory", "EEF-CVE-2026-0001", "critical"),
+        ("advisory", "ACME-2", "high"),
+    ]
+
+
+async def test_a_locked_optional_dependency_constrains_the_update(hub, mara):
+    needs = {"acorn": Requirement("~> 2.0", optional=True)}
+    await mara.publish(tarball("birch", "0.4.0", FILE, requirements=needs))
+    await mara.post(
+        "/api/packages/birch/releases/0.3.0/retire", {"reason": "security", "message": "unsafe"}
+    )
+    for more, clean in (({}, "0.4.0"), ({"acorn": "1.2.0"}, None)):
+        answer = await mara.post("/api/check", data=mix_lock({"birch": "0.3.0"} | more))
+        assert answer.value["findings"][0]["clean_version"] == clean
+
+
+async def test_an_acceptance_covers_one_project_until_it_expires(hub, mara):
+    assert (await mara.put(FOR_SHOP, terms(hub))).status == 200
+    assert (await status(mara, "shop"), await status(mara, "blog")) == (200, 422)
+    for query, expected in {"": 422, "project=acme": 422, "project=acme/shop": 200}.items():
+        assert (await mara.post(f"/api/check?fail=low&{query}", data=AFFECTED)).status == expected
+    answer = await mara.put(f"{LOCK}?format=sarif&file=./my%20apps/mix.lock", data=AFFECTED)
+    (run,) = json.loads(answer.body)["runs"]
+    (result,) = run["results"]
+    assert result["suppressions"][0]["justification"] == "Not reachable"
+    assert (
+        result["locations"][0]["physicalLocation"]["artifactLocation"]["uri"]
+        == "my%20apps/mix.lock"
+    )
+    assert run["tool"]["driver"]["rules"][0]["shortDescription"]["text"] == "Acorns explode"
+    hub.clock.ahead += timedelta(days=2)
+    assert await status(mara, "shop") == 422
+    assert (await mara.get("/api/orgs/acme/accepted-advisories")).value[0]["expired"]
+
+
+async def test_acceptances_are_audited_and_can_be_revoked(hub, mara):
+    assert (await mara.put(FOR_ALL, terms(hub))).status == 200
+    assert await status(mara, "blog") == 200
+    assert [(await mara.delete(FOR_ALL)).status for _ in range(2)] == [204, 404]
+    assert await status(mara, "blog") == 422
+    actions = {each["action"] for each in (await mara.get("/api/orgs/acme/audit-logs")).value}
+    assert {"advisory.accept", "advisory.revoke"} <= actions
+
+
+async def test_a_recreated_project_inherits_no_acceptance(hub, mara):
+    await mara.put(FOR_SHOP, terms(hub))
+    assert await status(mara, "shop") == 200
+    await mara.delete(f"{PROJECTS}/shop")
+    assert await status(mara, "shop") == 422
+
+
+async def test_accepting_needs_permission_a_reason_and_a_date(hub, mara):
+    build = await hub.key("acme", "project:acme/shop", organization=True)
+    assert (await build.put(FOR_SHOP, terms(hub))).status == 401
+    stranger = await hub.user("sam")
+    assert (await stranger.post("/api/check?project=acme/shop", data=AFFECTED)).status == 404
+    assert set((await mara.put(FOR_SHOP, {})).errors) == {"reason", "expires_on"}
+    assert set((await mara.put(FOR_SHOP, terms(hub, -1))).errors) == {"expires_on"}
+
+
+async def test_mutated_lock_files_never_cause_a_server_error(hub, mara):
+    statuses = set()
+    for text in mutations(seed=2, count=120):
+        answer = await mara.put(f"{LOCK}?format=sarif", data=text.encode())
+        statuses.add(answer.status)
+        if answer.status == 200:
+            assert (await mara.get(f"{PROJECTS}/shop/sbom?format=spdx")).status == 200, text
+    assert statuses == {200, 400}
+
+
+async def test_the_longest_names_can_be_stored(hub, mara):
+    name = "a" * 128
+    lock = mix_lock({f"{name}/{name}": ("1" * 128, ["b" * 20_000] * 50)})
+    assert (await mara.put(f"{PROJECTS}/{name}/lock?ref={name}", data=lock)).status == 200
