@@ -1,4 +1,4 @@
-"""The settings that docs/accounts.md has for each provider are settings, five lines each."""
+"""The provider examples in docs/sso.md are valid settings."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hexhub.config import load
 from hexhub.node.components import provider_settings
 from tests.deploy.test_image import ROOT
 
-PAGE = (ROOT / "docs/accounts.md").read_text("utf-8")
+PAGE = (ROOT / "docs/sso.md").read_text("utf-8")
 BLOCKS = dict(re.findall(r"^### ([^\n]+)\n\n```toml\n(.+?)```$", PAGE, flags=re.M | re.S))
 
 
@@ -20,12 +20,12 @@ def test_each_provider_is_there():
 
 
 @pytest.mark.parametrize("name", BLOCKS)
-def test_five_lines_connect_it(tmp_path: Path, name: str):
+def test_the_example_configures_the_provider(tmp_path: Path, name: str):
     secret, file = tmp_path / "oidc", tmp_path / "hexhub.toml"
     secret.write_text("secret\n")
-    assert BLOCKS[name].count("\n") == 5
     file.write_text(BLOCKS[name].replace("/run/secrets/oidc", str(secret)))
     found = provider_settings(load({}, checkout=tmp_path, file=file))
     assert found is not None
     assert found.client_secret == "secret"
     assert found.issuer.startswith("https://")
+    assert found.scim_claim == ("oid" if name == "Entra ID" else "sub")
