@@ -1,12 +1,12 @@
-"""What every request of a node to another server needs: the way out, and how much comes back.
+"""The HTTP client for outbound requests: proxies, TLS, SSRF protection and size limits.
 
-An address that an operator sets may be private. One that a member or a stranger wrote must be
-public, and the check is made on the address that is connected to: a name may change its mind
-between a check and the connection.
+A URL from an operator may be private. A URL from a user must be public, and the check applies to
+the IP address that is connected to, because DNS may change between a check and the connection.
 """
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import ipaddress
 import socket
@@ -21,6 +21,8 @@ from aiohttp import ClientResponse, ClientSession, ClientTimeout, DummyCookieJar
 from aiohttp.abc import AbstractResolver, ResolveResult
 from aiohttp.resolver import ThreadedResolver
 from yarl import URL
+
+from hexhub import trust_store
 
 CONNECT_S = 3.0
 
@@ -82,7 +84,7 @@ def proxy_for(url: str) -> str | None:
     """The proxy that the environment names for an address (HTTPS_PROXY, HTTP_PROXY, NO_PROXY)."""
     parts = urlsplit(url)
     proxies = urllib.request.getproxies_environment()
-    if urllib.request.proxy_bypass(parts.netloc):
+    if urllib.request.proxy_bypass(parts.netloc.rpartition("@")[2]):
         return None
     return proxies.get(parts.scheme) or proxies.get("all")
 
@@ -91,7 +93,8 @@ class Client:
     """Requests to other servers, with one time limit for each; redirects are never followed.
 
     `allowed` judges the IP addresses that may be connected to, and `ports` their ports; None: all.
-    Without `proxied` no proxy is used, for only then the address that was judged is the one dialled.
+    A proxy resolves the name again, possibly to a private address. With `proxy_https_only`, only
+    HTTPS requests use it, since a private server has no certificate for the user's host name.
     """
 
     def __init__(
@@ -103,7 +106,7 @@ class Client:
         ca_file: Path | None = None,
         allowed: Callable[[str], bool] | None = None,
         ports: tuple[int, ...] | None = None,
-        proxied: bool = True,
+        proxy_https_only: bool = False,
     ) -> None:
         self._user_agent = user_agent
         self._time_s = time_s
@@ -111,7 +114,8 @@ class Client:
         self._ca_file = ca_file
         self._allowed = allowed
         self._ports = ports
-        self._proxied = proxied
+        self._proxy_https_only = proxy_https_only
+        self._tls: ssl.SSLContext | None = None
         self._sessions: dict[bool, ClientSession] = {}
 
     @contextlib.asynccontextmanager
@@ -121,12 +125,14 @@ class Client:
         """The answer, its body not read yet. Raises NotAllowed, ClientError, OSError, ValueError."""
         url = URL(url)
         self._check(url)
-        proxy = proxy_for(str(url)) if self._proxied else None
+        proxy = None if self._proxy_https_only and url.scheme != "https" else proxy_for(str(url))
         if proxy is not None:
             await self._look(url)
+        if self._tls is None and (url.scheme == "https" or proxy is not None):
+            self._tls = await asyncio.to_thread(trust_store.client_context, self._ca_file)
         session = self._session(proxied=proxy is not None)
         async with session.request(
-            method, url, allow_redirects=False, proxy=proxy, **options
+            method, url, allow_redirects=False, proxy=proxy, ssl=self._tls or True, **options
         ) as response:
             yield response
 
@@ -161,11 +167,7 @@ class Client:
             guarded = self._allowed is not None and not proxied
             resolver = PublicAddresses(self._allowed) if self._allowed and guarded else None
             self._sessions[proxied] = ClientSession(
-                connector=TCPConnector(
-                    limit=self._at_once,
-                    resolver=resolver,
-                    ssl=ssl.create_default_context(cafile=self._ca_file),
-                ),
+                connector=TCPConnector(limit=self._at_once, resolver=resolver),
                 cookie_jar=DummyCookieJar(),
                 auto_decompress=False,
                 timeout=ClientTimeout(total=self._time_s, sock_connect=CONNECT_S),

@@ -13,6 +13,7 @@ from datetime import datetime
 from email.utils import parsedate_to_datetime
 from urllib.parse import urlsplit
 
+from hexhub import trust_store
 from hexhub.cli import health
 from hexhub.cli.checks_here import Finding, now
 from hexhub.cli.node import Failed, Options
@@ -234,7 +235,7 @@ def upstream(config: Config) -> Iterator[Finding]:
 def _date_of(config: Config) -> datetime | None:
     """The time at the upstream; None when it does not tell."""
     request = urllib.request.Request(config.upstream_repo_url + "/", method="HEAD")
-    context = ssl.create_default_context(cafile=config.upstream_ca_file)
+    context = trust_store.client_context(config.upstream_ca_file)
     try:
         with urllib.request.urlopen(request, timeout=DIAL_S, context=context) as answer:
             text = answer.headers.get("Date")

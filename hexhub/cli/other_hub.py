@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import asyncio
 import json
-import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -20,7 +19,7 @@ import aiohttp
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 from yarl import URL
 
-from hexhub import __version__
+from hexhub import __version__, trust_store
 from hexhub.config.values import http_url
 from hexhub.errors import Malformed
 from hexhub.formats import envelope, registry, signing_key
@@ -204,7 +203,7 @@ async def _bounded(answer: aiohttp.ClientResponse, size_max: int) -> bytes:
 @asynccontextmanager
 async def connected(place: Place, ca_file: Path | None) -> AsyncIterator[OtherHub]:
     """A client session; proxies are those of the environment."""
-    context = ssl.create_default_context(cafile=ca_file)
+    context = trust_store.client_context(ca_file)
     timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_S, sock_read=SILENCE_S)
     async with aiohttp.ClientSession(
         connector=aiohttp.TCPConnector(limit=8, ssl=context),

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from email.message import EmailMessage
 
 import aiosmtplib
 
+from hexhub import trust_store
 from hexhub.domain.mails import Failure
 from hexhub.formats.mail_server import MailServer
 
@@ -23,13 +25,13 @@ class Connection:
     """Call `open` first and `close` last. `name` is how this machine introduces itself."""
 
     def __init__(self, server: MailServer, name: str | None) -> None:
+        self._server = server
         self._client = aiosmtplib.SMTP(
             hostname=server.host,
             port=server.port,
             use_tls=server.tls_at_once,
             start_tls=server.start_tls,
             validate_certs=server.verify,
-            cert_bundle=server.ca_file,
             username=server.username,
             password=server.password,
             local_hostname=name,
@@ -39,7 +41,10 @@ class Connection:
     async def open(self) -> Failure | None:
         """Connect, start TLS and sign in. Returns the error, if there is one."""
         try:
-            await self._client.connect()
+            context = None
+            if self._server.verify:
+                context = await asyncio.to_thread(trust_store.client_context, self._server.ca_file)
+            await self._client.connect(tls_context=context)
         except (aiosmtplib.SMTPException, OSError, ValueError) as error:
             return Failure(f"no connection: {_said(error)}")
         return None

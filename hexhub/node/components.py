@@ -91,6 +91,7 @@ def bucket_of(config: Config) -> Bucket:
         endpoint = f"{config.aws_s3_scheme}://{host}{port}"
     return Bucket(
         name=config.s3_bucket,
+        ca_file=config.upstream_ca_file,
         prefix=config.s3_bucket_path,
         region=config.aws_region,
         endpoint=endpoint,

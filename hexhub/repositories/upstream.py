@@ -35,6 +35,7 @@ from aiohttp import (
 )
 from yarl import URL
 
+from hexhub import trust_store
 from hexhub.errors import BadUpstreamResponse, NotFound, TooLarge, Unreachable
 from hexhub.outbound import proxy_for
 from hexhub.repositories.circuit import Circuit
@@ -358,11 +359,11 @@ class Upstream:
         return self._session
 
     def _trust(self) -> ssl.SSLContext | bool:
-        """The trusted certificates: those of the system, or of the configured file."""
+        """The trusted certificates: those of the system and of the configured file."""
         secured = any(url.startswith("https:") for url in self.settings.urls.values())
-        if not secured:
+        if not secured and self.settings.ca_file is None:
             return True
-        return ssl.create_default_context(cafile=self.settings.ca_file)
+        return trust_store.client_context(self.settings.ca_file)
 
     async def close(self) -> None:
         if self._session is not None:

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import ssl
 from dataclasses import dataclass, field
 from functools import cache
 from importlib.util import find_spec
+from pathlib import Path
 from typing import Any
 
+from hexhub import trust_store
 from hexhub.errors import CannotStart
 
 TRIES = 5
@@ -47,6 +50,7 @@ class Bucket:
     """What temporary credentials have beside the two keys."""
     encryption: str = "none"
     kms_key: str | None = None
+    ca_file: Path | None = None
 
 
 def check_extra(storage_type: str) -> None:
@@ -60,10 +64,18 @@ def new_client(bucket: Bucket) -> Any:
     # Imported here: only nodes with a bucket pay for it.
     try:
         from aiobotocore.config import AioConfig
+        from aiobotocore.httpsession import AIOHTTPSession
     except ModuleNotFoundError:
         raise CannotStart(NEEDS_EXTRA) from None
 
+    class Session(AIOHTTPSession):  # type: ignore[misc]
+        """Adds the hub's authorities to the SDK's. The `verify` option could only replace them."""
+
+        def _get_ssl_context(self) -> ssl.SSLContext:
+            return trust_store.client_context(bucket.ca_file)
+
     settings = AioConfig(
+        http_session_cls=Session if bucket.ca_file else AIOHTTPSession,
         connect_timeout=CONNECT_S,
         read_timeout=READ_S,
         max_pool_connections=32,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import ssl
 from collections.abc import Callable, Sequence
 from datetime import datetime
 from pathlib import Path
@@ -84,14 +83,13 @@ class AdvisoryFeed:
         return changed
 
     async def _download(self) -> bytes:
-        trust = await asyncio.to_thread(_trust, self._ca_file)
         client = outbound.Client(
             user_agent=f"HexHub/{__version__} (advisories)", time_s=FETCH_S, ca_file=self._ca_file
         )
         url = URL(self._url)
         try:
             for _ in range(REDIRECTS_MAX + 1):
-                async with client.open("GET", url, ssl=trust) as response:
+                async with client.open("GET", url) as response:
                     response.raise_for_status()
                     if "Location" not in response.headers or response.status < 300:
                         return await outbound.read(response, SIZE_MAX)
@@ -105,13 +103,6 @@ class AdvisoryFeed:
             raise Malformed(f"the address of the advisories leads nowhere: {error}") from None
         finally:
             await client.close()
-
-
-def _trust(ca_file: Path | None) -> ssl.SSLContext:
-    context = ssl.create_default_context()
-    if ca_file is not None:
-        context.load_verify_locations(ca_file)
-    return context
 
 
 def _read_batches(data: bytes, problems: list[str]) -> Sequence[list[osv.Vulnerability]]:

@@ -91,7 +91,7 @@ class HookSender:
             at_once=AT_ONCE,
             ca_file=ca_file,
             allowed=is_public,
-            proxied=False,
+            proxy_https_only=True,
         )
         self._wake = asyncio.Event()
         self._delivery_error: Exception | None = None

@@ -5,6 +5,7 @@ Anybody may write such an address, so it is asked as a stranger's: public addres
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -39,13 +40,14 @@ async def find(call: Call, address: str, redirect_uri: str) -> OauthClient:
     return clients.by_address(address, named[:100], [redirect_uri])
 
 
-async def _document(address: str) -> dict[str, Any]:
+async def _document(address: str, ca_file: Path | None = None) -> dict[str, Any]:
     client = outbound.Client(
         user_agent=f"HexHub/{__version__} (applications)",
         time_s=ASK_S,
         allowed=outbound.is_public,
         ports=(443,),
-        proxied=False,
+        proxy_https_only=True,
+        ca_file=ca_file,
     )
     try:
         status, body = await client.get(address, SIZE_MAX)
