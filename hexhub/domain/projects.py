@@ -293,12 +293,6 @@ def forget(tx: Transaction, lock: ProjectLock, now: datetime) -> None:
         tx.delete(findings)
 
 
-def forget_all(tx: Transaction, organization: str, now: datetime) -> None:
-    """Forget every project of an organization that is removed."""
-    for lock in list(tx.scan(ProjectLock, organization)):
-        forget(tx, lock, now)
-
-
 def forget_old(tx: Transaction, keys: Sequence[tuple[str, str, str]], now: datetime) -> int:
     """Forget branches that no build has named for long, but never the main one of a project."""
     gone = 0

@@ -35,7 +35,6 @@ from hexhub.schema import (
     Retirement,
 )
 
-PACKAGE_WINDOW = admission.PACKAGE_WINDOW
 REASONS = ("other", "invalid", "security", "deprecated", "renamed")
 MESSAGE_LENGTH_MIN, MESSAGE_LENGTH_MAX = 3, 140
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.releases import PACKAGE_WINDOW
+from hexhub.domain.admission import PACKAGE_WINDOW
 from hexhub.errors import NotFound
 from hexhub.formats import resource_path
 from hexhub.http import blobs

@@ -51,6 +51,14 @@ async def test_members_come_change_and_go(node: Node, mara: Person) -> None:
     assert (await node("org", "member", "list", "nowhere")).code == NOT_FOUND
 
 
+async def test_remove_a_staged_version(node: Node, mara: Person) -> None:
+    await mara.publish(package("acorn", "1.0.0"))
+    assert (await node("package", "publishing", "hexpm/acorn", "--approvals", "1")).code == 0
+    assert (await mara.publish(package("acorn", "3.0.0"))).status == 201
+    assert (await node("package", "remove", "hexpm/acorn", "3.0.0", "--reason", "leak")).code == 0
+    assert (await mara.publish(package("acorn", "3.0.0"))).errors == {"version": "is reserved"}
+
+
 async def test_a_package_and_a_version_are_removed_for_a_reason(node: Node, mara: Person) -> None:
     await mara.publish(package("acorn", "2.0.0"))
 

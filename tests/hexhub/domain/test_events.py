@@ -136,7 +136,6 @@ NOT_CHANGES = {
     "project_alerts.tell": "the queue",
     "projects.clear": "old rows",
     "projects.forget": "a part of a change",
-    "projects.forget_all": "a part of a change",
     "projects.forget_old": "old rows",
     "projects.put_part": "a part of a change",
     "projects.seen_again": "when a build last sent it",
