@@ -102,6 +102,8 @@ def _permissions(call: Call) -> list[dict[str, str | None]]:
         domain, colon, name = field.partition(":")
         if domain in ("repository", "docs", "package") and colon:
             found.append({"domain": domain, "resource": name})
+    if project := text(call, "project"):
+        found.append({**key_facts.project_permission(text(call, "project_organization"), project)})
     if not found:
         raise Invalid({"permissions": "choose at least one"})
     return found

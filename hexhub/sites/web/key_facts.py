@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from typing import TYPE_CHECKING
 
-from hexhub.domain import keys
+from hexhub.domain import keys, projects
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.schema import Key, KeyUse
@@ -53,3 +53,9 @@ def secret_of_form(call: Call) -> tuple[str, Key | None]:
     if key is not None and key.revoked(call.now):
         raise Invalid({"name": "this form made a key that was revoked: reload the page"})
     return secret, key
+
+
+def project_permission(organization: str, project: str) -> dict[str, str]:
+    """The permission to upload one project's lock files. Raises Invalid."""
+    name = projects.project_name(project.lower().removeprefix(f"{organization}/"))
+    return {"domain": "project", "resource": f"{organization}/{name}"}

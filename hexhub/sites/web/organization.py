@@ -273,6 +273,10 @@ async def make_key(call: Call) -> StreamResponse:
     if text(call, "may") == "admin":
         wanted.append(ADMINISTRATION)
     try:
+        if text(call, "may") == "project":
+            wanted = [key_facts.project_permission(found.name, text(call, "project"))]
+        elif text(call, "project"):
+            raise Invalid({"project": "applies only to the permission to upload lock files"})
         secret, key = key_facts.secret_of_form(call)
         if key is None:
             made = await hub.store.transact(

@@ -120,3 +120,20 @@ async def test_branches_are_forgotten_but_never_the_main_one(
     await checks.tidy()
     with hub.hub.store.view() as view:
         assert view.count(ProjectRelease, "acme") == view.count(ProjectFile, "acme") == 2
+
+
+async def test_an_accepted_advisory_is_reported_once_the_acceptance_expires(hub, mara, checks):
+    terms = {"reason": "Unused", "expires_on": str((hub.hub.now() + DAY).date())}
+    await mara.put("/api/orgs/acme/accepted-advisories/CVE-2026-0001", terms)
+    assert len(checks.concerned()) == 2
+    await learn(hub, id="GHSA-aaaa")
+    await checks.check_changed()
+    assert mails(hub) == []
+    hub.clock.ahead += 2 * DAY
+    await checks.check_old()
+    assert len(mails(hub)) == 1
+
+    hub.clock.ahead += DAY
+    await learn(hub)  # an alias is no new finding
+    await checks.check_changed()
+    assert len(mails(hub)) == 1

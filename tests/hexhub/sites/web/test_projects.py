@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import pytest
+from aiohttp import FormData
 
 from hexhub.domain import advisories
 from hexhub.domain.audit import OPERATOR
 from hexhub.formats import osv
+from hexhub.schema import Key
 from tests.hexhub.browser import Browser
 from tests.hexhub.formats.test_osv import advisory
 from tests.hexhub.hubs import TestHub
@@ -75,3 +77,67 @@ async def test_a_package_names_the_projects_of_its_reader(hub: TestHub, browser:
     await sam.sign_in("sam", PASSWORD)
     for stranger in (sam, Browser(hub)):
         assert "shop" not in (await stranger.get("/packages/acorn?show=dependants")).text
+
+
+async def upload(browser, lock, **changed):
+    fields = (await browser.get(BASE)).form(BASE).fields | {"project": "blog"} | changed
+    form = FormData({name: value for name, value in fields.items() if name != "lock"})
+    form.add_field("lock", lock, filename="mix.lock")
+    body, cookies = form(), "; ".join(map("=".join, browser.cookies.items()))
+    headers = {"Cookie": cookies, "Content-Type": body.content_type, "Accept": "text/html"}
+    return await browser.hub.nobody.post(BASE, data=await body.as_bytes(), headers=headers)
+
+
+async def test_an_upload_creates_a_project_and_lists_its_dependencies(browser):
+    lock = mix_lock({"acorn": "1.2.0"}, '"<fork>": {:git, "https://example.org/f", "0123abc", []}')
+    assert (await upload(browser, lock, csrf="wrong")).status == 403
+    invalid = await upload(browser, b"no lock file")
+    assert invalid.status == 422
+    assert b"not a complete mix.lock" in invalid.body
+    uploaded = await upload(browser, lock.decode().encode("utf-16"))
+    page = (await browser.get(uploaded.headers["Location"])).text
+    for text in ("The lock file was uploaded", "/packages/acorn/1.2.0", "&lt;fork&gt;", "SBOM"):
+        assert text in page
+
+
+async def test_an_advisory_is_accepted_and_revoked(hub, browser):
+    shop = f"{BASE}/shop"
+    terms = {
+        "act": "accept",
+        "advisory": "CVE-2026-0001",
+        "reason": "<unused>",
+        "scope": "organization",
+    }
+    assert (await browser.send(shop, shop, **terms, expires_on="2001-01-01")).status == 422
+    terms["expires_on"] = "2999-01-01"
+    revoke = {"act": "revoke", "advisory": "CVE-2026-0001", "project": ""}
+    await browser.send(shop, shop, **terms)
+    page = (await browser.get(shop)).text
+    assert "&lt;unused&gt;" in page
+    assert "update to 1.2.0" not in page
+
+    await browser.send("/orgs/acme?show=members", "/orgs/acme/members", who="sam", role="write")
+    writer = Browser(hub)
+    await writer.sign_in("sam", PASSWORD)
+    for fields in (terms, revoke):
+        assert (await writer.send(shop, shop, **fields)).status == 404
+
+    await browser.send(BASE, BASE, **revoke)
+    assert "update to 1.2.0" in (await browser.get(shop)).text
+
+
+async def test_both_key_forms_offer_the_project_permission(hub, browser):
+    team = ("/orgs/acme?show=keys", "/orgs/acme/keys")
+    assert (await browser.send(*team, key="gate", may="project", project="")).status == 422
+    assert (await browser.send(*team, key="gate", may="write", project="shop")).status == 422
+    await browser.send(*team, key="gate", may="project", project="Shop")
+    own = "/dashboard/keys"
+    await browser.send(own, own, name="gate", project_organization="acme", project="acme/shop")
+    with hub.hub.store.view() as view:
+        granted = [
+            (p.domain, p.resource)
+            for key in view.scan(Key)
+            if key.name == "gate"
+            for p in key.permissions
+        ]
+    assert granted == [("project", "acme/shop")] * 2
