@@ -286,19 +286,15 @@ class Node:
         self._left = True
         self._mark_removed()
 
-    def start_new_cluster(self) -> bool:
-        """Make a former member an empty cluster of one. Returns whether it must be reopened.
+    def start_new_cluster(self) -> None:
+        """Make a former member a separate cluster of one when it is next opened.
 
         Raises NotJoined unless it is a former member.
         """
         if not self.former_member:
             raise NotJoined(f"{self.settings.name} has not left a cluster or been removed from one")
-        if self.removed:  # it still has the old cluster's data, which `close` moves aside
-            self._left = self._starting_over = True
-            return True
-        markers.clear(self.settings.directory, markers.FORMER_MEMBER)
-        self.former_member = False
-        return False
+        self._starting_over = True
+        self._left = self.removed  # a removed node still has the old cluster's data
 
     async def drain(self) -> None:
         """Hand over leadership now and after every election, until `undrain`. Raises OSError."""
@@ -464,6 +460,8 @@ class Node:
                     (self._opened or self._rows).close()
                 if self._left:
                     self._abandon()
+                if self._starting_over:
+                    markers.clear(self.settings.directory, markers.FORMER_MEMBER)
             finally:
                 os.close(self._lock)
 
@@ -472,8 +470,6 @@ class Node:
         # Without the marker, the empty cluster of the next start would look healthy.
         markers.write(directory, markers.FORMER_MEMBER, self.raft.member)
         recovery.abandon(directory)
-        if self._starting_over:
-            markers.clear(directory, markers.FORMER_MEMBER)
 
     # Connections of other nodes
 

@@ -79,12 +79,21 @@ def caddy(options: Options, given: tuple[str, ...]) -> None:
 def haproxy(options: Options, given: tuple[str, ...]) -> None:
     """A complete haproxy.cfg with health checks and separate backends for reads and writes."""
     config = options.config
-    servers = "\n".join(
-        f"    server node{number} {each}"
-        for number, each in enumerate(addresses(config, given), start=1)
+
+    def servers(line: str) -> str:
+        return "\n".join(
+            "    server " + line.format(name=f"node{number}", address=each)
+            for number, each in enumerate(addresses(config, given), start=1)
+        )
+
+    text = _filled(
+        "haproxy",
+        servers=servers("{name} {address}"),
+        ready_servers=servers("{name} {address} track writes/{name}"),
+        backup_servers=servers("{name}-degraded {address} track reads/{name} backup"),
+        certificate=f"{TLS}/{_host(config)}.pem",
     )
-    certificate = f"{TLS}/{_host(config)}.pem"
-    click.echo(_filled("haproxy", servers=servers, certificate=certificate), nl=False)
+    click.echo(text, nl=False)
 
 
 @gen_config.command("compose")

@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain import audit, events, organizations, permissions
+from hexhub.domain import audit, cluster_version, events, organizations, permissions
 from hexhub.domain.audit import Origin
 from hexhub.errors import Errors, Invalid, NotFound
 from hexhub.formats import chat
@@ -93,6 +93,7 @@ def keep(tx: Transaction, origin: Origin, row: Hook, now: datetime) -> Hook:
             row, id=now.strftime("%Y%m%d%H%M%S%f"), made_by=origin.creator
         )
     row = msgspec.structs.replace(row, updated_at=now)
+    cluster_version.require_after_first_release(tx, "webhooks")
     tx.put(row)
     _audit(tx, origin, "hook.add" if new else "hook.change", row, now)
     return row

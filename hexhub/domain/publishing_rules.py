@@ -8,7 +8,14 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain import audit, expected_members, organizations, packages, permissions
+from hexhub.domain import (
+    audit,
+    cluster_version,
+    expected_members,
+    organizations,
+    packages,
+    permissions,
+)
 from hexhub.domain.approvals import approvers, still_valid
 from hexhub.domain.audit import Origin
 from hexhub.errors import Errors, Forbidden, Invalid, NotFound
@@ -52,6 +59,8 @@ def set_trusted_only(
     tx: Transaction, repository: str, package: str, only: bool, now: datetime
 ) -> None:
     """Store the restriction on the package, where 0.1.0 nodes enforce it, or else in its rules."""
+    if only:
+        cluster_version.require_after_first_release(tx, "trusted publishers only")
     row = tx.get(Package, repository, package)
     if row is not None:
         tx.put(packages.touched(row, now, trusted_only=only))
@@ -101,6 +110,10 @@ def change(
     )
     if "approvals" in given:
         changed = _with_approvals(tx, changed, origin, int(str(wanted)))
+    if changed.approvals > rules.approvals:
+        cluster_version.require_after_first_release(tx, "release approvals")
+    if changed.secret_scan == "block" != rules.secret_scan:
+        cluster_version.require_after_first_release(tx, "secret blocking")
     if changed != rules:
         _store(tx, changed)
         params = {"repository": repository, "package": package or None, **shown(changed)}

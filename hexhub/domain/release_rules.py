@@ -16,7 +16,7 @@ from fnmatch import fnmatchcase, translate
 from typing import Any
 
 from cluster import Transaction, View
-from hexhub.domain import audit, license_rules
+from hexhub.domain import audit, cluster_version, license_rules
 from hexhub.domain.audit import Origin
 from hexhub.errors import Errors, Invalid, Malformed, NotFound
 from hexhub.formats import registry as wire
@@ -338,6 +338,8 @@ def add(tx: Transaction, origin: Origin, rule: Rule) -> Rule:
     """Add a rule; one of the same id is replaced. Raises NotFound for an unknown repository."""
     if rule.repository != PUBLIC and tx.get(Organization, rule.repository) is None:
         raise NotFound(f"no repository {rule.repository[:100]}")
+    if rule.kind == license_rules.KIND:
+        cluster_version.require_after_first_release(tx, "license rules")
     tx.put(rule)
     audit.record(tx, origin, "rule.add", _told(rule), rule.created_at)
     return rule

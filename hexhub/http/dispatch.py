@@ -14,7 +14,15 @@ import structlog
 from aiohttp.web import BaseRequest, StreamResponse
 
 from hexhub import errors
-from hexhub.http import bodies, client_faults, cut_off, negotiation, responses, routes
+from hexhub.http import (
+    bodies,
+    client_faults,
+    cut_off,
+    former_member,
+    negotiation,
+    responses,
+    routes,
+)
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.request_log import RequestLog
@@ -112,6 +120,8 @@ class Dispatcher:
         if found is None:
             raise errors.NotFound
         call.route, call.path = found
+        if self._hub.node.former_member:
+            former_member.refuse_clients(call)
         if self._hub.limits.blocked(call.ip):
             raise errors.Forbidden("Blocked")
         return await call.route.pipeline(call, _bad if call.holds_nul else call.route.handler)

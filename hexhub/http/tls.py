@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import ssl
-from contextlib import suppress
 from pathlib import Path
 
 import structlog
 
 from hexhub.errors import CannotStart
+from hexhub.task_runner import Task
 
 LOOK_EVERY_S = 10.0
 
@@ -70,19 +70,18 @@ class Certificates:
             raise CannotStart(f"the new TLS_CERT and TLS_KEY: {_words(error)}") from None
         return True
 
-    async def run(self) -> None:
-        """Look every few seconds, and whenever told to, for ever."""
+    def task(self) -> Task:
+        """Load a renewed certificate. The current one stays in use if the new one is invalid."""
+        return Task("tls_certificate", self._reload, LOOK_EVERY_S, wake=self.look_now)
+
+    async def _reload(self) -> None:
         log = structlog.get_logger()
-        while True:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(LOOK_EVERY_S):
-                    await self.look_now.wait()
-            self.look_now.clear()
-            try:
-                if await asyncio.to_thread(self.look):
-                    log.info("new certificate in use", path=str(self._files[0]))
-            except CannotStart as error:
-                log.error("the old certificate stays", reason=str(error))
+        try:
+            if await asyncio.to_thread(self.look):
+                log.info("new certificate in use", path=str(self._files[0]))
+        except CannotStart as error:
+            log.error("the old certificate stays", reason=str(error))
+            raise
 
 
 def _no_password() -> str:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
 from collections import deque
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from itertools import pairwise
 from typing import TYPE_CHECKING
+
+from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from hexhub.metrics.page import Metrics
@@ -80,11 +81,13 @@ class History:
     def __init__(self) -> None:
         self.samples: deque[Sample] = deque(maxlen=int(SPAN_S / EVERY_S) + 1)
 
-    async def run(self, take: Callable[[], Sample]) -> None:
-        """Take one every half minute, until this is cancelled."""
-        while True:
+    def task(self, take: Callable[[], Sample]) -> Task:
+        """Take a sample every 30 seconds."""
+
+        async def step() -> None:
             self.samples.append(take())
-            await asyncio.sleep(EVERY_S)
+
+        return Task("metrics_history", step, EVERY_S, initial_delay_s=0)
 
     def figures(self, now: Sample) -> Iterator[tuple[float, Figures]]:
         """The figures of each half minute, and how many seconds ago it ended."""

@@ -285,8 +285,6 @@ def _open_docs_search(
     index = config.data_dir / "search" / "docs.sqlite3"
     docs_search = DocsSearch(store, unpacked, index, upstream=config.upstream_enabled)
     stack.push_async_callback(docs_search.close)
-    indexing = asyncio.create_task(docs_search.run())
-    stack.push_async_callback(end, indexing)
     return docs_search
 
 
@@ -311,9 +309,10 @@ async def _begin(stack: AsyncExitStack, config: Config, hub: Hub) -> None:
     """Start what runs beside the requests, and make the first administrator."""
     stack.push_async_callback(_last_flush, hub)
     stack.push_async_callback(hub.jobs.close)
+    tasks = [hub.docs_search.task()]
     if isinstance(hub.storage, PeerStorage):
-        catching_up = asyncio.create_task(hub.tasks.run(catch_up(hub.storage, hub.store).task()))
-        stack.push_async_callback(end, catching_up)
+        tasks.append(catch_up(hub.storage, hub.store).task())
+    await stack.enter_async_context(hub.tasks.running(tasks))
     await _first_administrator(config, hub)
     if hub.node.leading:
         await hub_setup.finish(hub, at_start=True)

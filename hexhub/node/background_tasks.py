@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Coroutine, Iterator
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
-from typing import Any
 
 from cluster import ClusterError
 from hexhub import __version__
@@ -30,11 +29,6 @@ from hexhub.tasks.advisory_feed import AdvisoryFeed
 from hexhub.tasks.hook_sender import HookSender
 from hexhub.tasks.project_checks import ProjectChecks
 from hexhub.tasks.removed_objects import Eraser
-
-
-def all_of(hub: Hub, config: Config, log: object) -> Iterator[Coroutine[Any, Any, None]]:
-    """Each configured task, under supervision."""
-    return map(hub.tasks.run, configured(hub, config))
 
 
 def configured(hub: Hub, config: Config) -> Iterator[Task]:

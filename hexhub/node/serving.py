@@ -46,6 +46,7 @@ from hexhub.readers.messages import Begin
 from hexhub.readers.supervisor import Readers
 from hexhub.sites import operator as operator_site
 from hexhub.sites.shared import cluster_members
+from hexhub.task_runner import Task, TaskRunner
 from hexhub.telemetry import logs
 
 DRAIN_S = 30.0
@@ -129,8 +130,6 @@ async def serve(
         reloading = Reloading(config, again)
         frontend = Frontend(reloading, sock, Metrics(), log, certificates)
         asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, _read_again, frontend)
-        if certificates is not None:
-            stack.push_async_callback(end, asyncio.create_task(certificates.run()))
         while not stop.is_set():
             await _live(frontend, stop)
         log.info("stopped", node=config.node_name)
@@ -174,6 +173,10 @@ class Frontend:
         """The current settings."""
         return self.reloading.config
 
+    def tasks(self) -> list[Task]:
+        """The background tasks that run whenever the node listens, with or without tables."""
+        return [] if self.certificates is None else [self.certificates.task()]
+
 
 async def _live(frontend: Frontend, stop: asyncio.Event) -> None:
     """Serve until told to stop, or until this node has joined or left a cluster."""
@@ -202,6 +205,8 @@ async def _live(frontend: Frontend, stop: asyncio.Event) -> None:
         _say_who_is_missing(hub.node, log)
         await _until_told_to_stop(frontend, hub, stop)
         log.info("stopping" if stop.is_set() else "opening again", node=config.node_name)
+        if stop.is_set():
+            hub.stopping.set()
         await _hand_over(hub.node)
         if stop.is_set():
             await _let_in(frontend.sock)
@@ -329,7 +334,7 @@ async def _wait_for_tables(frontend: Frontend, stop: asyncio.Event, node: Node) 
     formed = asyncio.ensure_future(until_formed(node))
     stopped = asyncio.ensure_future(stop.wait())
     try:
-        async with _listening(frontend, public, operator):
+        async with _listening(frontend, public, operator), TaskRunner().running(frontend.tasks()):
             # A node that is alone has formed before anybody could read that it waits.
             ends = {formed, stopped}
             done, _ = await asyncio.wait(ends, timeout=SILENT_S, return_when=FIRST_COMPLETED)
@@ -377,14 +382,10 @@ def _check_port(config: Config) -> None:
 async def _until_told_to_stop(frontend: Frontend, hub: Hub, stop: asyncio.Event) -> None:
     loop = asyncio.get_running_loop()
     ends = [loop.create_task(event.wait()) for event in (stop, hub.reopen)]
-    work = [
-        loop.create_task(each)
-        for each in background_tasks.all_of(hub, frontend.config, frontend.log)
-    ]
-    history = frontend.metrics.history.run(partial(sample, frontend.metrics, hub.mirror))
-    work.append(loop.create_task(history))
+    history = frontend.metrics.history.task(partial(sample, frontend.metrics, hub.mirror))
+    tasks = [*background_tasks.configured(hub, frontend.config), *frontend.tasks(), history]
     frontend.metrics.node.backups = hub.backups
-    await asyncio.wait(ends, return_when=FIRST_COMPLETED)
-    for task in (*work, *ends):
-        task.cancel()
-    await asyncio.gather(*work, *ends, return_exceptions=True)
+    async with hub.tasks.running(tasks):
+        await asyncio.wait(ends, return_when=FIRST_COMPLETED)
+    for task in ends:
+        await end(task)

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from hexhub import __version__
 from hexhub.config import Config
 from hexhub.domain import organization_keys, users
+from hexhub.http import former_member
 from hexhub.hub import Hub
 from hexhub.local import private_files
 from hexhub.schema import Key
@@ -22,7 +23,9 @@ def greet(config: Config, hub: Hub) -> None:
     with hub.store.view() as view:
         needs_administrator = not users.administrators(view)
     print(f"HexHub {__version__} runs at {hub.url}")
-    if needs_administrator:
+    if hub.node.former_member:
+        print(former_member.MESSAGE)
+    elif needs_administrator:
         link = f"{hub.url}/first-run?token={hub.first_run_token}"
         path.unlink(missing_ok=True)
         private_files.create(path, link + "\n")

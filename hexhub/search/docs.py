@@ -23,6 +23,7 @@ from hexhub.errors import HubError
 from hexhub.schema import PUBLIC, AllowedName, CachedFile, Package, Release, ReservedName
 from hexhub.search import sources
 from hexhub.search.index import Hit, Index
+from hexhub.task_runner import Task
 from hexhub.unpacked import Unpacked
 
 if TYPE_CHECKING:
@@ -30,6 +31,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
+POLL_EVERY_S = 600.0
 LIMIT_MAX = 50
 KEPT_ITEMS_MAX = 1_000_000
 """With this many entries in the index, no more documentation of the upstream is added."""
@@ -131,18 +133,14 @@ class DocsSearch:
         """Wait until all earlier changes are indexed."""
         await self._idle.wait()
 
-    async def run(self) -> None:
-        """Index changes for ever. Documentation that fails is logged and left out."""
-        while True:
-            await self._wake.wait()
-            self._wake.clear()
-            try:
-                await self._catch_up()
-            except asyncio.CancelledError:
-                raise
-            except Exception:
-                structlog.get_logger().exception("search index fell behind")
-                await asyncio.sleep(5)
+    def task(self) -> Task:
+        """Index documentation after each change."""
+        return Task("docs_index", self._index_changes, POLL_EVERY_S, wake=self._wake)
+
+    async def _index_changes(self) -> None:
+        try:
+            await self._catch_up()
+        finally:
             if not self._wake.is_set():
                 self._idle.set()
 

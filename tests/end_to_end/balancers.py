@@ -36,13 +36,21 @@ class Balancer:
 
 @contextmanager
 def in_front_of(program: str, nodes: Sequence[RunningNode], folder: Path) -> Iterator[Balancer]:
-    """A running `nginx` or `haproxy` on the loopback."""
+    """A running `nginx`, `haproxy` or `caddy` on the loopback."""
+    given = [word for node in nodes for word in ("--node", f"127.0.0.1:{node.port}")]
+    with running(program, nodes[0].command("gen-config", program, *given), folder) as balancer:
+        yield balancer
+
+
+@contextmanager
+def running(program: str, generated: str, folder: Path) -> Iterator[Balancer]:
+    """Run a load balancer on a generated configuration, with only its listener changed."""
     require(program)
     folder.mkdir()
     (port,) = free_ports(1)
-    given = [word for node in nodes for word in ("--node", f"127.0.0.1:{node.port}")]
-    generated = nodes[0].command("gen-config", program, *given)
-    command = (_nginx if program == "nginx" else _haproxy)(generated, port, folder)
+    command = {"nginx": _nginx, "haproxy": _haproxy, "caddy": _caddy}[program](
+        generated, port, folder
+    )
     with (folder / "log").open("wb") as log:
         process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
     try:
@@ -75,6 +83,24 @@ def _haproxy(generated: str, port: int, folder: Path) -> list[str]:
     text = generated.replace("bind :4000", f"bind 127.0.0.1:{port}") + "\n"
     (folder / "haproxy.cfg").write_text(text)
     return ["haproxy", "-db", "-f", str(folder / "haproxy.cfg")]
+
+
+def _caddy(generated: str, port: int, folder: Path) -> list[str]:
+    listener = f"http://:{port} {{\n\tbind 127.0.0.1"
+    site, count = re.subn(r"^[\w.-]+ \{$", listener, generated, flags=re.MULTILINE)
+    assert count == 1
+    (folder / "Caddyfile").write_text(f"{{\n\tadmin off\n\tauto_https off\n}}\n{site}\n")
+    home = [f"{name}={folder}" for name in ("HOME", "XDG_DATA_HOME", "XDG_CONFIG_HOME")]
+    return [
+        "env",
+        *home,
+        "caddy",
+        "run",
+        "--config",
+        str(folder / "Caddyfile"),
+        "--adapter",
+        "caddyfile",
+    ]
 
 
 def _wait_until_it_listens(port: int, process: subprocess.Popen[bytes]) -> None:

@@ -123,13 +123,13 @@ async def leave(hub: Hub) -> dict[str, object]:
 def start_new_hub(hub: Hub) -> dict[str, object]:
     """Return a former member to service as a separate hub. Raises StateConflict."""
     try:
-        if hub.node.start_new_cluster():
-            hub.reopen.set()
+        hub.node.start_new_cluster()
     except ClusterError as error:
         raise StateConflict(str(error)) from error
     except OSError as error:
         raise Unavailable(f"cannot write to the data directory: {error.strerror}") from error
     structlog.get_logger().warning("former member started as a new hub")
+    hub.reopen.set()
     return {"node": hub.node.settings.name}
 
 

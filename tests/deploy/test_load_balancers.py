@@ -1,0 +1,131 @@
+"""The generated HAProxy, nginx and Caddy configurations, run in front of nodes with faults."""
+
+import re
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from tests.deploy.test_gen_config import generated
+from tests.end_to_end import balancers
+from tests.support.members import until
+
+pytestmark = pytest.mark.release
+
+HEX_TIMEOUT_S = 15
+READ_TIMEOUT = {
+    "haproxy": r"(?<=timeout server )10(?=s)",
+    "nginx": r"(?<=proxy_read_timeout )5(?=s)",
+    "caddy": r"(?<=response_header_timeout )10(?=s)",
+}
+BROWSER = {"Accept": "text/html,*/*"}
+
+
+class Handler(BaseHTTPRequestHandler):
+    """Echoes the node's name, the request line and the body."""
+
+    def respond(self):
+        node = self.server
+        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        node.received.append(self.path)
+        node.thawed.wait()
+        if self.path == "/api/crash":
+            return
+        text = f"{node.name} {self.command} {self.path} ".encode() + body
+        with suppress(OSError):
+            self.send_response(node.statuses.get(self.path, 200))
+            self.send_header("Content-Length", str(len(text)))
+            self.end_headers()
+            self.wfile.write(text)
+
+    do_GET = do_POST = do_DELETE = respond
+
+    def log_message(self, *_):
+        pass
+
+
+class FakeNode(ThreadingHTTPServer):
+    request_queue_size = 64
+
+    def __init__(self, name):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.name = name
+        self.statuses = {}
+        self.received = []
+        self.thawed = threading.Event()
+        self.thawed.set()
+        threading.Thread(target=self.serve_forever, args=(0.02,)).start()
+
+
+@pytest.fixture
+def nodes():
+    started = [FakeNode(name) for name in "abc"]
+    yield started
+    for node in started:
+        node.thawed.set()
+        node.shutdown()
+        node.server_close()
+
+
+@pytest.fixture(params=sorted(READ_TIMEOUT))
+def balancer(request, nodes, tmp_path):
+    text = generated(request.param, *(f"--node=127.0.0.1:{node.server_port}" for node in nodes))
+    # The shipped timeout is checked here, then shortened so that the tests need not wait for it.
+    assert int(re.search(READ_TIMEOUT[request.param], text)[0]) < HEX_TIMEOUT_S
+    text = re.sub(READ_TIMEOUT[request.param], "3", text)
+    with balancers.running(request.param, text, tmp_path / "balancer") as running:
+        yield running
+
+
+def served_by(balancer, method, path, body=None, headers=None):
+    """The node that received the request unchanged."""
+    response = balancer.request(method, path, body=body, headers=headers)
+    assert response.status == 200, response.body
+    assert response.body[1:] == f" {method} {path} ".encode() + (body or b"")
+    return response.body[:1].decode()
+
+
+def writers(balancer):
+    return {served_by(balancer, "POST", "/api/publish", b"tarball") for _ in range(9)}
+
+
+def test_requests_prefer_ready_nodes_and_fall_back_to_readable_ones(balancer, nodes):
+    a, b, c = nodes
+    a.statuses = {"/health/ready": 503, "/health/read": 503}
+    b.statuses = {"/health/ready": 503}
+    until(lambda: writers(balancer) == {"c"}, "only the ready node receives writes")
+
+    c.statuses = {"/health/ready": 503}
+    until(lambda: writers(balancer) == {"b", "c"}, "writes fall back to the readable nodes")
+    served_by(balancer, "GET", "/api/packages?search=a%20b")
+    served_by(balancer, "GET", "/repo/names")
+    assert served_by(balancer, "GET", "/admin", headers=BROWSER) != "a"
+    assert served_by(balancer, "POST", "/api/oauth/token", b"grant_type=x") != "a"
+    assert served_by(balancer, "POST", "/api/publish?replace=true", b"x" * 500_000) != "a"
+    assert served_by(balancer, "DELETE", "/api/keys/a%2Fb") != "a"
+
+
+def test_requests_fail_over_from_a_frozen_node(balancer, nodes):
+    frozen = nodes[0]
+    frozen.thawed.clear()
+    paths = ["/repo/names"] * 6 + ["/api/packages"] * 6
+    with ThreadPoolExecutor(len(paths)) as pool:
+        assert "a" not in set(pool.map(lambda path: served_by(balancer, "GET", path), paths))
+    assert set(paths) & set(frozen.received)
+    checks = nodes[1].received.count("/health/read")
+    if checks:  # nginx has no periodic checks
+        until(lambda: nodes[1].received.count("/health/read") >= 2 * checks, "more checks")
+    assert writers(balancer) == {"b", "c"}
+
+
+def test_a_write_with_an_unknown_outcome_is_not_repeated(balancer, nodes):
+    assert balancer.request("POST", "/api/crash", body=b"x").status == 502
+    assert sum(node.received.count("/api/crash") for node in nodes) == 1
+    for status in (401, 403, 500, 504):
+        path = f"/api/{status}"
+        for node in nodes:
+            node.statuses[path] = status
+        assert balancer.request("POST", path, body=b"x").status == status
+        assert sum(node.received.count(path) for node in nodes) == 1
