@@ -11,7 +11,7 @@ import re
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from contextvars import ContextVar
-from typing import Protocol
+from typing import Any, Protocol
 
 CARRIED_MAX = 512
 """Longest value, in characters, that is accepted from another member."""
@@ -99,13 +99,28 @@ def note(name: str, attributes: Mapping[str, str | int]) -> None:
         _Recording.by.note(name, attributes)
 
 
-def request(id: str, headers: Mapping[str, str]) -> AbstractContextManager[object]:
-    """Set the request ID of the current task, and return the request's span."""
-    _request_id.set(id)  # aiohttp runs each request in a task of its own
-    if _Recording.by is None:
-        return _NO_SPAN
-    given = headers.get(TRACE_HEADER)
-    return _Recording.by.span("request", SERVER, {} if given is None else {TRACE_HEADER: given}, {})
+class request:
+    """Sets the request ID and opens the request's span. A generator would cost three times as much."""
+
+    __slots__ = ("_id", "_span", "_token")
+
+    def __init__(self, id: str, headers: Mapping[str, str]) -> None:
+        self._id = id
+        self._span: AbstractContextManager[object] | None = None
+        if _Recording.by is not None:
+            given = headers.get(TRACE_HEADER)
+            parent = {} if given is None else {TRACE_HEADER: given}
+            self._span = _Recording.by.span("request", SERVER, parent, {})
+
+    def __enter__(self) -> None:
+        self._token = _request_id.set(self._id)
+        if self._span is not None:
+            self._span.__enter__()
+
+    def __exit__(self, *error: Any) -> None:
+        _request_id.reset(self._token)
+        if self._span is not None:
+            self._span.__exit__(*error)
 
 
 @contextmanager

@@ -9,6 +9,7 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import timedelta
+from itertools import accumulate, chain
 from pathlib import Path
 
 import pytest
@@ -20,7 +21,7 @@ from hexhub.metrics.page import Metrics
 from hexhub.node import app
 from tests.hexhub import hubs
 from tests.hexhub.hubs import Person, TestHub
-from tests.support.packages import tarball
+from tests.support.packages import docs_archive, tarball
 
 LAST = b"GET /health/live HTTP/1.1\r\nHost: hub\r\nConnection: close\r\n\r\n"
 NO_HTTP = re.compile(rb"HTTP/1\.0 400 .*", re.DOTALL)
@@ -90,6 +91,9 @@ async def three_faces(folder: Path) -> AsyncIterator[Faces]:
             await mara.publish(tarball("acorn", version, {"a": b"x" * 500}))
         await mara.publish(tarball("larch", "1.0.0", {"a": os.urandom(100_000)}))
         await mara.publish(tarball("hidden", "1.0.0", {"a": b"x"}), repository="acme")
+        docs = docs_archive({"index.html": b"<p>Docs</p>" * 200, "app.css": b"p {}" * 200})
+        for package in ("packages/acorn", "repos/acme/packages/hidden"):
+            await mara.request("POST", f"/api/{package}/releases/1.0.0/docs", data=docs)
         ports = [int(hub.url.rpartition(":")[2])]
         for hot in (True, False):
             log, loaded = hubs.quiet_log(hub.faults), config.load({}, checkout=folder)
@@ -113,6 +117,7 @@ def head(method: str, path: str, *lines: str) -> bytes:
     return "\r\n".join([f"{method} {path} HTTP/1.1", "Host: hub", *lines, "", ""]).encode()
 
 
+CACHED = head("GET", "/packages/acorn")
 PATHS = st.sampled_from(
     [
         "/packages/acorn",
@@ -134,6 +139,9 @@ PATHS = st.sampled_from(
         "/api/packages/acorn",
         "/api/packages/acorn?_format=erlang",
         "/api/packages",
+        "/docs/acorn/1.0.0/index.html",
+        "/docs/acorn/app.css",
+        "/repos/acme/docs/hidden/index.html",
         "/api/packages?search=acorn",
     ]
 )
@@ -169,6 +177,9 @@ HEADERS = st.sampled_from(
         "X-Request-Id: 0123456789012345678901234567890",
         "X-Request-Id: short",
         "Cookie: a=b",
+        "Cookie: a=b; theme=dark",
+        "X-Amzn-Trace-Id: Root=1",
+        "Content-Type: application/json",
     ]
 )
 
@@ -216,7 +227,7 @@ def compared(loop: Loop, data: st.DataObject) -> None:
     loop.all(sent, tuple(sorted(cuts)))
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=100, deadline=None, derandomize=True)
 @given(st.data())
 def test_the_same_bytes_with_it_without_it_and_from_readers(
     loop: Loop, data: st.DataObject
@@ -224,7 +235,46 @@ def test_the_same_bytes_with_it_without_it_and_from_readers(
     compared(loop, data)
 
 
-@settings(max_examples=30, deadline=None)
+@st.composite
+def uploads(draw):
+    """The pieces of a request whose body is a cached request. Some get an early error response."""
+    method = draw(st.sampled_from(["POST", "PUT", "GET"]))
+    path = draw(st.sampled_from(["/nothing", "/api/publish", "/api/oauth/token", "/names"]))
+    kind = "Content-Type: application/" + draw(st.sampled_from(["json", "octet-stream"]))
+    if draw(st.booleans()):
+        return [head(method, path, kind, f"Content-Length: {len(CACHED)}"), CACHED]
+    size = b"%x%b\r\n" % (len(CACHED), draw(st.sampled_from([b"", b";a=b"])))
+    end = draw(st.sampled_from([b"\r\n0\r\n\r\n", b"\r\n0\r\nA: b\r\n\r\n"]))
+    return [head(method, path, kind, "Transfer-Encoding: chunked"), size, CACHED, end]
+
+
+@settings(max_examples=100, deadline=None, derandomize=True)
+@given(st.lists(uploads() | st.just([CACHED]), min_size=1, max_size=3), st.data())
+def test_the_cache_and_aiohttp_agree_on_message_boundaries(loop, messages, data):
+    pieces = [CACHED, *chain.from_iterable(messages), CACHED]
+    *ends, length = accumulate(map(len, pieces))
+    pipelined = data.draw(st.sets(st.sampled_from(ends), max_size=3))
+    splits = data.draw(st.sets(st.integers(1, length - 1), max_size=2))
+    loop.all(b"".join(pieces), tuple(sorted(set(ends) - pipelined | splits)))
+
+
+@settings(max_examples=100, deadline=None, derandomize=True)
+@given(PATHS, st.lists(st.lists(HEADERS, max_size=3), min_size=2, max_size=3))
+def test_a_response_is_reused_only_for_equivalent_headers(loop, path, variants):
+    for lines in variants:
+        loop.all(
+            head(
+                "GET",
+                path,
+                "User-Agent: x",
+                *{
+                    line.lower().partition(":")[0]: line for line in lines if "Agent" not in line
+                }.values(),
+            )
+        )
+
+
+@settings(max_examples=30, deadline=None, derandomize=True)
 @given(no_requests())
 def test_the_same_bytes_to_what_is_no_request(loop: Loop, sent: bytes) -> None:
     loop.all(sent, last=b"")
@@ -237,7 +287,7 @@ async def test_a_body_that_nobody_asked_for_gives_the_same(faces: Faces) -> None
 
 
 @pytest.mark.long
-@settings(max_examples=3000, deadline=None)
+@settings(max_examples=3000, deadline=None, derandomize=True)
 @given(st.data())
 def test_the_same_bytes_for_many_more_requests(loop: Loop, data: st.DataObject) -> None:
     compared(loop, data)

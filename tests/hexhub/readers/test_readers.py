@@ -167,15 +167,17 @@ async def test_a_slow_client_gets_every_byte_while_readers_end(
     data = tarball(name, "1.0.0", {"data.bin": os.urandom(size)})
     assert (await mara.publish(data)).status == 201
     path = f"/tarballs/{name}-1.0.0.tar"
-    for _ in range(3):
-        assert (await hub.nobody.get(path)).body == data
+    async with wire(hub.url) as connection:
+        await warm(connection, path)
     before = await answered(hub)
     sock = socket.socket()
     sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     sock.setblocking(False)
     loop = asyncio.get_running_loop()
     await loop.sock_connect(sock, ("127.0.0.1", int(hub.url.rpartition(":")[2])))
-    await loop.sock_sendall(sock, f"GET {path} HTTP/1.1\r\nHost: hub\r\n\r\n".encode())
+    await loop.sock_sendall(
+        sock, f"GET {path} HTTP/1.1\r\nHost: hub\r\nUser-Agent: x\r\n\r\n".encode()
+    )
     received = bytearray(await loop.sock_recv(sock, 1000))
     ending = asyncio.create_task(readers(hub).drain(20.0))
     body = b""
