@@ -1,4 +1,4 @@
-"""Commands that keep a hub's set-up in files."""
+"""Commands for configuration as code."""
 
 from __future__ import annotations
 
@@ -39,11 +39,9 @@ def export(options: Options, as_json: bool) -> None:
     type=click.Path(exists=True, path_type=Path),
     help="A YAML or JSON file, or a folder of them; may be given several times.",
 )
-@click.option("--plan", is_flag=True, help="Only show what would change.")
-@click.option(
-    "--prune", is_flag=True, help="Take away what an earlier apply made and no file names."
-)
-@click.option("--exit-code", is_flag=True, help="With --plan, end with 11 when there are changes.")
+@click.option("--plan", "--dry-run", "plan", is_flag=True, help="Only show what would change.")
+@click.option("--prune", is_flag=True, help="Delete managed items that the files no longer name.")
+@click.option("--exit-code", is_flag=True, help="With --plan, exit with 11 when there are changes.")
 @as_json
 @click.pass_obj
 def apply(
@@ -54,14 +52,14 @@ def apply(
     exit_code: bool,
     as_json: bool,
 ) -> None:
-    """Set the hub up as files say: all of it, or nothing when something is wrong.
+    """Apply configuration files. If any item is invalid, nothing changes.
 
-    What the files leave out stays as it is.
+    Every item that a file names becomes managed, and a later --prune can delete it.
     """
     try:
         read = [file for each in files for file in hub_files.read(each)]
     except Malformed as error:
-        raise Failed(str(error), 2) from None
+        raise Failed(str(error), 5 if isinstance(error, hub_file.InvalidRule) else 2) from None
     body = {"files": msgspec.to_builtins(read), "plan": plan, "prune": prune}
     changes = options.ask("PUT", "/setup", body=body, timeout_s=MANY_S)
     lines = [_line(each) for each in changes] or ["nothing to change"]
@@ -74,7 +72,9 @@ def _line(change: dict[str, Any]) -> str:
     said = f"{change['sign']} {change['part']}"
     if change["sign"] == "~":
         return f"{said}: {_value(change['before'])} -> {_value(change['after'])}"
-    value = change["after"] if change["sign"] == "+" else None
+    value = change["after"]
+    if change["sign"] == "-" and change["part"].startswith("publisher "):
+        value = change["before"]  # A package can have several publishers.
     return said if value is None else f"{said}: {_value(value)}"
 
 

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import msgspec
 
+from hexhub.domain.hub_config_rules import rule_problem
 from hexhub.errors import Malformed
 from hexhub.formats import hub_file, text_file
 from hexhub.formats.hub_file import Hook, HubFile, Secret
@@ -58,9 +59,9 @@ def _read(path: Path) -> tuple[HubFile, str]:
         if path.stat().st_size > FILE_MAX:
             raise Malformed(f"has more than {FILE_MAX >> 20} MB")
         text = text_file.decode(path.read_bytes())
-        file = hub_file.read(text)
+        file = hub_file.read(text, check_rule=rule_problem)
     except Malformed as error:
-        raise Malformed(f"{path}: {error}") from None
+        raise type(error)(f"{path}: {error}") from None
     except OSError as error:
         raise Malformed(f"{path}: {error.strerror}") from None
     organizations = {

@@ -1,11 +1,12 @@
-"""Which contents of HEXHUB_APPLY were applied.
+"""Records which contents of HEXHUB_APPLY were applied.
 
-None is applied a second time: an old node that restarts would bring old settings back.
+A superseded content is applied again only as a revert: by a node whose file held the latest content
+before. Otherwise a node that restarts with a stale file would restore old settings.
 """
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import datetime, timedelta
 
 from cluster import Transaction, View
 from hexhub.errors import StateConflict
@@ -14,21 +15,25 @@ from hexhub.schema import AppliedFile
 KEPT_MAX = 1000
 
 
-def find(view: View, digest: str) -> AppliedFile | None:
-    """What is known of a content."""
-    return view.get(AppliedFile, digest)
+def latest(view: View) -> AppliedFile | None:
+    """Return the most recently applied content."""
+    return max(view.scan(AppliedFile), key=lambda row: row.applied_at, default=None)
 
 
-def replaced(view: View, file: AppliedFile) -> bool:
-    """Whether another content was applied later."""
-    return any(each.applied_at > file.applied_at for each in view.scan(AppliedFile))
+def may_apply(view: View, digest: str, previous: AppliedFile | None) -> bool:
+    """Whether a content is new or a revert. `previous` is what the node's file last matched."""
+    return view.get(AppliedFile, digest) is None or previous == latest(view)
 
 
-def note(tx: Transaction, digest: str, node: str, now: datetime) -> None:
-    """Note that a content is applied. Raises StateConflict when it was before."""
-    if find(tx, digest) is not None:
+def note(
+    tx: Transaction, digest: str, node: str, now: datetime, previous: AppliedFile | None = None
+) -> None:
+    """Record a content as the latest. Raises StateConflict when it may not be applied."""
+    if not may_apply(tx, digest, previous):
         raise StateConflict("another node has applied it")
-    tx.put(AppliedFile(digest=digest, node=node, applied_at=now))
     rows = sorted(tx.scan(AppliedFile), key=lambda row: row.applied_at, reverse=True)
-    for row in rows[KEPT_MAX:]:
+    if rows:  # The previous leader's clock may have been ahead.
+        now = max(now, rows[0].applied_at + timedelta(microseconds=1))
+    for row in rows[KEPT_MAX - 1 :]:
         tx.delete(row)
+    tx.put(AppliedFile(digest=digest, node=node, applied_at=now))

@@ -1,9 +1,9 @@
-"""What can be kept in a file of a hub's set-up: how each kind of part is read, made and taken away."""
+"""The kinds of items in hub.yaml, and how each is listed, written and removed."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -12,6 +12,9 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain import (
+    audit,
+    audit_params,
+    ci_claims,
     expected_members,
     group_roles,
     hook_parts,
@@ -33,12 +36,14 @@ from hexhub.domain.audit import Origin
 from hexhub.domain.ci_claims import GITHUB
 from hexhub.errors import Invalid
 from hexhub.formats.hub_file import HubFile, Notice, Publisher, Quota
+from hexhub.formats.spelling import one_of
 from hexhub.schema import (
     PUBLIC,
     ExpectedMember,
     GroupMapping,
     Membership,
     Organization,
+    Package,
     Publisher as PublisherRow,
     PublishingRules,
     Quota as QuotaRow,
@@ -57,12 +62,14 @@ Parts = dict[Name, Any]
 
 @dataclass(frozen=True, slots=True)
 class Kind:
-    """One kind of part. `remove` is None where a file never takes one away."""
+    """One kind of item. `remove` is None for kinds that are never pruned."""
 
     word: str
     there: Callable[[View], Iterable[tuple[Name, Any]]]
     put: Callable[[Transaction, Origin, Name, Any, datetime], object]
     remove: Callable[[Transaction, Origin, Name, datetime], object] | None
+    defaults: tuple[object, ...] = ()
+    """Values that are equivalent to the item's absence."""
 
 
 def _issuers(view: View) -> Iterator[tuple[Name, Any]]:
@@ -74,19 +81,35 @@ def _put_issuer(tx: Transaction, origin: Origin, name: Name, value: Any, now: da
     issuers.add(tx, origin, name[0], value["url"], value["kind"], now)
 
 
+def _remove_issuer(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
+    """Refuse while the issuer has publishers, which would be deleted without appearing in the plan."""
+    for row in tx.scan(PublisherRow):
+        if row.issuer == name[0]:
+            where = f"{row.repository}/{row.package}"
+            raise Invalid({"prune": f"a publisher of {where} uses this issuer; remove it first"})
+    issuers.remove(tx, origin, name[0], now)
+
+
 def _organizations(view: View) -> Iterator[tuple[Name, Any]]:
     for row in view.scan(Organization):
         yield (row.name,), None
 
 
 def make_organization(
-    tx: Transaction, origin: Origin, name: str, chiefs: Sequence[str], now: datetime
+    tx: Transaction, origin: Origin, name: str, has_admin: bool, now: datetime
 ) -> None:
-    """Make an organization, whose first administrator is one of these people, or expected."""
-    if not chiefs:
+    """Create an organization. Its members follow as items of their own."""
+    if not has_admin:
         raise Invalid({"members": "needs a member with the role admin"})
-    there = (who for who in chiefs if tx.get(User, who) is not None)
-    organizations.create(tx, origin, name, next(there, None), now)
+    organizations.create(tx, origin, name, None, now)
+
+
+def is_last_admin(view: View, name: Name) -> bool:
+    """Whether removing this member would leave the organization without an administrator."""
+    member = view.get(Membership, *name)
+    if member is None or member.role != "admin":
+        return False
+    return all(row.role != "admin" or row == member for row in view.scan(Membership, name[0]))
 
 
 def _members(view: View) -> Iterator[tuple[Name, Any]]:
@@ -104,6 +127,8 @@ def known_members(view: View, wanted: Parts) -> Parts:
     """The members by user name where they have an account: a file may give their address."""
     found: Parts = {}
     for given, role in wanted.items():
+        if role not in memberships.ROLES:
+            raise Invalid({f"member {' '.join(given)}": {"role": one_of(memberships.ROLES)}})
         if found.setdefault(member_name(view, given), role) != role:
             raise Invalid({f"member {' '.join(given)}": "is there twice, with different roles"})
     return found
@@ -223,9 +248,16 @@ def _publishers(view: View) -> Iterator[tuple[Name, Any]]:
 def publisher_value(given: Publisher, repository: str) -> Any:
     """A publisher without what it has unless told."""
     usual = [] if repository == PUBLIC else [repository]
-    told = given.repositories if given.repositories not in (None, [], usual) else None
-    issuer = None if given.issuer == GITHUB else given.issuer
-    return plain(msgspec.structs.replace(given, issuer=issuer, repositories=told))
+    repositories = list(dict.fromkeys(given.repositories or usual))
+    return plain(
+        Publisher(
+            issuer=None if given.issuer == GITHUB else given.issuer,
+            claims=given.claims,
+            workflow=given.workflow or None,
+            environment=given.environment or None,
+            repositories=None if repositories == usual else repositories,
+        )
+    )
 
 
 def identity(value: Any) -> str:
@@ -233,8 +265,31 @@ def identity(value: Any) -> str:
     return json.dumps(value, sort_keys=True, ensure_ascii=False)
 
 
+def _same_source(view: View, name: Name, value: Any) -> Iterator[PublisherRow]:
+    """Yield the package's publishers with the issuer and source repository of `value`."""
+    for row in publishers.of_package(view, name[0], name[1]):
+        if row.issuer != value.get("issuer", GITHUB):
+            continue
+        old, new = row.claims.items(), value["claims"].items()
+        if row.about:
+            if row.about == ci_claims.identity(row.kind, value["claims"]):
+                yield row
+        elif old <= new or new <= old:  # A generic issuer has no claim for the repository.
+            yield row
+
+
+def edited_publishers(view: View, name: Name, value: Any) -> list[Name]:
+    """Return the publishers of which `value` could be an edited version, the likeliest first."""
+    rows = sorted(
+        _same_source(view, name, value), key=lambda row: row.workflow != value.get("workflow")
+    )
+    return [(row.repository, row.package, identity(_value_of(row))) for row in rows]
+
+
 def _put_publisher(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
-    publishers.add(
+    # Without the pinned IDs, whoever registers the repository's name next could publish.
+    pins = [row.pinned for row in _same_source(tx, name, value) if row.pinned]
+    added = publishers.add(
         tx,
         origin,
         name[0],
@@ -247,6 +302,8 @@ def _put_publisher(tx: Transaction, origin: Origin, name: Name, value: Any, now:
         now,
         expected=True,
     )
+    if pins:
+        tx.put(msgspec.structs.replace(added, pinned=pins[-1]))
 
 
 def _remove_publisher(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
@@ -268,39 +325,83 @@ def _value_of(row: PublisherRow) -> Any:
     )
 
 
-def _publishing(field: str, usual: object) -> Kind:
-    """One of the rules that an organization has for publishing, where it is not the usual one."""
+def _package(name: Name) -> str:
+    return name[1] if len(name) > 1 else ""
+
+
+def _publishing(field: str, usual: object, *, of_package: bool = False) -> Kind:
+    """Build the kind for one publishing setting of organizations or of packages."""
 
     def there(view: View) -> Iterator[tuple[Name, Any]]:
         for row in view.scan(PublishingRules):
-            value = getattr(row, field)
-            if not row.package and value != usual:
-                yield (row.repository,), value
+            if bool(row.package) == of_package:
+                value = publishing_rules.shown(row)[field]
+                if value != usual:
+                    yield tuple(filter(None, (row.repository, row.package))), value
 
     def put(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
-        publishing_rules.change(tx, origin, name[0], "", {field: value}, now)
+        given = {field: value}
+        publishing_rules.change(tx, origin, name[0], _package(name), given, now, expected=True)
 
     return Kind(
-        field.replace("_", " "),
+        kind_of(field, of_package=of_package),
         there,
         put,
         lambda tx, origin, name, now: put(tx, origin, name, usual, now),
+        defaults=(usual,),
     )
 
 
-def _retention(view: View) -> Iterator[tuple[Name, Any]]:
-    for row in view.scan(RetentionRow):
-        if not row.package:
-            yield (row.repository,), retention.shown(row)
+def kind_of(field: str, *, of_package: bool = False) -> str:
+    """Return the kind that holds a field of `publishing` or of an entry in `packages`."""
+    return ("package " if of_package else "") + field.replace("_", " ")
 
 
-def retention_value(given: Any, organization: str, now: datetime) -> Any:
-    """Rules with what they say unless told. Raises Invalid."""
-    return retention.shown(retention.make(organization, "", plain(given), now))
+def _trusted_only(view: View) -> Iterator[tuple[Name, Any]]:
+    names = {(row.repository, row.name) for row in view.scan(Package) if row.trusted_only}
+    names |= {(row.repository, row.package) for row in view.scan(PublishingRules) if row.package}
+    return ((name, True) for name in names if publishing_rules.trusted_only(view, *name))
 
 
-def _put_retention(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
-    retention.put(tx, origin, retention.make(name[0], "", value, now), now)
+def _put_trusted_only(
+    tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime
+) -> None:
+    """Unlike the command, accept a package without releases or publishers: an export can have one."""
+    repository, package = name
+    publishing_rules.set_trusted_only(tx, repository, package, value, now)
+    row = tx.get(Package, repository, package)
+    params = {"package": audit_params.package(row) if row else {"name": package}, "only": value}
+    organization = None if repository == PUBLIC else repository
+    audit.record(tx, origin, "publisher.only", params, now, package=row, organization=organization)
+
+
+def _retention(*, of_package: bool = False) -> Kind:
+    """Build the kind for the retention policies of organizations or of packages."""
+
+    def there(view: View) -> Iterator[tuple[Name, Any]]:
+        for row in view.scan(RetentionRow):
+            if bool(row.package) == of_package:
+                yield tuple(filter(None, (row.repository, row.package))), _policy_value(row)
+
+    def put(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
+        row = retention.make(name[0], _package(name), value, now)
+        retention.put(tx, origin, row, now, expected=True)
+
+    return Kind(
+        kind_of("retention", of_package=of_package),
+        there,
+        put,
+        lambda tx, origin, name, now: retention.remove(tx, origin, name[0], _package(name), now),
+    )
+
+
+def _policy_value(row: RetentionRow) -> Any:
+    return {"only": row.only} if row.only == retention.KEEP_ALL else retention.shown(row)
+
+
+def retention_value(given: Any, now: datetime) -> Any:
+    """Return a retention policy with its defaults filled in. Raises Invalid."""
+    return _policy_value(retention.make("", "", plain(given), now))
 
 
 def _notice(view: View) -> Iterator[tuple[Name, Any]]:
@@ -335,7 +436,7 @@ KINDS = (
         "issuer",
         _issuers,
         _put_issuer,
-        lambda tx, origin, name, now: issuers.remove(tx, origin, name[0], now),
+        _remove_issuer,
     ),
     Kind("organization", _organizations, lambda tx, origin, name, value, now: None, None),
     Kind(
@@ -375,12 +476,18 @@ KINDS = (
     Kind("publisher", _publishers, _put_publisher, _remove_publisher),
     _publishing("secret_scan", None),
     _publishing("approvals", 0),
+    _publishing("secret_scan_ignore", []),
+    _publishing("approvals", 0, of_package=True),
+    _publishing("secret_scan_ignore", [], of_package=True),
     Kind(
-        "retention",
-        _retention,
-        _put_retention,
-        lambda tx, origin, name, now: retention.remove(tx, origin, name[0], "", now),
+        kind_of("trusted_only", of_package=True),
+        _trusted_only,
+        _put_trusted_only,
+        lambda tx, origin, name, now: _put_trusted_only(tx, origin, name, False, now),
+        defaults=(False,),
     ),
+    _retention(of_package=True),
+    _retention(),
     Kind(
         hook_parts.HOOK,
         hook_parts.there,

@@ -1,7 +1,8 @@
-"""The set-up of a hub as one file: written from what is there, and applied to it.
+"""Exports and applies hub.yaml.
 
-A file is compared part by part with what is there, so that it may name a few parts only, and one that was
-applied changes nothing when it is applied again. All of it happens in one transaction.
+A file is compared with the hub item by item, so it may be partial and applying it is idempotent.
+Every item that a file names becomes managed (`AppliedPart`). Only managed items are pruned. A plan
+runs the same code as an apply, in a transaction that is discarded.
 """
 
 from __future__ import annotations
@@ -12,19 +13,18 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from itertools import islice
 from typing import Any
 
 import msgspec
 
-from cluster import Transaction, View
-from hexhub.domain import hook_parts, hooks, hub_parts, release_rules
+from cluster import KeyInvalid, Transaction, View
+from hexhub.domain import hook_parts, hooks, hub_parts, release_rules, validation
 from hexhub.domain.audit import Origin
 from hexhub.domain.ci_claims import GITHUB
 from hexhub.domain.hook_parts import HOOK, Box
 from hexhub.domain.hub_parts import KINDS, Kind, Name, Parts
 from hexhub.errors import Errors, Invalid, NotFound
-from hexhub.formats.hub_file import HubFile, Organization
+from hexhub.formats.hub_file import HubFile, Organization, Package, Publishing
 from hexhub.schema import PUBLIC, AppliedPart
 
 CHANGES_MAX = 500
@@ -33,13 +33,18 @@ CHANGES_MAX = 500
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """One line of a plan. `sign`: `+` made, `~` changed, `-` taken away."""
+    """One line of a plan. `sign`: `+` created, `~` changed, `-` deleted."""
 
     sign: str
     kind: str
     name: Name
     before: Any = None
     after: Any = None
+
+
+BOOKKEEPING = Change("=", "", ())
+"""A write that only changes which items are managed. It takes room in a transaction, not in a plan."""
+LAST_ADMIN = "admin (kept as the last administrator, and no longer managed)"
 
 
 class TooMany(Invalid):
@@ -77,11 +82,7 @@ def exported(view: View) -> HubFile:
         of[name].setdefault("policies", {})[policy] = value
     for (name, package, _), value in there["publisher"]:
         of[name].setdefault("publishers", {}).setdefault(package, []).append(value)
-    for word in ("secret scan", "approvals"):
-        for (name,), value in there[word]:
-            of[name].setdefault("publishing", {})[word.replace(" ", "_")] = value
-    for (name,), value in there["retention"]:
-        of[name]["retention"] = value
+    _export_protections(there, of)
     for (name, hook), value in there[HOOK]:
         of[name or PUBLIC].setdefault("hooks", {})[hook] = value
     groups: dict[str, list[str]] = defaultdict(list)
@@ -98,13 +99,34 @@ def exported(view: View) -> HubFile:
     return hub_parts.typed({name: part for name, part in found.items() if part})
 
 
-def parts(files: Iterable[HubFile], now: datetime) -> dict[str, Parts]:
-    """What the files ask for, by kind. Raises Invalid where two of them ask for different things."""
+def _export_protections(
+    there: dict[str, list[tuple[Name, Any]]], of: dict[str, dict[str, Any]]
+) -> None:
+    for field in Publishing.__struct_fields__:
+        for (name,), value in there[hub_parts.kind_of(field)]:
+            of[name].setdefault("publishing", {})[field] = value
+    for (name,), value in there["retention"]:
+        of[name]["retention"] = value
+    settings = (
+        (name, field, value)
+        for field in Package.__struct_fields__
+        for name, value in there[hub_parts.kind_of(field, of_package=True)]
+    )
+    for (name, package), field, value in sorted(settings):
+        of[name].setdefault("packages", {}).setdefault(package, {})[field] = value
+
+
+def parts(files: Iterable[HubFile], now: datetime, *, prune: bool = False) -> dict[str, Parts]:
+    """Return the items of the files by kind. Raises Invalid for conflicts and for an empty prune."""
     found: dict[str, Parts] = {kind.word: {} for kind in KINDS}
+    has_blank_file = False
     for file in files:
+        has_blank_file |= file == HubFile()
         for kind, name, value in _parts(file, now):
             if found[kind].setdefault(name, value) != value:
                 raise Invalid({" ".join((kind, *name)): "is in two files, with different values"})
+    if prune and (has_blank_file or not any(found.values())):
+        raise Invalid({"prune": "a file is empty, so nothing was applied. Restore or delete it"})
     return found
 
 
@@ -120,12 +142,16 @@ def _parts(file: HubFile, now: datetime) -> Iterator[tuple[str, Name, Any]]:
     if file.notice is not None:
         yield "notice", (), hub_parts.notice_value(file.notice)
     public = Organization(
-        rules=file.rules, quota=file.quota, publishers=file.publishers, hooks=file.hooks
+        rules=file.rules,
+        quota=file.quota,
+        publishers=file.publishers,
+        packages=file.packages,
+        hooks=file.hooks,
     )
     yield from _of_repository(PUBLIC, public, now)
     for name, organization in (file.organizations or {}).items():
-        yield "organization", (name,), None
-        yield from _of_repository(name, organization or Organization(), now)
+        yield "organization", (name.lower(),), None
+        yield from _of_repository(name.lower(), organization or Organization(), now)
 
 
 def _of_repository(name: str, of: Organization, now: datetime) -> Iterator[tuple[str, Name, Any]]:
@@ -144,13 +170,25 @@ def _of_repository(name: str, of: Organization, now: datetime) -> Iterator[tuple
         for job in jobs:
             value = hub_parts.publisher_value(job, name)
             yield "publisher", (name, package, hub_parts.identity(value)), value
-    if of.publishing is not None:
-        for word, value in hub_parts.plain(of.publishing).items():
-            yield word.replace("_", " "), (name,), value
-    if of.retention is not None:
-        yield "retention", (name,), hub_parts.retention_value(of.retention, name, now)
+    yield from _protections(name, of, now)
     for hook, given in (of.hooks or {}).items():
         yield HOOK, ("" if name == PUBLIC else name, hook), hub_parts.plain(given)
+
+
+def _protections(name: str, of: Organization, now: datetime) -> Iterator[tuple[str, Name, Any]]:
+    for field, value in hub_parts.plain(of.publishing or Publishing()).items():
+        yield hub_parts.kind_of(field), (name,), value
+    if of.retention is not None:
+        with _named("retention", (name,)):
+            yield "retention", (name,), hub_parts.retention_value(of.retention, now)
+    for package, given in (of.packages or {}).items():
+        settings = hub_parts.plain(given)
+        with _named("package", (name, package)):
+            validation.check({"name": validation.package_name(package)})
+            if given.retention is not None:
+                settings["retention"] = hub_parts.retention_value(given.retention, now)
+        for field, value in settings.items():
+            yield hub_parts.kind_of(field, of_package=True), (name, package), value
 
 
 def apply(
@@ -164,14 +202,16 @@ def apply(
     plan: bool,
     most: int = CHANGES_MAX,
 ) -> list[Change]:
-    """Make what is wanted, and with `prune` take away what an earlier file made and none names any more.
+    """Apply the wanted items; with `prune`, delete the managed items that are not among them.
 
-    Raises Invalid, naming the part; TooMany beyond `most` changes; and Planned with the changes, which
-    do not happen then, for a `plan`.
+    Raises Invalid naming the item, TooMany beyond `most` writes, and Planned for a `plan`.
     """
-    found = list(islice(changes(tx, origin, wanted, box, now, prune=prune), most + 1))
-    if len(found) > most:
-        raise TooMany({"files": f"ask for more than {most} changes: apply some of them first"})
+    found = []
+    for writes, change in enumerate(changes(tx, origin, wanted, box, now, prune=prune), 1):
+        if change is not BOOKKEEPING:
+            found.append(change)
+        if (len(found) if plan else writes) > most:
+            raise TooMany({"files": f"ask for more than {most} changes: apply some of them first"})
     if plan:
         raise Planned(found)
     return found
@@ -186,36 +226,55 @@ def changes(
     *,
     prune: bool,
 ) -> Iterator[Change]:
-    """Make one change after the other, as far as they are asked for."""
+    """Make the changes lazily: the caller may stop after any of them and resume later."""
     count = 0
     hooks_ = hook_parts.settled(tx, wanted[HOOK], box, now)
     wanted = wanted | {"member": hub_parts.known_members(tx, wanted["member"])}
     wanted = wanted | {HOOK: {name: value for name, (value, _) in hooks_.items()}}
-    chiefs: dict[str, list[str]] = defaultdict(list)
-    for (organization, who), role in wanted["member"].items():
-        if role == "admin":
-            chiefs[organization].append(who)
+    with_admin = {name[0] for name, role in wanted["member"].items() if role == "admin"}
+    managed = {(row.kind, row.name) for row in tx.scan(AppliedPart)}
     for kind in KINDS:
-        there = dict(kind.there(tx))
-        for name, value in sorted(wanted[kind.word].items(), key=_administrators_first):
-            if name in there and there[name] == value:
+        items = wanted[kind.word]
+        there = dict(kind.there(tx)) if items else {}
+        for name, value in sorted(items.items(), key=_administrators_first):
+            adopted = (kind.word, name) not in managed
+            if adopted:
+                tx.put(_applied(kind, name, now))
+            if (there[name] == value) if name in there else (value in kind.defaults):
+                if adopted:
+                    yield BOOKKEEPING
                 continue
-            # Publishers are told apart by the moment in which they were made.
+            # A publisher's ID is its creation time.
             moment = now + timedelta(microseconds=count)
             count += 1
-            with _named(kind, name):
+            previous = name
+            with _named(kind.word, name):
                 if kind.word == "organization":
-                    hub_parts.make_organization(tx, origin, name[0], chiefs[name[0]], moment)
+                    hub_parts.make_organization(tx, origin, name[0], name[0] in with_admin, moment)
                 elif kind.word == HOOK:
                     hooks.keep(tx, origin, hooks_[name][1], moment)
                 else:
                     kind.put(tx, origin, name, value, moment)
-            if name not in there:
-                tx.put(_applied(kind, name, now))
-            sign = "~" if name in there else "+"
-            yield Change(sign, kind.word, name, there.get(name), value)
+                if kind.word == "publisher":
+                    previous = _replace_publisher(tx, origin, kind, name, items, moment)
+            sign = "~" if previous in there else "+"
+            yield Change(sign, kind.word, name, there.get(previous), value)
     if prune:
         yield from _pruned(tx, origin, wanted, now)
+
+
+def _replace_publisher(
+    tx: Transaction, origin: Origin, kind: Kind, name: Name, wanted: Parts, now: datetime
+) -> Name:
+    """Remove the managed publisher that `name` is an edit of. Returns its name, or else `name`."""
+    assert kind.remove is not None
+    for old in hub_parts.edited_publishers(tx, name, wanted[name]):
+        row = tx.get(AppliedPart, _applied(kind, old, now).id)
+        if row is not None and old not in wanted:
+            tx.delete(row)
+            kind.remove(tx, origin, old, now)
+            return old
+    return name
 
 
 def _administrators_first(part: tuple[Name, Any]) -> tuple[bool, Name]:
@@ -224,15 +283,15 @@ def _administrators_first(part: tuple[Name, Any]) -> tuple[bool, Name]:
 
 
 @contextmanager
-def _named(kind: Kind, name: Name) -> Iterator[None]:
-    """Say of which part a refusal is."""
+def _named(kind: str, name: Name) -> Iterator[None]:
+    """Add the item's name to an error."""
     try:
         yield
-    except (Invalid, NotFound) as error:
+    except (Invalid, NotFound, KeyInvalid) as error:
         said: Errors = {"": str(error)}
         if isinstance(error, Invalid):
             said = error.errors
-        raise Invalid({title(kind.word, name): said}) from None
+        raise Invalid({title(kind, name)[:300]: said}) from None
 
 
 def title(kind: str, name: Name) -> str:
@@ -253,21 +312,29 @@ def shown(change: Change) -> dict[str, Any]:
 def _pruned(
     tx: Transaction, origin: Origin, wanted: dict[str, Parts], now: datetime
 ) -> Iterator[Change]:
-    """Take away what an earlier file made; organizations stay, since their names could not be had again."""
-    rows = list(tx.scan(AppliedPart))
+    """Delete the managed items that are no longer wanted."""
+    managed: dict[str, list[AppliedPart]] = defaultdict(list)
+    for row in sorted(tx.scan(AppliedPart), key=lambda row: row.name):
+        managed[row.kind].append(row)
+    with_members = {name[0] for name in wanted["member"]}
     for kind in reversed(KINDS):
-        there = dict(kind.there(tx))
-        for row in rows:
-            if row.kind != kind.word or kind.remove is None:
-                continue
-            name = hub_parts.member_name(tx, row.name) if kind.word == "member" else row.name
+        if kind.remove is None or not managed[kind.word]:
+            continue
+        there, is_member = dict(kind.there(tx)), kind.word == "member"
+        for row in managed[kind.word]:
+            name = hub_parts.member_name(tx, row.name) if is_member else row.name
             if name in wanted[kind.word]:
                 continue
             tx.delete(row)
-            if name in there:
-                with _named(kind, name):
+            if name not in there:
+                yield BOOKKEEPING
+            elif is_member and name[0] not in with_members and hub_parts.is_last_admin(tx, name):
+                # Organizations are never pruned, and each needs an administrator.
+                yield Change("~", kind.word, name, there.pop(name), LAST_ADMIN)
+            else:
+                with _named(kind.word, name):
                     kind.remove(tx, origin, name, now)
-                yield Change("-", kind.word, name, there[name])
+                yield Change("-", kind.word, name, there.pop(name))
 
 
 def _applied(kind: Kind, name: Name, now: datetime) -> AppliedPart:

@@ -1,7 +1,6 @@
-"""What a hub is set up with, as a YAML file that people keep: organizations, rules, names, publishers.
+"""The hub.yaml format: its types, reader and writer.
 
-A file says what should be there. What it leaves out is left alone. Everything is read as text first, so that a
-member may be called `no`, and a mistake is named with its line.
+Scalars are read as text and converted by their declared type, so that a member can be named `no`.
 """
 
 from __future__ import annotations
@@ -17,9 +16,12 @@ from hexhub.errors import Malformed
 from hexhub.formats.spelling import suggestion
 
 UNITS = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
-SIZE = re.compile(r"(\d{1,15})([KMGT]?)(?:I?B)?", re.IGNORECASE)
+SIZE = re.compile(r"(\d{1,15})([KMGT]?)I?B?", re.IGNORECASE)
 NODES_MAX = 200_000
-"""Of one file, where a short one may repeat its parts without end."""
+CHARACTERS_MAX = 16 << 20
+"""Both limits apply after aliases are expanded."""
+NUMBER_MAX = 1 << 62
+DIRECTIVES_MAX = 100
 TRUTHS = dict.fromkeys(("true", "yes", "on", "y", "1"), True) | dict.fromkeys(
     ("false", "no", "off", "n", "0"), False
 )
@@ -39,6 +41,12 @@ Releases = Annotated[str, _one_of("prerelease", "all", "none")]
 SecretScan = Annotated[str, _one_of("warn", "block", "off")]
 IssuerKind = Annotated[str, _one_of("github", "gitlab", "forgejo", "generic")]
 Level = Annotated[str, _one_of("warn", "fatal")]
+RuleCheck = Callable[[str], str | None]
+"""Returns what is wrong with a rule."""
+
+
+class InvalidRule(Malformed):
+    """A well-formed file contains a rule that the hub would refuse."""
 
 
 class Part(msgspec.Struct, kw_only=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -84,7 +92,7 @@ class Hook(Part, kw_only=True):
 
 
 class Retention(Part, kw_only=True):
-    """Which old releases go by themselves, as `hexhub retention set` takes it."""
+    """A retention policy. `only: none` keeps all releases."""
 
     keep: int | None = None
     keep_days: int | None = None
@@ -96,6 +104,16 @@ class Publishing(Part, kw_only=True):
 
     secret_scan: SecretScan | None = None
     approvals: int | None = None
+    secret_scan_ignore: list[str] | None = None
+
+
+class Package(Part, kw_only=True):
+    """The protections of one package. They can be set before its first release."""
+
+    trusted_only: bool | None = None
+    approvals: int | None = None
+    secret_scan_ignore: list[str] | None = None
+    retention: Retention | None = None
 
 
 class Organization(Part, kw_only=True):
@@ -109,6 +127,7 @@ class Organization(Part, kw_only=True):
     publishers: dict[str, list[Publisher]] | None = None
     publishing: Publishing | None = None
     retention: Retention | None = None
+    packages: dict[str, Package] | None = None
     hooks: dict[str, Hook] | None = None
 
 
@@ -127,7 +146,7 @@ class Notice(Part, kw_only=True):
 
 
 class HubFile(Part, kw_only=True):
-    """A whole file. Rules, quota and publishers at the top are those of the public repository, hooks
+    """A whole file. Rules, quota, packages and publishers at the top are those of the public repository, hooks
     there those of the whole hub.
 
     `groups` are those of the company's accounts, with what each gives: `acme:write`, or `admin` of the hub.
@@ -139,18 +158,21 @@ class HubFile(Part, kw_only=True):
     publishers: dict[str, list[Publisher]] | None = None
     rules: list[str] | None = None
     quota: Quota | None = None
+    packages: dict[str, Package] | None = None
     hooks: dict[str, Hook] | None = None
     reserved_names: list[str] | None = None
     notice: Notice | None = None
 
 
-def read(text: str, *, secrets: bool = False) -> HubFile:
+def read(text: str, *, secrets: bool = False, check_rule: RuleCheck | None = None) -> HubFile:
     """Read a file, or with `secrets` a request, which may have them. Raises Malformed, with the line."""
+    if text.count("%TAG") > DIRECTIVES_MAX:  # libyaml compares each with all others
+        raise Malformed(f"more than {DIRECTIVES_MAX} %TAG directives")
     found: list[HubFile] = []
     wrong: list[Malformed] = []
     for each in _without_tabs(text.removeprefix("\ufeff")):
         try:
-            found.append(_read(each, secrets))
+            found.append(_read(each, _Reader(secrets, check_rule)))
         except Malformed as error:
             wrong.append(error)
     if not found:
@@ -184,24 +206,16 @@ def _letter(found: re.Match[str]) -> str:
     return (bytes.fromhex(found[1]) + bytes.fromhex(found[2])).decode("utf-16-be")
 
 
-def _read(text: str, secrets: bool) -> HubFile:
-    import yaml
+def _read(text: str, reader: _Reader) -> HubFile:
+    from hexhub.formats import yaml_document  # PyYAML is slow to import
 
-    loader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
-    try:
-        root = yaml.compose(text, Loader=loader)
-    except yaml.MarkedYAMLError as error:
-        line = error.problem_mark.line + 1 if error.problem_mark else 1
-        raise Malformed(f"line {line}: {error.problem or 'this is no YAML'}") from None
-    except (yaml.YAMLError, RecursionError) as error:
-        raise Malformed(f"this is no YAML: {str(error).splitlines()[0][:200]}") from None
+    root = yaml_document.compose(text)
     if root is None:
         return HubFile()
     try:
-        plain = _Reader(secrets).value(root, inspect.type_info(HubFile))
-        return msgspec.convert(plain, HubFile)
+        return msgspec.convert(reader.value(root, inspect.type_info(HubFile)), HubFile)
     except RecursionError:
-        raise Malformed("this is nested too deep") from None
+        raise Malformed("aliases are nested too deep, or refer to themselves") from None
 
 
 def written(file: HubFile) -> str:
@@ -217,24 +231,26 @@ def written(file: HubFile) -> str:
 class _Reader:
     """Turns the nodes of a file into what their types ask for."""
 
-    def __init__(self, secrets: bool) -> None:
+    def __init__(self, secrets: bool, check_rule: RuleCheck | None) -> None:
         self._secrets = secrets
-        self._left = NODES_MAX
+        self._check_rule = check_rule
+        self._nodes = self._characters = 0
 
-    def _count(self) -> None:
-        self._left -= 1
-        if self._left < 0:
-            raise Malformed("this file repeats its parts too often")
+    def _count(self, node: Any, weight: int = 1) -> None:
+        self._nodes += weight
+        self._characters += len(node.value)
+        if self._nodes > NODES_MAX or self._characters > CHARACTERS_MAX:
+            raise Malformed("the file is too large, or repeats its aliases too often")
 
     def value(self, node: Any, kind: inspect.Type) -> Any:
-        """The value of a node. Raises Malformed."""
-        self._count()
+        """Convert a node. Raises Malformed."""
+        self._count(node)
         if isinstance(kind, inspect.UnionType):
             if node.tag == NULL:
                 return None
             kind = _fitting(node, kind)
         if isinstance(kind, inspect.Metadata):
-            kind = kind.type
+            return _choice(node, (kind.extra_json_schema or {})["enum"])
         readers: dict[type[Any], Callable[[Any, Any], Any]] = {
             inspect.StructType: self._struct,
             inspect.DictType: self._dict,
@@ -255,11 +271,20 @@ class _Reader:
             if name not in fields:
                 near = suggestion(name, fields)
                 raise _wrong(key, f"unknown key {name[:80]}{near}")
+            if name == "keep_days" and item.id == "scalar":
+                item.value = item.value.removesuffix("d")
             found[name] = self.value(item, fields[name].type)
+            if name == "rules" and found[name]:
+                self._check_rules(item)
         for name, field in fields.items():
             if field.required and name not in found:
                 raise _wrong(node, f"{name} is missing")
         return found
+
+    def _check_rules(self, node: Any) -> None:
+        for item in node.value if node.id == "sequence" else [node]:
+            if self._check_rule and (problem := self._check_rule(item.value)):
+                raise InvalidRule(str(_wrong(item, f"rule {item.value[:80]!r}: {problem}")))
 
     def _dict(self, node: Any, kind: inspect.DictType) -> dict[str, Any]:
         return {
@@ -270,26 +295,33 @@ class _Reader:
         items = node.value if node.id == "sequence" else [node]
         return [self.value(item, kind.item_type) for item in items]
 
-    def _anything(self, node: Any, kind: inspect.Type) -> Any:
+    def _anything(self, node: Any, kind: inspect.Type, depth: int = 0) -> Any:
+        self._count(node)
+        if depth > 16:
+            raise _wrong(node, "nested too deep")
         if node.id == "mapping":
-            return {name: self.value(item, kind) for name, (_, item) in self._pairs(node).items()}
+            pairs = self._pairs(node).items()
+            return {name: self._anything(item, kind, depth + 1) for name, (_, item) in pairs}
         if node.id == "sequence":
-            return [self.value(item, kind) for item in node.value]
-        return None if node.tag == NULL else node.value
+            return [self._anything(item, kind, depth + 1) for item in node.value]
+        return None if node.tag == NULL else _text(node, kind)
 
     def _pairs(self, node: Any) -> dict[str, tuple[Any, Any]]:
         """The keys of a mapping, with the nodes of key and value."""
-        self._count()
+        self._count(node)
         if node.tag == NULL:
             return {}
         if node.id != "mapping":
-            raise _wrong(node, "names with values belong here")
+            raise _wrong(node, "expected a mapping of keys to values")
         found: dict[str, tuple[Any, Any]] = {}
         merged: dict[str, tuple[Any, Any]] = {}
         for key, item in node.value:
+            self._count(key, weight=int(key.tag == MERGE))
             if key.tag == MERGE:
                 for part in item.value if item.id == "sequence" else [item]:
-                    merged = self._pairs(part) | merged
+                    for name, pair in self._pairs(part).items():
+                        self._count(pair[0])
+                        merged.setdefault(name, pair)
                 continue
             name = _text(key, None)
             if name in found:
@@ -311,15 +343,29 @@ def _holds_secret(node: Any) -> bool:
 
 def _text(node: Any, kind: object) -> str:
     if node.id != "scalar":
-        raise _wrong(node, "a text belongs here")
+        raise _wrong(node, "expected a string")
+    if "\0" in node.value:
+        raise _wrong(node, "a string must not contain a NUL character")
     return str(node.value)
+
+
+def _choice(node: Any, words: list[str]) -> str:
+    """Read a keyword in any letter case. YAML 1.1 tools rewrite `off` as `false`."""
+    text = _text(node, None)
+    word = "off" if text.lower() == "false" else text.lower()
+    return word if word in words else text
 
 
 def _number(node: Any, kind: object) -> int:
     found = SIZE.fullmatch(_text(node, kind).replace("_", ""))
     if found is None:
-        raise _wrong(node, f"{node.value[:80]!r} is no number, such as 20 or 10G")
-    return int(found[1]) * UNITS[found[2].upper()]
+        raise _wrong(
+            node, f"{node.value[:80]!r} is not a whole number (sizes may end in K, M, G or T)"
+        )
+    number = int(found[1]) * UNITS[found[2].upper()]
+    if number > NUMBER_MAX:
+        raise _wrong(node, f"{found[0]} is too large")
+    return number
 
 
 def _truth(node: Any, kind: object) -> bool:

@@ -11,7 +11,7 @@ import msgspec
 from hexhub.formats.hub_file import HubFile
 
 DRAFT = "https://json-schema.org/draft/2020-12/schema"
-SIZE = r"^[0-9][0-9_]*([KMGTkmgt]([Ii]?[Bb])?)?$"
+SIZE = r"^[0-9][0-9_]*([KMGTkmgt][Ii]?[Bb]?)?$"
 TRUTHS = (True, False, "yes", "no", "on", "off")
 
 
@@ -20,7 +20,7 @@ def text() -> str:
     """The schema."""
     schema = _of_people(msgspec.json.schema(HubFile))
     del schema["$defs"]["Secret"]["properties"]["value"]  # a file must not have it
-    schema = {"$schema": DRAFT, "title": "The set-up of a hub", **schema}
+    schema = {"$schema": DRAFT, "title": "HexHub configuration", **schema}
     return json.dumps(schema, indent=2, ensure_ascii=False) + "\n"
 
 

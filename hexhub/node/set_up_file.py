@@ -1,4 +1,4 @@
-"""Applies the file that HEXHUB_APPLY names: on the leader, and each content once."""
+"""Applies the file that HEXHUB_APPLY names: on the leader, once per change."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from hexhub.domain.audit import Origin
 from hexhub.errors import Errors, HubError, Invalid, Malformed, StateConflict
 from hexhub.formats.hub_file import HubFile
 from hexhub.hub import Hub
+from hexhub.schema import AppliedFile
 from hexhub.sites.shared.hub_setup import apply
 from hexhub.task_runner import Task
 
@@ -48,6 +49,7 @@ class _Watcher:
         self._previous_stamp: object = None
         self._files: list[HubFile] = []
         self._digest = ""
+        self._matched: AppliedFile | None = None
 
     async def poll(self) -> None:
         path, reloads = self._hub.set_up_file.path, self._hub.set_up_file.reloads
@@ -60,7 +62,8 @@ class _Watcher:
             self._stamp_when_read, self._reloads = stamp, reloads
         self._previous_stamp = stamp
         if self._digest:
-            await settle(self._hub, self._files, self._digest)
+            matched = await settle(self._hub, self._files, self._digest, self._matched)
+            self._matched = matched or self._matched
 
 
 async def _read(hub: Hub, path: Path) -> tuple[list[HubFile], str]:
@@ -76,30 +79,38 @@ async def _read(hub: Hub, path: Path) -> tuple[list[HubFile], str]:
     return files, hub.secret_hash(f"set-up {content}")
 
 
-async def settle(hub: Hub, files: list[HubFile], digest: str) -> None:
-    """Apply the files if this node has to, and say how it stands with them."""
+async def settle(
+    hub: Hub, files: list[HubFile], digest: str, previous: AppliedFile | None = None
+) -> AppliedFile | None:
+    """Apply the files if this node must, and report their state.
+
+    Returns their record if they are the latest content: the `previous` of later calls.
+    """
     with hub.store.view() as view:
-        known = applied_files.find(view, digest)
-        old = known is not None and applied_files.replaced(view, known)
-    if known is not None:
-        when = f"applied {known.applied_at:%Y-%m-%d %H:%M} by {known.node}"
-        _say(hub, REPLACED if old else when, "bad" if old else "ok")
-        return
+        latest = applied_files.latest(view)
+        if latest is not None and latest.digest == digest:
+            _say(hub, f"applied {latest.applied_at:%Y-%m-%d %H:%M} by {latest.node}", "ok")
+            return latest
+        if not applied_files.may_apply(view, digest, previous):
+            _say(hub, REPLACED, "bad")
+            return None
     if not hub.node.leading:
         _say(hub, "waits for the leader, which needs the same file", "note")
-        return
+        return None
     now, of = hub.now(), hub.set_up_file
-    note = partial(applied_files.note, digest=digest, node=hub.node.settings.name, now=now)
+    note = partial(
+        applied_files.note, digest=digest, node=hub.node.settings.name, now=now, previous=previous
+    )
     try:
         changes, _ = await apply(hub, BY_FILE, files, now, prune=of.prune, first=note)
     except (StateConflict, ClusterError):
-        return  # the next look tells
+        return None  # The next poll retries.
     except HubError as error:
         said = _words(error.errors) if isinstance(error, Invalid) else str(error)
         _say(hub, f"refused: {said}", "bad")
-        return
+        return None
     structlog.get_logger().info("set-up applied", file=str(of.path), changes=len(changes))
-    await settle(hub, files, digest)
+    return await settle(hub, files, digest)
 
 
 def _words(errors: Errors) -> str:

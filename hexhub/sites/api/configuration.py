@@ -10,6 +10,7 @@ from aiohttp.web import StreamResponse
 
 from cluster import View
 from hexhub.domain import hub_parts, hub_setup, permissions
+from hexhub.domain.hub_config_rules import rule_problem
 from hexhub.errors import Invalid, Malformed, Outdated
 from hexhub.formats import hub_file, text_file
 from hexhub.formats.hub_file import HubFile
@@ -66,6 +67,6 @@ def _require_unchanged(tags: str, view: View) -> None:
 def _file(data: bytes) -> HubFile:
     """YAML, or JSON, which is YAML, too."""
     try:
-        return hub_file.read(text_file.decode(data), secrets=True)
+        return hub_file.read(text_file.decode(data), secrets=True, check_rule=rule_problem)
     except Malformed as error:
         raise Invalid({"file": str(error)}) from None

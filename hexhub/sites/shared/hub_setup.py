@@ -16,7 +16,7 @@ from hexhub.domain.hub_setup import Change, Planned, TooMany
 from hexhub.errors import HubError, Invalid
 from hexhub.formats.hub_file import HubFile
 from hexhub.hub import Hub
-from hexhub.schema import SetUpChange
+from hexhub.schema import AppliedPart, SetUpChange
 from hexhub.sites.shared.webhooks import Box
 from hexhub.task_runner import Task
 from hexhub.tasks import group_roles
@@ -39,7 +39,7 @@ async def apply(
 
     `first` is called in the same transaction, and may refuse it. Raises Invalid, StateConflict.
     """
-    wanted, box = await asyncio.to_thread(hub_setup.parts, files, now), Box(hub)
+    wanted, box = await asyncio.to_thread(hub_setup.parts, files, now, prune=prune), Box(hub)
 
     def work(tx: Transaction) -> list[Change]:
         encryption.require_current(tx, hub.root)
@@ -121,8 +121,10 @@ async def _apply_large(
 async def _make(hub: Hub, row: SetUpChange, origin: Origin, wanted: dict[str, Parts]) -> None:
     """Make what is switched on. Raises Invalid when something has come between; what is made stays."""
     node, box = hub.node.settings.name, Box(hub)
+    with hub.store.view() as view:  # Bookkeeping takes steps too.
+        writes = view.count(AppliedPart) + sum(map(len, wanted.values()))
     try:
-        for _ in range(row.changes // large_set_ups.STEP + 2):
+        for _ in range(writes // large_set_ups.STEP + 2):
             made = await hub.store.transact_aside(
                 encryption.guarded(hub.root, large_set_ups.step),
                 row.id,

@@ -121,7 +121,7 @@ async def exported(node: Node) -> str:
 async def test_a_file_makes_what_an_export_writes(node: Node, tmp_path: Path) -> None:
     assert await exported(node) == "{}\n"
     file = kept(tmp_path, WHOLE)
-    planned = await node("apply", "-f", file, "--plan", "--exit-code", CHAT_HOOK=CHAT)
+    planned = await node("apply", "-f", file, "--dry-run", "--exit-code", CHAT_HOOK=CHAT)
     assert (planned.code, await exported(node)) == (11, "{}\n"), planned.err
     applied = await node("apply", "-f", file, CHAT_HOOK=CHAT)
     assert (applied.code, applied.out) == (0, planned.out)
@@ -145,12 +145,12 @@ async def test_files_are_read_as_people_mean_them(node: Node, tmp_path: Path) ->
     [
         ("organizations:\n  acme:\n    memebers: {}\n", 2, "line 3: unknown key memebers (did"),
         ("rules: [\n", 2, "line 2"),
-        ("organizations: {acme: {seats: many}}\n", 2, "'many' is no number"),
+        ("organizations: {acme: {seats: many}}\n", 2, "'many' is not a whole number"),
         ("rules: []\nrules: []\n", 2, "line 2: rules is there twice"),
         ("issuers: {x: {url: 'https://x.example'}}\n", 2, "kind is missing"),
         ("organizations: {acme: {members: {mara: write}}}\n", 5, "needs a member with the role"),
         ("organizations: {acme: {members: {mara: admin, 'no body': read}}}\n", 5, "acme no body"),
-        ("rules: [forbid x]\n", 5, "must be allow, deny"),
+        ("rules: [forbid x]\n", 5, "line 1: rule 'forbid x': kind must be allow, deny"),
         (f"hooks:\n  a:\n    url: {CHAT}\n", 5, "keep it out of the file"),
         ("hooks:\n  a:\n    url: {value: x}\n", 2, "line 3: a secret must not stand here"),
         ("hooks:\n  a: {url: 'https://x.example', secret: abc}\n", 2, "write {env: NAME}"),
@@ -166,7 +166,7 @@ async def test_a_mistake_is_named_and_nothing_is_done(
     assert await exported(node) == "{}\n"
 
 
-async def test_only_what_a_file_made_is_pruned(node: Node, tmp_path: Path) -> None:
+async def test_only_what_a_file_named_is_pruned(node: Node, tmp_path: Path) -> None:
     await node("org", "create", "acme", "--admin", "mara")
     await node("rules", "deny", "by_hand")
     members = "organizations: {acme: {members: {mara: admin, tomas: read}}}\n"
@@ -177,6 +177,7 @@ async def test_only_what_a_file_made_is_pruned(node: Node, tmp_path: Path) -> No
     pruned = await node("apply", "--prune", "-f", kept(tmp_path, "reserved_names: [acme_*]\n"))
     assert set(pruned.out.splitlines()) == {
         "- member acme tomas",
+        "~ member acme mara: admin -> admin (kept as the last administrator, and no longer managed)",
         "- rule hexpm deny by_file",
     }
     assert "by_hand" in await exported(node)
@@ -236,6 +237,9 @@ BY_HAND = (
     "publisher add acme/core --claim repository=acme/core --workflow ci.yml",
     "publisher add hexpm/acorn --claim repository=acme/acorn --workflow ci.yml",
     "hook add https://hooks.slack.com/services/T0/B0/abcdef --org acme --event release.*",
+    "publisher only hexpm/acorn",
+    "package publishing hexpm/acorn --approvals 1 --secret-scan-ignore test/**",
+    "retention keep-all hexpm/acorn",
     "notice set Soon --level fatal",
 )
 
@@ -249,9 +253,17 @@ async def test_an_export_makes_the_same_hub_again(node: Node, tmp_path: Path) ->
         done = await node(*line.replace("POLICY", policy).split())
         assert done.code == 0, (line, done.err)
     text = await exported(node)
+    assert json.loads((await node("export", "--json")).out)["packages"]["acorn"] == {
+        "trusted_only": True,
+        "approvals": 1,
+        "secret_scan_ignore": ["test/**"],
+        "retention": {"only": "none"},
+    }
     variable = re.search(r"HOOK_ACME_\d+", text)
     assert variable is not None
     async with operated(tmp_path / "new") as new:
         applied = await new("apply", "-f", kept(tmp_path, text), **{variable[0]: CHAT})
         assert applied.code == 0, applied.err
+        assert await exported(new) == text
+        await (await new.hub.user("otto")).publish(package("acorn"))
         assert await exported(new) == text

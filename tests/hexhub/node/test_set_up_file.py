@@ -1,4 +1,4 @@
-"""What HEXHUB_APPLY names is applied once for each content, and never again once it was replaced."""
+"""HEXHUB_APPLY applies each observed change once, and never a stale file."""
 
 from __future__ import annotations
 
@@ -10,6 +10,7 @@ import pytest
 
 from hexhub.config import load
 from hexhub.domain import hub_parts, hub_setup
+from hexhub.formats.hub_file import HubFile
 from hexhub.node import set_up_file
 from hexhub.node.reloading import apply
 from hexhub.task_runner import TaskRunner
@@ -60,10 +61,8 @@ async def test_each_change_is_applied_once(hub: TestHub, file: Path) -> None:
 
     write(file, NEW)
     await until(lambda: rules(hub) == ["deny elm"])
-    write(file, OLD)  # as an old node has it, which starts again
-    await until(lambda: "replaced since" in of.state)
-    assert (rules(hub), of.level) == (["deny elm"], "bad")
-    write(file, OLD + "# back to what it was\n")
+    await until(lambda: of.level == "ok")
+    write(file, OLD)
     await until(lambda: rules(hub) == ["deny oak"])
 
 
@@ -88,3 +87,19 @@ async def test_only_the_leader_applies_it(
     monkeypatch.setattr(type(hub.hub.node), "leading", property(lambda node: False))
     await set_up_file.settle(hub.hub, [], "a digest")
     assert hub.hub.set_up_file.state == "waits for the leader, which needs the same file"
+
+
+async def test_a_node_with_a_stale_file_does_not_revert(hub: TestHub) -> None:
+    hub.hub.set_up_file.prune = True
+
+    async def settle(name, previous):
+        return await set_up_file.settle(hub.hub, [HubFile(rules=[f"deny {name}"])], name, previous)
+
+    first = await settle("oak", None)
+    latest = await settle("fir", await settle("elm", first))
+    for previous in (None, first):  # a restarted node, and one whose file lags behind
+        assert await settle("elm", previous) is None
+        assert "replaced since" in hub.hub.set_up_file.state
+        assert rules(hub) == ["deny fir"]
+    await settle("elm", latest)
+    assert rules(hub) == ["deny elm"]

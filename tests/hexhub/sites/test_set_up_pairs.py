@@ -60,12 +60,24 @@ class Choices:
         job = {"claims": {"repository": "acme/core"}, "workflow": self.one("ci.yml", "go.yml")}
         return {"core": [job]}
 
+    def protections(self) -> dict[str, Any]:
+        policy = self.one({"only": "none"}, {"keep": 2, "keep_days": 9, "only": "all"})
+        return self.some(
+            {
+                "trusted_only": True,
+                "approvals": 1,
+                "secret_scan_ignore": ["a/*"],
+                "retention": policy,
+            }
+        )
+
     def repository(self) -> dict[str, Any]:
         return self.some(
             {
                 "quota": {"packages": self.one(5, 6)},
                 "rules": self.few(RULES),
                 "publishers": self.publishers(),
+                "packages": self.some({"core": self.protections()}),
                 "hooks": {name: self.hook() for name in self.few(("chat", "ci"))},
             }
         )

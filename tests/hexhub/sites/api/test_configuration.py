@@ -29,6 +29,7 @@ async def test_a_pull_request_plans_and_a_merge_applies(hub: TestHub, pipeline: 
     planned = await pipeline.put(f"{PATH}?plan=true", data=FILE)
     assert [each["part"] for each in planned.value["changes"]] == [
         "organization acme",
+        "member acme mara",
         "hook acme chat",
     ]
     assert (await pipeline.get(PATH)).value == {}
