@@ -1052,6 +1052,8 @@ class SecretFinding(Value, kw_only=True):
     file: str
     line: int = 0
     kind: str
+    key: str | None = None
+    """The owner and name of the hub's own API key, if the finding is one."""
 
 
 @schema.table(
@@ -1096,6 +1098,8 @@ class PublishingRules(Record, kw_only=True):
     agreed: tuple[str, ...] = ()
     trusted_only: bool = False
     """Holds `Package.trusted_only` while the package has no release."""
+    secret_scan_ignore: tuple[str, ...] = ()
+    """Glob patterns of files that are exempt from the secret scan."""
     preconfigured: bool = False
     """Set by the operator before the public package existed, so its first owner inherits it."""
 

@@ -21,6 +21,13 @@ approvals_option = click.option(
     type=click.IntRange(0, 2),
     help="How many other people approve a release before anybody can fetch it.",
 )
+ignore_option = click.option(
+    "--secret-scan-ignore",
+    "ignore",
+    metavar="GLOB",
+    multiple=True,
+    help="Exempt files from the secret scan. Repeatable; replaces the list. '' clears it.",
+)
 
 
 @org.command("publishing")
@@ -31,6 +38,7 @@ approvals_option = click.option(
     help="What happens to releases with secrets in their files; default: as SECRET_SCAN says.",
 )
 @approvals_option
+@ignore_option
 @as_json
 @click.pass_obj
 def of_organization(
@@ -38,6 +46,7 @@ def of_organization(
     organization: str,
     secret_scan: str | None,
     approvals: int | None,
+    ignore: tuple[str, ...],
     as_json: bool,
 ) -> None:
     """Show or change what an organization asks of each publish."""
@@ -46,26 +55,41 @@ def of_organization(
         given["secret_scan"] = None if secret_scan == USUAL else secret_scan
     if approvals is not None:
         given["approvals"] = approvals
-    _rules(options, f"/orgs/{segment(organization)}/publishing", given, as_json)
+    _rules(
+        options, f"/orgs/{segment(organization)}/publishing", given | _exemptions(ignore), as_json
+    )
 
 
 @package.command("publishing")
 @click.argument("name", metavar="R/NAME")
 @approvals_option
+@ignore_option
 @as_json
 @click.pass_obj
-def of_package(options: Options, name: str, approvals: int | None, as_json: bool) -> None:
+def of_package(
+    options: Options, name: str, approvals: int | None, ignore: tuple[str, ...], as_json: bool
+) -> None:
     """Show or change what a package asks of each publish, beside its organization."""
     given: dict[str, object] = {} if approvals is None else {"approvals": approvals}
     repository, package_name = _split(name)
     path = f"/repos/{segment(repository)}/packages/{segment(package_name)}/publishing"
-    _rules(options, path, given, as_json)
+    _rules(options, path, given | _exemptions(ignore), as_json)
+
+
+def _exemptions(ignore: tuple[str, ...]) -> dict[str, object]:
+    return {"secret_scan_ignore": list(filter(None, ignore))} if ignore else {}
+
+
+def _setting(value: object) -> str:
+    if isinstance(value, list):
+        return " ".join(value) or "none"
+    return USUAL if value is None else str(value)
 
 
 def _rules(options: Options, path: str, given: dict[str, object], as_json: bool) -> None:
     value = options.ask("PATCH", path, body=given) if given else options.ask("GET", path)
     rows = [
-        (name.replace("_", " "), USUAL if said is None else str(said))
+        (name.replace("_", " "), _setting(said))
         for name, said in value.items()
         if name != "lowering"
     ]
@@ -156,6 +180,8 @@ def scan(options: Options, name: str | None, every: bool, detach: bool, as_json:
     if name:
         found = [row for row in found if f"{row['repository']}/{row['package']}" == name]
     show(found, as_json, f"{value['result']}\n{_listed(found)}".strip())
+    if value["failed"]:
+        raise Failed(f"the scan is incomplete for {value['failed']} of the releases", 10)
 
 
 def _wait(options: Options, job: str) -> dict[str, Any]:
@@ -177,7 +203,7 @@ def _listed(found: list[dict[str, Any]]) -> str:
             f"{row['repository']}/{row['package']}",
             row["version"],
             f"{each['file']}:{each['line']}" if each["line"] else each["file"],
-            each["kind"],
+            f"{each['kind']} ({each['key']})" if each.get("key") else each["kind"],
         )
         for row in found
         for each in row["findings"]

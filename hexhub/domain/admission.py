@@ -229,7 +229,7 @@ def _check_secrets(view: View, submission: Submission, _: Package | None) -> Non
         return
     if scan is not None and scan.found:
         raise Invalid({"files": secret_scans.refusal(scan.found)})
-    if scan is None and submission.action is Action.APPROVE:
+    if (scan is None or scan.why_not) and submission.action is Action.APPROVE:
         raise Invalid(
             {"files": "were not scanned for secrets, which is now required: publish again"}
         )

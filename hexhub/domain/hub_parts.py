@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -12,9 +13,11 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain import (
+    accepted_advisories,
     audit,
     audit_params,
     ci_claims,
+    cluster_version,
     expected_members,
     group_roles,
     hook_parts,
@@ -35,10 +38,11 @@ from hexhub.domain import (
 from hexhub.domain.audit import Origin
 from hexhub.domain.ci_claims import GITHUB
 from hexhub.errors import Invalid
-from hexhub.formats.hub_file import HubFile, Notice, Publisher, Quota
+from hexhub.formats.hub_file import AcceptedAdvisory, HubFile, Notice, Publisher, Quota
 from hexhub.formats.spelling import one_of
 from hexhub.schema import (
     PUBLIC,
+    AcceptedAdvisory as AcceptedRow,
     ExpectedMember,
     GroupMapping,
     Membership,
@@ -52,6 +56,7 @@ from hexhub.schema import (
     User,
 )
 
+ACCEPTED_ADVISORY = "accepted advisory"
 GROUP = "group"
 """What it gives counts for each person once their groups are looked at again."""
 
@@ -370,6 +375,8 @@ def _put_trusted_only(
     repository, package = name
     publishing_rules.set_trusted_only(tx, repository, package, value, now)
     row = tx.get(Package, repository, package)
+    if value and row is None:
+        cluster_version.require(tx, "0.2.0", "trusted_only for an unpublished package")
     params = {"package": audit_params.package(row) if row else {"name": package}, "only": value}
     organization = None if repository == PUBLIC else repository
     audit.record(tx, origin, "publisher.only", params, now, package=row, organization=organization)
@@ -402,6 +409,32 @@ def _policy_value(row: RetentionRow) -> Any:
 def retention_value(given: Any, now: datetime) -> Any:
     """Return a retention policy with its defaults filled in. Raises Invalid."""
     return _policy_value(retention.make("", "", plain(given), now))
+
+
+def _acceptances(view: View) -> Iterator[tuple[Name, Any]]:
+    for row in view.scan(AcceptedRow):
+        value = {"reason": row.reason, "expires_on": row.expires_on}
+        yield (row.organization, row.project, row.advisory), value
+
+
+def acceptance(organization: str, given: AcceptedAdvisory) -> tuple[Name, Any]:
+    """Return the name and value of an accepted advisory, normalized as they are stored."""
+    day = given.expires_on.strip()
+    with suppress(ValueError):  # An invalid date is refused when it is applied.
+        day = datetime.fromisoformat(day).date().isoformat()
+    advisory = accepted_advisories.normalize_id(given.advisory)
+    name = (organization, (given.project or "").strip().lower(), advisory)
+    return name, {"reason": " ".join(given.reason.split()), "expires_on": day}
+
+
+def _accept(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
+    accepted_advisories.accept(
+        tx, origin, name[0], name[1], name[2], now=now, allow_expired=True, **value
+    )
+
+
+def _revoke_acceptance(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
+    accepted_advisories.revoke(tx, origin, name[0], name[1], name[2], now)
 
 
 def _notice(view: View) -> Iterator[tuple[Name, Any]]:
@@ -488,6 +521,7 @@ KINDS = (
     ),
     _retention(of_package=True),
     _retention(),
+    Kind(ACCEPTED_ADVISORY, _acceptances, _accept, _revoke_acceptance),
     Kind(
         hook_parts.HOOK,
         hook_parts.there,

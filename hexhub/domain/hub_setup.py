@@ -107,6 +107,9 @@ def _export_protections(
             of[name].setdefault("publishing", {})[field] = value
     for (name,), value in there["retention"]:
         of[name]["retention"] = value
+    for (name, project, advisory), value in there[hub_parts.ACCEPTED_ADVISORY]:
+        entry = {"advisory": advisory, "project": project or None, **value}
+        of[name].setdefault("accepted_advisories", []).append(entry)
     settings = (
         (name, field, value)
         for field in Package.__struct_fields__
@@ -181,6 +184,8 @@ def _protections(name: str, of: Organization, now: datetime) -> Iterator[tuple[s
     if of.retention is not None:
         with _named("retention", (name,)):
             yield "retention", (name,), hub_parts.retention_value(of.retention, now)
+    for accepted in of.accepted_advisories or ():
+        yield hub_parts.ACCEPTED_ADVISORY, *hub_parts.acceptance(name, accepted)
     for package, given in (of.packages or {}).items():
         settings = hub_parts.plain(given)
         with _named("package", (name, package)):

@@ -119,7 +119,10 @@ def put(
     tx: Transaction, origin: Origin, row: Retention, now: datetime, *, expected: bool = False
 ) -> Retention:
     """Set a policy. With `expected`, the operator may name a package that is not published yet."""
-    if not (expected and origin.operator and row.package):
+    if expected and origin.operator and row.package:
+        unpublished = tx.get(Package, row.repository, row.package) is None
+        row = msgspec.structs.replace(row, preconfigured=unpublished)
+    else:
         require(tx, origin, row.repository, row.package)
     tx.put(row)
     _record(tx, origin, "retention.set", row, now)

@@ -56,6 +56,8 @@ def keep(tx: Transaction, rows: Sequence[SecretScan]) -> None:
         if release is None or release.outer_checksum != row.checksum:
             continue
         there = of(tx, release)
+        if there is not None and there.found and row.why_not and not row.found:
+            continue  # A failed rescan does not clear earlier findings.
         if there is None or msgspec.structs.replace(there, scanned_at=row.scanned_at) != row:
             tx.put(row)
 
@@ -100,11 +102,18 @@ def sentence(found: Sequence[SecretFinding]) -> str:
 
 
 def refusal(found: Sequence[SecretFinding]) -> str:
-    """What a publisher reads who is refused: where it is, and what to do."""
+    """Explain a blocked publish: where the findings are, and what to do."""
+    keys = [each for each in found if each.key]
+    if keys:
+        return (
+            f"looks like secrets: {sentence(keys)}. Remove the key from the package and revoke it. "
+            "rebar3 reads keys from ~/.config/rebar3/hex.config, which is not published."
+        )
     line = EXEMPT.format(file=found[0].file.replace('"', ""))
     return (
-        f"looks like secrets: {sentence(found)}. Take them out, and replace them where they are used. "
-        f"If they are none, exempt the file in mix.exs: {line}"
+        f"looks like secrets: {sentence(found)}. Remove and rotate them. For a false positive, "
+        "exempt the file on the package's Manage tab, on the organization's Publishing tab, "
+        f"or in mix.exs: {line}"
     )
 
 
@@ -117,7 +126,9 @@ def shown(row: SecretScan | None) -> dict[str, object]:
         "state": "not scanned" if row.why_not else "found" if row.found else "clean",
         "reason": row.why_not,
         "findings": [
-            {"file": each.file, "line": each.line or None, "kind": each.kind} for each in row.found
+            {"file": each.file, "line": each.line or None, "kind": each.kind}
+            | ({"key": each.key} if each.key else {})
+            for each in row.found
         ],
         "ignore": list(row.ignore),
         "ignored": row.ignored,

@@ -116,6 +116,15 @@ class Package(Part, kw_only=True):
     retention: Retention | None = None
 
 
+class AcceptedAdvisory(Part, kw_only=True):
+    """An advisory that passes the gate through `expires_on` (YYYY-MM-DD), in one project or all."""
+
+    advisory: str
+    project: str | None = None
+    reason: str
+    expires_on: str
+
+
 class Organization(Part, kw_only=True):
     """An organization with its repository. Members are names with their role."""
 
@@ -125,6 +134,7 @@ class Organization(Part, kw_only=True):
     rules: list[str] | None = None
     policies: dict[str, dict[str, Any]] | None = None
     publishers: dict[str, list[Publisher]] | None = None
+    accepted_advisories: list[AcceptedAdvisory] | None = None
     publishing: Publishing | None = None
     retention: Retention | None = None
     packages: dict[str, Package] | None = None

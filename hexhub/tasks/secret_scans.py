@@ -1,17 +1,21 @@
-"""Searches the releases that are here already for credentials."""
+"""Matches scan results against the hub's API keys, and rescans published releases."""
 
 from __future__ import annotations
 
+import asyncio
+import hmac
 from collections.abc import AsyncIterator
+from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
 import msgspec
 
 from hexhub.derived import table_scans
-from hexhub.domain import secret_scans
+from hexhub.domain import publishing_rules, secret_scans
 from hexhub.errors import HubError
-from hexhub.schema import Release, SecretFinding, SecretScan
+from hexhub.schema import Key, Release, SecretFinding, SecretScan
+from hexhub.secret_scan import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -22,6 +26,36 @@ if TYPE_CHECKING:
     from hexhub.tasks.jobs import Progress, Work
 
 ROWS_AT_ONCE = 50
+LIVE_KEY = "active API key of this hub"
+LIVE_KEYS_MAX = 100
+
+
+async def with_live_keys(
+    store: Store, secret_hash: Callable[[str], str], scanned: Scanned, now: datetime
+) -> Scanned:
+    """Replace a scan's key candidates with findings for those that are active keys, listed first."""
+    if not scanned.candidates:
+        return scanned
+
+    def look_up() -> list[Finding]:
+        found = []
+        with store.view() as view:
+            for file, candidates in scanned.candidates.items():
+                for secret, line in candidates.items():
+                    digest = secret_hash(secret)
+                    key = view.get(Key, digest[:32])
+                    if (
+                        key
+                        and hmac.compare_digest(key.verifier, digest[32:])
+                        and not key.revoked(now)
+                    ):
+                        found.append(Finding(file, line, LIVE_KEY, f"{key.owner}/{key.name}"))
+        return found[:LIVE_KEYS_MAX]
+
+    keys = await asyncio.to_thread(look_up)
+    places = {(each.file, each.line) for each in keys}
+    others = (each for each in scanned.found if (each.file, each.line) not in places)
+    return replace(scanned, found=(*keys, *others), candidates={})
 
 
 def row_of(release: Release, said: Scanned, now: datetime) -> SecretScan:
@@ -44,7 +78,8 @@ def with_result(row: SecretScan, said: Scanned, now: datetime) -> SecretScan:
     return msgspec.structs.replace(
         row,
         found=tuple(
-            SecretFinding(file=each.file, line=each.line, kind=each.kind) for each in said.found
+            SecretFinding(file=each.file, line=each.line, kind=each.kind, key=each.key)
+            for each in said.found
         ),
         ignore=said.ignore,
         ignored=said.ignored,
@@ -57,6 +92,7 @@ def scanning(
     store: Store,
     storage: Storage,
     search: SecretSearch,
+    secret_hash: Callable[[str], str],
     now: Callable[[], datetime],
     repository: str | None,
     package: str | None,
@@ -85,9 +121,12 @@ def scanning(
                 undone += 1
                 progress.step(failed=True, note=f"{name}: {error}")
                 continue
-            row = row_of(
-                release, await search.scan(blob.size, _pieces(blob), release.repository), now()
-            )
+            with store.view() as view:
+                ignore = publishing_rules.secret_scan_ignore(
+                    view, release.repository, release.package
+                )
+            scanned = await search.scan(blob.size, _pieces(blob), release.repository, ignore)
+            row = row_of(release, await with_live_keys(store, secret_hash, scanned, now()), now())
             marked, undone = marked + bool(row.found), undone + bool(row.why_not)
             note = f"{name}: {secret_scans.sentence(row.found)}" if row.found else ""
             progress.step(failed=row.why_not is not None, note=note)

@@ -7,7 +7,7 @@ from aiohttp.web import StreamResponse
 from cluster import ClusterError, View
 from hexhub.domain import notices, organizations, permissions, releases
 from hexhub.errors import BadRequest, HubError, TooManyRequests
-from hexhub.http import auth, bodies, negotiation, otp, responses
+from hexhub.http import auth, bodies, negotiation, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
 from hexhub.schema import PUBLIC, Organization, Package
@@ -38,6 +38,7 @@ async def api(call: Call, handler: Handler) -> StreamResponse:
         _count(call)
         _tell(call)
         await _authorize(call)
+        parameters.reject_unsupported_dry_run(call)
         return await handler(call)
     except (HubError, ClusterError) as error:
         response = responses.error_object(

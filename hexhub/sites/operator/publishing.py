@@ -124,7 +124,9 @@ async def scan(call: Call) -> StreamResponse:
     about = f"{repository}/{package}" if repository is not None else "all releases"
     with hub.store.view() as view:
         total = view.count(Release)
-    work = scanning(hub.store, hub.storage, hub.secrets, hub.now, repository, package)
+    work = scanning(
+        hub.store, hub.storage, hub.secrets, hub.secret_hash, hub.now, repository, package
+    )
     id = await hub.jobs.begin(BY_OPERATOR, "release.scan", about, work, total=total, unit="release")
     return answer({"job": id}, 202)
 

@@ -16,7 +16,7 @@ from hexhub.hub import Hub
 from hexhub.schema import SecretScan
 from hexhub.secret_scan import Pieces, Scanned
 from hexhub.storage import Spooled
-from hexhub.tasks.secret_scans import with_result
+from hexhub.tasks.secret_scans import with_live_keys, with_result
 
 PIECE = 256 << 10
 
@@ -39,7 +39,11 @@ class Publishing:
             self._mode = publishing_rules.secret_scan(
                 view, repository, hub.access_settings.secret_scan
             )
-        self._known = scanned is not None
+            self._ignore = publishing_rules.secret_scan_ignore(view, repository, candidate.name)
+        if self._ignore:
+            scanned = None  # That scan ran before the package and its exemptions were known.
+        self._scanned = scanned
+        self._known = scanned is not None and not scanned.candidates
         # As if nothing will be found: where that comes true, the rows are prepared once.
         row = SecretScan(
             repository=repository,
@@ -48,7 +52,7 @@ class Publishing:
             checksum=spooled.checksum,
             scanned_at=hub.now(),
         )
-        if scanned is not None:
+        if scanned is not None and self._known:
             row = with_result(row, scanned, row.scanned_at)
         self.search = Search(row) if self._mode != "off" else None
 
@@ -74,11 +78,19 @@ class Publishing:
         return self.search.row != before
 
     def _refuse_secrets(self) -> None:
-        if self._mode == "block" and self.search is not None and self.search.row.found:
-            raise Invalid({"files": secret_scans.refusal(self.search.row.found)})
+        if self._mode != "block" or self.search is None:
+            return
+        row = self.search.row
+        if row.found:
+            raise Invalid({"files": secret_scans.refusal(row.found)})
+        if row.why_not:
+            advice = "Publish again, or exempt large data files from the scan."
+            raise Invalid({"files": f"could not be scanned for secrets: {row.why_not}. {advice}"})
 
     async def _scan(self, search: Search, pieces: Pieces) -> None:
-        said = await self._hub.secrets.scan(self._spooled.size, pieces, self._account)
+        hub, size = self._hub, self._spooled.size
+        said = self._scanned or await hub.secrets.scan(size, pieces, self._account, self._ignore)
+        said = await with_live_keys(hub.store, hub.secret_hash, said, hub.now())
         search.row = with_result(search.row, said, search.row.scanned_at)
 
     def message(self) -> str | None:
@@ -86,7 +98,7 @@ class Publishing:
         row = self.search.row if self.search is not None else None
         if row is None or not (row.found or row.why_not):
             return None
-        if row.why_not:
+        if not row.found:
             return f"the files were not searched for secrets: {row.why_not}"
         return f"looks like secrets: {secret_scans.sentence(row.found)}"
 

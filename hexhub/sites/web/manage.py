@@ -127,6 +127,16 @@ async def approvals(call: Call) -> None:
     )
 
 
+@routes.post(PATH + "/secret-scan", allow=CONFIRMED)
+@_changes("secret_scan_ignore")
+async def secret_scan_exemptions(call: Call) -> None:
+    """Replace the package's secret scan exemptions."""
+    given = {"secret_scan_ignore": publishing_rules.patterns(text(call, "secret_scan_ignore"))}
+    await call.hub.store.transact(
+        publishing_rules.change, call.origin, *_named(call), given, call.now
+    )
+
+
 @routes.post(PATH + "/retention", allow=CONFIRMED)
 async def retain(call: Call) -> StreamResponse:
     """Say which old releases go, or look at what would."""

@@ -74,6 +74,8 @@ async def change(call: Call) -> StreamResponse:
         "secret_scan": text(call, "secret_scan") or None,
         "approvals": publishing_rules.number(text(call, "approvals")),
     }
+    if "secret_scan_ignore" in call.body:
+        given["secret_scan_ignore"] = publishing_rules.patterns(text(call, "secret_scan_ignore"))
     try:
         await call.hub.store.transact(
             publishing_rules.change, call.origin, found.name, "", given, call.now

@@ -628,6 +628,7 @@ PAGES = {
     "POST /manage/{repository}/{name}/approvals": ask(
         of_role("admin"), fields={"approvals": "many"}
     ),
+    "POST /manage/{repository}/{name}/secret-scan": ask(of_role("admin")),
     "POST /manage/{repository}/{name}/retention": ask(of_role("admin"), fields={"keep": "0"}),
     "POST /manage/{repository}/{name}/restore": ask(
         of_role("admin"), fields={"version": "9.9.9"}, found=False

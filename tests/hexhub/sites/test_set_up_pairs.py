@@ -90,6 +90,14 @@ class Choices:
             **self.repository(),
             **self.some(
                 {
+                    "accepted_advisories": [
+                        {
+                            "advisory": "CVE-2026-1234",
+                            **self.some({"project": "shop"}),
+                            "reason": "Not reachable",
+                            "expires_on": self.one("2020-01-01", "2099-01-01"),
+                        }
+                    ],
                     "policies": {"strict": {"description": self.one("Für alle 😀", "no")}},
                     "publishing": self.some({"secret_scan": "off", "approvals": 1}),
                     "retention": {"keep": self.one(3, 4), "keep_days": 90, "only": "all"},

@@ -31,7 +31,7 @@ async def scan(call: Call) -> StreamResponse:
     hub = call.hub
     with hub.store.view() as view:
         total = view.count(Release)
-    work = scanning(hub.store, hub.storage, hub.secrets, hub.now, None, None)
+    work = scanning(hub.store, hub.storage, hub.secrets, hub.secret_hash, hub.now, None, None)
     return jobs.to(
         await hub.jobs.begin(
             call.origin, "release.scan", "all releases", work, total=total, unit="release"
