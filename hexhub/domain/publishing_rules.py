@@ -24,6 +24,8 @@ from hexhub.schema import PUBLIC, Package, PublishingRules
 
 SECRET_SCANS = ("warn", "block", "off")
 APPROVALS = (0, 1, 2)
+PATTERNS_MAX = 100
+PATTERN_LENGTH_MAX = 500
 
 
 def of(view: View, repository: str, package: str = "") -> PublishingRules:
@@ -40,6 +42,32 @@ def find(view: View, organization: str) -> PublishingRules:
 def secret_scan(view: View, repository: str, usual: str) -> str:
     """What happens to releases with credentials in them; `usual` is the hub's setting."""
     return of(view, repository).secret_scan or usual
+
+
+def secret_scan_ignore(view: View, repository: str, package: str) -> tuple[str, ...]:
+    """The glob patterns that the organization and the package exempt from the secret scan."""
+    return (
+        of(view, repository).secret_scan_ignore + of(view, repository, package).secret_scan_ignore
+    )
+
+
+def patterns(typed: str) -> list[str]:
+    """Split a form's text area into glob patterns."""
+    return [line.strip() for line in typed.splitlines() if line.strip()]
+
+
+def _valid_patterns(given: object) -> tuple[str, ...]:
+    if (
+        isinstance(given, list | tuple)
+        and len(given) <= PATTERNS_MAX
+        and all(
+            isinstance(each, str) and 0 < len(each) <= PATTERN_LENGTH_MAX and each.isprintable()
+            for each in given
+        )
+    ):
+        return tuple(given)
+    limits = f"{PATTERNS_MAX} glob patterns of 1 to {PATTERN_LENGTH_MAX} characters"
+    raise Invalid({"secret_scan_ignore": f"must be a list of at most {limits}"})
 
 
 def approvals(view: View, repository: str, package: str) -> int:
@@ -106,7 +134,11 @@ def change(
     if wrong:
         raise Invalid(wrong)
     changed = msgspec.structs.replace(
-        rules, secret_scan=given.get("secret_scan", rules.secret_scan)
+        rules,
+        secret_scan=given.get("secret_scan", rules.secret_scan),
+        secret_scan_ignore=_valid_patterns(
+            given.get("secret_scan_ignore", rules.secret_scan_ignore)
+        ),
     )
     if "approvals" in given:
         changed = _with_approvals(tx, changed, origin, int(str(wanted)))
@@ -172,8 +204,11 @@ def _store(tx: Transaction, rules: PublishingRules) -> None:
 
 
 def shown(rules: PublishingRules) -> dict[str, object]:
-    """The rules in the shape in which they are given. Those of a package are about approvals only."""
-    found: dict[str, object] = {"approvals": rules.approvals}
+    """The rules in the shape in which they are given. A package has no `secret_scan` mode."""
+    found: dict[str, object] = {
+        "approvals": rules.approvals,
+        "secret_scan_ignore": list(rules.secret_scan_ignore),
+    }
     return found if rules.package else {"secret_scan": rules.secret_scan} | found
 
 

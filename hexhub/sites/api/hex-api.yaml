@@ -116,6 +116,11 @@ paths:
       description: As `hexhub apply` does. All of it happens, or nothing.
       operationId: put_admin_configuration
       parameters:
+      - name: dry_run
+        in: query
+        description: A synonym of `plan`.
+        schema:
+          type: boolean
       - name: plan
         in: query
         description: Only tell what would change.
@@ -123,7 +128,7 @@ paths:
           type: boolean
       - name: prune
         in: query
-        description: Take away what an earlier file made and this one does not name.
+        description: Delete managed items that this file does not name. Refused for an empty file.
         schema:
           type: boolean
       - name: If-Match
@@ -5832,13 +5837,13 @@ paths:
     get:
       tags:
       - organizations
-      summary: Which old releases of an organization go by themselves
+      summary: Get the retention policy of an organization
       operationId: get_orgs_organization_retention
       parameters:
       - $ref: '#/components/parameters/organization'
       responses:
         '200':
-          description: The rules or null, and what can still be brought back.
+          description: The policy set here or null, the effective policy with its origin, and restorable releases.
           content:
             application/json:
               schema:
@@ -5867,7 +5872,7 @@ paths:
     put:
       tags:
       - organizations
-      summary: Have old releases of an organization go
+      summary: Set the retention policy of an organization
       operationId: put_orgs_organization_retention
       parameters:
       - $ref: '#/components/parameters/organization'
@@ -5892,9 +5897,10 @@ paths:
                   enum:
                   - prerelease
                   - all
+                  - none
                 dry_run:
                   type: boolean
-                  description: Only tell what would go.
+                  description: Preview without saving. `plan` is a synonym.
           application/vnd.hex+erlang: {}
       responses:
         '200':
@@ -5929,14 +5935,14 @@ paths:
     delete:
       tags:
       - organizations
-      summary: Have all releases of an organization kept
+      summary: Remove the retention policy of an organization
       operationId: delete_orgs_organization_retention
       parameters:
       - $ref: '#/components/parameters/organization'
       - $ref: '#/components/parameters/otp'
       responses:
         '204':
-          description: They stay.
+          description: The policy is removed. A package then inherits its organization's policy.
         '400':
           $ref: '#/components/responses/BadRequest'
         '401':
@@ -5963,13 +5969,13 @@ paths:
     get:
       tags:
       - packages
-      summary: Which old releases of a package go by themselves
+      summary: Get the retention policy of a package
       operationId: get_packages_name_retention
       parameters:
       - $ref: '#/components/parameters/name'
       responses:
         '200':
-          description: The rules or null, and what can still be brought back.
+          description: The policy set here or null, the effective policy with its origin, and restorable releases.
           content:
             application/json:
               schema:
@@ -5998,7 +6004,7 @@ paths:
     put:
       tags:
       - packages
-      summary: Have old releases of a package go
+      summary: Set the retention policy of a package
       operationId: put_packages_name_retention
       parameters:
       - $ref: '#/components/parameters/name'
@@ -6023,9 +6029,10 @@ paths:
                   enum:
                   - prerelease
                   - all
+                  - none
                 dry_run:
                   type: boolean
-                  description: Only tell what would go.
+                  description: Preview without saving. `plan` is a synonym.
           application/vnd.hex+erlang: {}
       responses:
         '200':
@@ -6060,14 +6067,14 @@ paths:
     delete:
       tags:
       - packages
-      summary: Have all releases of a package kept
+      summary: Remove the retention policy of a package
       operationId: delete_packages_name_retention
       parameters:
       - $ref: '#/components/parameters/name'
       - $ref: '#/components/parameters/otp'
       responses:
         '204':
-          description: They stay.
+          description: The policy is removed. A package then inherits its organization's policy.
         '400':
           $ref: '#/components/responses/BadRequest'
         '401':
@@ -6094,14 +6101,14 @@ paths:
     get:
       tags:
       - packages
-      summary: Which old releases of a package go by themselves
+      summary: Get the retention policy of a package
       operationId: get_repos_repository_packages_name_retention
       parameters:
       - $ref: '#/components/parameters/repository'
       - $ref: '#/components/parameters/name'
       responses:
         '200':
-          description: The rules or null, and what can still be brought back.
+          description: The policy set here or null, the effective policy with its origin, and restorable releases.
           content:
             application/json:
               schema:
@@ -6130,7 +6137,7 @@ paths:
     put:
       tags:
       - packages
-      summary: Have old releases of a package go
+      summary: Set the retention policy of a package
       operationId: put_repos_repository_packages_name_retention
       parameters:
       - $ref: '#/components/parameters/repository'
@@ -6156,9 +6163,10 @@ paths:
                   enum:
                   - prerelease
                   - all
+                  - none
                 dry_run:
                   type: boolean
-                  description: Only tell what would go.
+                  description: Preview without saving. `plan` is a synonym.
           application/vnd.hex+erlang: {}
       responses:
         '200':
@@ -6193,7 +6201,7 @@ paths:
     delete:
       tags:
       - packages
-      summary: Have all releases of a package kept
+      summary: Remove the retention policy of a package
       operationId: delete_repos_repository_packages_name_retention
       parameters:
       - $ref: '#/components/parameters/repository'
@@ -6201,7 +6209,7 @@ paths:
       - $ref: '#/components/parameters/otp'
       responses:
         '204':
-          description: They stay.
+          description: The policy is removed. A package then inherits its organization's policy.
         '400':
           $ref: '#/components/responses/BadRequest'
         '401':
@@ -6664,6 +6672,12 @@ components:
           - 'off'
           - null
           description: What happens to a release with secrets in its files. Not for packages.
+        secret_scan_ignore:
+          type: array
+          maxItems: 100
+          items:
+            type: string
+          description: Glob patterns of files that are exempt from the secret scan.
         approvals:
           type: integer
           minimum: 0
@@ -6693,6 +6707,9 @@ components:
           items:
             type: object
             properties:
+              key:
+                type: string
+                description: The owner and name of the API key, if the finding is an active key of this hub.
               file:
                 type: string
               line:
