@@ -12,11 +12,12 @@ TOKENS_MAX = 1_000_000
 _LOCATED_DEPTH = 4  # the entries of a lock file are no deeper; a line number costs memory
 _SHOWN = 40  # characters of an invalid term that an error shows
 
+# A match holds the GIL, so runs of comments and of escapes are bounded.
 _TOKEN = re.compile(
-    r"(?:[\s,]++|\#[^\n]*+)*+(?:"  # commas are skipped: the other tokens say enough
-    r'(?P<key>(?:"(?:[^"\\]++|\\.)*+"|[A-Za-z_]\w*+[?!]?):(?=\s))'
-    r'|(?P<text>"(?:[^"\\]++|\\.)*+")'
-    r'|(?P<atom>:(?:"(?:[^"\\]++|\\.)*+"|[A-Za-z_][\w@]*+[?!]?)|(?:true|false|nil)\b)'
+    r"(?:[\s,]++|\#[^\n]*+){0,20000}+(?:"  # commas are skipped: the other tokens say enough
+    r'(?P<key>(?:"(?:[^"\\]++|\\.){0,20000}+"|[A-Za-z_]\w*+[?!]?):(?=\s))'
+    r'|(?P<text>"(?:[^"\\]++|\\.){0,20000}+")'
+    r'|(?P<atom>:(?:"(?:[^"\\]++|\\.){0,20000}+"|[A-Za-z_][\w@]*+[?!]?)|(?:true|false|nil)\b)'
     r"|(?P<number>-?[0-9][0-9_]*+(?:\.[0-9]++)?)"
     r"|(?P<open>%\{|\{|\[)"
     r"|(?P<close>[}\]])"
@@ -25,7 +26,7 @@ _TOKEN = re.compile(
     r")",
     re.DOTALL,
 )
-_REST = re.compile(r"(?:[\s,]++|\#[^\n]*+)*+")
+_REST = re.compile(r"(?:[\s,]++|\#[^\n]*+){0,20000}+")
 _ESCAPE = re.compile(r"\\(.)", re.DOTALL)
 _CLOSES = {"%{": "}", "#{": "}", "{": "}", "[": "]"}
 

@@ -19,9 +19,9 @@ SIZE_MAX = 4 * 1024 * 1024
 
 _REBAR_HEAD = re.compile(r'\{\s*+"[0-9.]++"\s*+,|\[\s*+(?:[\]%]|\{\s*+<<)')
 # Binaries are read as strings, so their brackets count as blanks.
-_ERLANG_BLANKS = re.compile(r"(?:[\s,.]++|%[^\n]*+|<<|>>|/utf8)*+")
+_ERLANG_BLANKS = re.compile(r"(?:[\s,.]++|%[^\n]*+|<<|>>|/utf8){0,20000}+")
 _ERLANG_TOKEN = re.compile(
-    _ERLANG_BLANKS.pattern + r'(?:(?P<text>"(?:[^"\\]++|\\.)*+")'
+    _ERLANG_BLANKS.pattern + r'(?:(?P<text>"(?:[^"\\]++|\\.){0,20000}+")'
     r"|(?P<atom>[a-z][\w@]*+|'[^']*+')|(?P<number>-?[0-9]++)"
     r"|(?P<open>#\{|\{|\[)|(?P<close>[}\]])|(?P<arrow>=>))",
     re.DOTALL,
@@ -119,7 +119,7 @@ def _ends_with_period(text: str) -> bool:
 
 def _beginning(text: str) -> int:
     """Where the first term begins, after blanks and comments."""
-    begin = re.match(r"(?:\s++|[#%](?!\{)[^\n]*+)*+", text)
+    begin = re.match(r"(?:\s++|[#%](?!\{)[^\n]*+){0,20000}+", text)
     return begin.end() if begin else 0
 
 
