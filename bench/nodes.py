@@ -159,6 +159,7 @@ def node(folder: Path, **settings: str) -> Iterator[BenchNode]:
         **log,
         "DEPENDENCY_CHECK": "off",
         "UPSTREAM_ENABLED": "false",
+        "HEXHUB_README_PICTURES": "false",
         "CLUSTERING_ENABLED": "false",
         **settings,
     }

@@ -7,6 +7,15 @@ import subprocess
 import sys
 from collections.abc import Callable
 from dataclasses import dataclass
+from pathlib import Path
+
+from bench.nodes import BenchNode
+
+AGENT = "hex_core/0.15.0 (hex/2.5.1) (httpc) (OTP/27)"
+REPLAY = """local all, n = {}, 0
+for each in io.open([[%s]]):read("*a"):gmatch("[^|]+") do all[#all + 1] = each end
+function request() n = n %% #all + 1 return all[n] end
+"""
 
 
 @dataclass(frozen=True)
@@ -49,3 +58,38 @@ def measured(cpu_s: Callable[[], float], load: Callable[[], tuple[float, float]]
     rate, p99 = load()
     used = cpu_s() - before
     return Found(rate, p99, rate * s / used if used else 0.0)
+
+
+@dataclass(frozen=True)
+class Request:
+    """A GET, or a POST if it has a body."""
+
+    path: str
+    headers: dict[str, str]
+    body: str = ""
+
+    def text(self) -> str:
+        headers = {"Host": "hub.example.org", "User-Agent": AGENT} | self.headers
+        if self.body:
+            headers["Content-Length"] = str(len(self.body))
+        lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
+        return f"{'POST' if self.body else 'GET'} {self.path} HTTP/1.1\r\n{lines}\r\n{self.body}"
+
+
+def script(path: Path, requests: list[Request]) -> Path:
+    """Write a wrk script that sends these requests in a cycle."""
+    data = path.with_suffix(".requests")
+    data.write_bytes("|".join(each.text() for each in requests).encode())
+    path.write_text(REPLAY % data)
+    return path
+
+
+def replay(server: BenchNode, script: Path, seconds: int) -> float:
+    """Run a script on 32 connections. Returns the server's CPU seconds per request."""
+    before = server.cpu_s()
+    command = ["wrk", "-t1", "-c32", f"-d{seconds}s", "-s", str(script), server.url]
+    out = subprocess.check_output(command, text=True)
+    count = re.search(r"([1-9]\d*) requests in", out)
+    if count is None or "Non-2xx" in out:
+        sys.exit(f"wrk on {server.url} failed:\n{out}")
+    return (server.cpu_s() - before) / int(count[1])

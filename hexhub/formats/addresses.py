@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 
 Address = IPv4Address | IPv6Address
 Network = IPv4Network | IPv6Network
 
 HOPS_MAX = 32
+MEMOIZED_LENGTH_MAX = 256
 
 
 def client(peer: str, forwarded: Iterable[str], proxies: Sequence[Network]) -> str:
@@ -29,6 +31,15 @@ def client(peer: str, forwarded: Iterable[str], proxies: Sequence[Network]) -> s
         if not within(address, proxies):
             return found
     return found
+
+
+_client = lru_cache(4096)(client)
+
+
+def client_memoized(peer: str, forwarded: str, proxies: tuple[Network, ...]) -> str:
+    """`client` for a joined header value. Parsing addresses is a tenth of a registry request."""
+    resolve = _client if len(forwarded) <= MEMOIZED_LENGTH_MAX else client
+    return resolve(peer, (forwarded,), proxies)
 
 
 def parse(text: str) -> Address | None:

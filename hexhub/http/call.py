@@ -91,5 +91,5 @@ class Call:
             self._ip = self.request.remote or ""
             if proxies := self.hub.limits.proxies:
                 forwarded = self.request.headers.getall("X-Forwarded-For", [])
-                self._ip = addresses.client(self._ip, forwarded, proxies)
+                self._ip = addresses.client_memoized(self._ip, ",".join(forwarded), proxies)
         return self._ip

@@ -209,7 +209,11 @@ def segments(raw_path: str) -> list[str]:
     Raises BadRequest for bytes that are not UTF-8. `%00` stays in: which answer it gets depends on
     who asks.
     """
-    path = ABSOLUTE.sub("", raw_path.partition("?")[0], count=1)
+    path = raw_path.partition("?")[0]
+    if not path.startswith("/"):
+        path = ABSOLUTE.sub("", path, count=1)
+    if path.isascii() and "%" not in path:
+        return list(filter(None, path.split("/")))
     try:
         # aiohttp hands on bytes that are not UTF-8 as surrogates, which `encode` refuses.
         return [

@@ -332,7 +332,8 @@ async def running(folder: Path, *, face: str = "hot", **settings: str) -> AsyncI
     log = quiet_log(faults)
     async with AsyncExitStack() as stack:
         hub = await stack.enter_async_context(app.open_hub(loaded, now=clock))
-        clock.moved = hub.topics.forget_all
+        if face == "readers":  # elsewhere, cached responses must expire by the test clock
+            clock.moved = hub.topics.forget_all
         # As slow as a guesser deserves, passwords would be most of the time of a test run.
         hub.passwords._hasher = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
         server = app.public_site(loaded, hub, metrics, log, hot=face != "cold")
