@@ -113,7 +113,7 @@ def staged(options: Options, repository: str | None, as_json: bool) -> None:
     rows = [
         (
             f"{row['repository']}/{row['package']}",
-            row["version"],
+            row["version"] + (" (docs only)" if row.get("docs_only") else ""),
             row["publisher"] or "",
             f"{len(row['approvals'])} of {row['needed']}",
             row["staged_at"][:16],

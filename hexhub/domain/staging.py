@@ -246,7 +246,6 @@ def approve(
     Raises NotFound, Forbidden, StateConflict, Invalid.
     """
     row = find(tx, repository, name, version)
-    _check_reviewed(row, reviewed)
     if not origin.operator:
         if (problem := why_not(tx, origin.actor, row)) is not None:
             raise Forbidden(problem)
@@ -254,6 +253,7 @@ def approve(
         if origin.actor.user.username in row.approvals:
             raise StateConflict("you approved it already, and another person has to")
         row = msgspec.structs.replace(row, approvals=(*row.approvals, origin.actor.user.username))
+    _check_reviewed(row, reviewed)
     _check_admission(tx, row, settings, now)
     _record(tx, origin, "release.approve", row, now)
     if not origin.operator and len(row.approvals) < row.needed:
