@@ -112,7 +112,7 @@ def test_commands_in_code_blocks_have_their_required_arguments():
         assert not words, line
         for parameter in command.params:
             if parameter.required and not parameter.envvar:
-                assert isinstance(values.get(parameter.name), str | list | tuple), line
+                assert isinstance(values.get(parameter.name), str | bool | list | tuple), line
 
 
 @pytest.mark.parametrize("line", ["usr list", "user list|lst", "user list --all", "--json user"])
