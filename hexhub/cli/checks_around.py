@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 from hexhub import trust_store
 from hexhub.cli import health
 from hexhub.cli.checks_here import Finding, now
+from hexhub.cli.cluster_state import read_state
 from hexhub.cli.node import Failed, Options
 from hexhub.config import Config
 from hexhub.errors import HubError
@@ -92,7 +93,7 @@ def signing(options: Options) -> Iterator[Finding]:
 def members(options: Options) -> Iterator[Finding]:
     """Whether each member answers, how far it is behind, and its clock compared with this one."""
     try:
-        seen = options.ask("GET", "/cluster")
+        seen = read_state(options)
         clocks = options.ask("GET", "/cluster/clocks")
     except Failed:
         return

@@ -389,6 +389,8 @@ async def _last_flush(hub: Hub) -> None:
 
 async def _caught_up(node: Node) -> None:
     """Come as far as the others before anything is answered; alone in a minority, go on as it is."""
+    if node.removed:
+        return
     with suppress(ClusterError):
         await node.caught_up()
 

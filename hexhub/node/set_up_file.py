@@ -12,7 +12,7 @@ from cluster import ClusterError
 from hexhub.config import hub_files
 from hexhub.domain import applied_files
 from hexhub.domain.audit import Origin
-from hexhub.errors import Errors, HubError, Invalid, Malformed, StateConflict
+from hexhub.errors import Errors, HubError, Invalid, Malformed, MemberTooOld, StateConflict
 from hexhub.formats.hub_file import HubFile
 from hexhub.hub import Hub
 from hexhub.schema import AppliedFile
@@ -103,6 +103,9 @@ async def settle(
     )
     try:
         changes, _ = await apply(hub, BY_FILE, files, now, prune=of.prune, first=note)
+    except MemberTooOld as error:
+        _say(hub, f"waits for the upgrade: {error}", "note")
+        return None
     except (StateConflict, ClusterError):
         return None  # The next poll retries.
     except HubError as error:

@@ -173,7 +173,11 @@ class HookSender:
                 due = deliveries.due(view, hook, self._now(), BATCH_MAX)
             for row in due:
                 await self._turn()
-                outcome = await self._send(hook, row)
+                try:
+                    outcome = await self._send(hook, row)
+                except Exception as error:  # count the attempt, or this event blocks the queue
+                    self._delivery_error = error
+                    outcome = Outcome(at=self._now(), took_ms=0, jitter=0.5, error="internal error")
                 outcomes[row.id] = outcome
                 if not outcome.good:
                     self._rest(key, outcome)
