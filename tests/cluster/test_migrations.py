@@ -316,3 +316,30 @@ async def test_several_members_are_migrated_once_when_the_last_one_knows_how(
         await members.open("c", schema=first)
     with pytest.raises(NotJoined, match=r"schema 2, d .* at 1: run the same version"):
         await members.join("d", nodes[0], schema=first)
+
+
+async def test_a_write_committed_during_a_migration_is_not_overwritten(open_node, monkeypatch):
+    await old_rows(open_node)
+    propose, pending = store.Store.propose, [Person(name="Bob", mail="bob@c.org")]
+
+    async def write_first(self, word, deadline):
+        if isinstance(word, log_entries.Migrate) and pending:
+            await self.transact(put, pending.pop())
+        return await propose(self, word, deadline)
+
+    monkeypatch.setattr(store.Store, "propose", write_first)
+    node = await open_node(second)
+    assert get(node, Person, "bob").mails == ("bob@c.org",)
+
+
+async def test_an_old_member_that_missed_the_migration_is_refused(members):
+    a, b, c = await members.three(schema=first)
+    await c.close()
+    shape = msgspec.msgpack.encode(first.shape)
+    for node in (a, b):
+        node.schema = second
+    assert await migrate._propose(a.store, (), (), 2, shape)
+    await b.store.barrier()
+    c = await members.open("c", schema=first, bind=c.address)
+    await until(lambda: any("upgrade c" in why for why in c.status().refused.values()))
+    assert (c.store.schema_number, c.status().quorum) == (1, False)

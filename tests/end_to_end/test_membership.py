@@ -84,7 +84,7 @@ def test_one_node_with_data_becomes_three_and_they_come_and_go(lone: Members) ->
     _healthy(2, first, second)
     _healthy(1, third)
     assert third.state()["cluster"] != first.state()["cluster"]
-    assert third.request("GET", "/repo/tarballs/first-1.0.0.tar").status == 404
+    assert third.request("GET", "/repo/tarballs/first-1.0.0.tar").status == 503
     third.command("cluster", "join", _address(first))
     _healthy(3, *lone)
 
@@ -179,3 +179,56 @@ def test_without_the_secret_or_with_a_name_that_is_taken_nobody_joins(
         assert "a member called hub2 is there already" in refused.stderr
     finally:
         same.stop()
+
+
+def _health(node: MemberNode) -> set[int]:
+    return {node.request("GET", f"/health/{check}").status for check in ("read", "ready")}
+
+
+@pytest.mark.release
+def test_drained_and_former_members_fail_their_health_checks(lone: Members) -> None:
+    first, left, removed = lone.nodes
+    for node in (left, removed):
+        node.command("cluster", "join", _address(first))
+    _healthy(3, *lone)
+    key = first.create_key("mara", "api", name="valid")
+
+    assert first.command("cluster", "drain") == "hub1 is drained"
+    assert _health(first) == {503}
+    assert first.state()["leader"] != "hub1"
+    assert _serves(first)
+    first.must_publish(tarball("second", "1.0.0", rebar3_project("second", "1.0.0")), key)
+    first.command("cluster", "undrain")
+    until(lambda: _health(first) == {200}, "it is back in service")
+    assert first.try_command("cluster", "init").code == 5
+
+    assert all(_serves(removed) for _ in range(3))  # the response is cached now
+    first.command("cluster", "remove", removed.name)
+    until(lambda: _health(removed) == {503}, "it learns of its removal")
+    left.command("cluster", "leave")
+    _healthy(1, left)
+    for node in (left, removed):
+        for restart in (False, True):
+            if restart:
+                assert node.stop() == 0
+                node.start()
+            assert _health(node) == {503}
+            assert node.request("GET", "/repo/tarballs/first-1.0.0.tar").status == 503
+            assert node.request("GET", "/api/users/me", key=key).status == 503
+            assert b"hexhub_node_former_member 1.0" in node.request("GET", "/metrics").body
+        assert node.try_command("cluster", "status").code == 6
+        assert "no longer a cluster member" in node.try_command("doctor").text
+
+    removed.command("cluster", "init")
+    assert _health(removed) == {200}
+    assert removed.public_key() != first.public_key()
+    left.command("cluster", "join", _address(first))
+    until(lambda: _health(left) == {200}, "it is a member again")
+    assert _serves(left)
+
+    first.kill()
+    until(lambda: left.request("GET", "/health/read?max_stale=1").status == 503, "it is stale")
+    assert left.request("GET", "/health/read?max_stale=3600").status == 200
+    assert left.request("GET", "/health/read?max_stale=soon").status == 400
+    until(lambda: not left.state()["quorum"], "the quorum is lost")
+    assert "member hub1" in left.try_command("doctor").text

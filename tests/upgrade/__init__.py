@@ -1,6 +1,7 @@
-"""Newer code on older data: the commit in BASE, and small stores that earlier formats wrote.
+"""This release on the data of earlier ones. BASE names the commit of the previous release.
 
-Written by the first release of format N and never changed again (`python -m tests.upgrade.write`):
-`format-N.tar.gz` is a data directory after a clean end, `killed-N.tar.gz` one of a node that was
-killed under writes, `backup-N.tar.gz` a backup. `raised` is the program of tomorrow.
+Each release writes its fixtures once (`python -m tests.upgrade.write`), and they never change:
+`format-NAME.tar.gz` is a data directory after a clean shutdown, `killed-NAME.tar.gz` one after a
+kill during writes, and `backup-NAME.tar.gz` a backup. NAME starts with the journal format: `1` was
+written by 786dbe0, `1-f7dc888` by f7dc888. `raised` simulates the next release.
 """

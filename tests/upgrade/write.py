@@ -1,6 +1,6 @@
-"""Writes small stores in the format of a checkout: `python -m tests.upgrade.write NUMBER CHECKOUT`.
+"""Writes small stores in the format of a checkout: `python -m tests.upgrade.write NAME CHECKOUT`.
 
-Once a format, by the first release that has it.
+Run it once for each release.
 """
 
 from __future__ import annotations
@@ -38,6 +38,25 @@ def fill(node: RunningNode) -> None:
     assert node.request("POST", "/api/repos/acme/publish", key=key, body=inner).status == 201
 
 
+def enable_controls(node: RunningNode) -> None:
+    """Use the controls of the second release, and leave `reviewed` 1.1.0 waiting for approval."""
+    key = node.create_key("mara", "api", name="controls")
+    for name in ("reviewed", "trusted"):
+        node.must_publish(package(name), key)
+    for command in (
+        "package publishing hexpm/reviewed --approvals 1",
+        f"issuer add ci {node.url} --kind github",
+        "publisher add hexpm/trusted --issuer ci --claim repository=acme/trusted",
+        "publisher only hexpm/trusted",
+        "rules licence deny AGPL-*",
+        "retention set acme --keep 20 --only prerelease",
+        # No test causes this event, so nothing is ever sent.
+        f"hook add {node.url}/hook --event release.retire",
+    ):
+        node.command(*command.split())
+    assert node.publish(package("reviewed", "1.1.0"), key).status < 300
+
+
 def kill_under_writes(node: RunningNode) -> list[str]:
     """Kill a node in the middle of publishing; what it had acknowledged."""
     key = node.create_key("mara", "api", name="writers")
@@ -68,7 +87,7 @@ def kill_under_writes(node: RunningNode) -> list[str]:
 
 def _archive(target: Path, data: Path) -> None:
     with tarfile.open(target, "w:gz", compresslevel=9) as archive:
-        for part in ("cluster", "storage", ACKNOWLEDGED):
+        for part in ("cluster", "storage", "arriving", ACKNOWLEDGED):
             if (data / part).exists():
                 archive.add(data / part, part)
 
@@ -78,6 +97,7 @@ def main(number: str, checkout: str) -> None:
         root = Path(folder)
         node = RunningNode(root, {"SECRET_KEY_BASE": SECRET}, Path(checkout).resolve())
         fill(node)
+        enable_controls(node)
         (root / "passphrase").write_text(PASSPHRASE)
         target = HERE / f"backup-{number}.tar.gz"
         node.command("backup", "create", str(target), "--passphrase-file", str(root / "passphrase"))

@@ -11,6 +11,7 @@ from hexhub.domain.audit import OPERATOR
 from hexhub.formats import osv
 from hexhub.mail import text
 from hexhub.schema import Mail, ProjectFile, ProjectFindings, ProjectRelease
+from hexhub.task_runner import BatchFailed
 from hexhub.tasks.project_checks import ProjectChecks
 from tests.hexhub.formats.test_osv import advisory
 from tests.hexhub.hubs import Person, TestHub
@@ -137,3 +138,24 @@ async def test_an_accepted_advisory_is_reported_once_the_acceptance_expires(hub,
     await learn(hub)  # an alias is no new finding
     await checks.check_changed()
     assert len(mails(hub)) == 1
+
+
+async def test_a_failing_project_is_retried_and_does_not_block_the_others(
+    hub, mara, checks, monkeypatch
+):
+    await mara.put(PATH.format("broken"), data=mix_lock({"acorn": "1.0.0"}))
+    check_branch, checked = checks._check_branch, []
+
+    async def fail_first(check, key):
+        checked.append(key[1])
+        if len(checked) == 1:
+            raise OSError("unreadable")
+        await check_branch(check, key)
+
+    monkeypatch.setattr(checks, "_check_branch", fail_first)
+    await learn(hub)
+    with pytest.raises(BatchFailed, match="acme/broken/main"):
+        await checks.check_changed()
+    assert len(mails(hub)) == 1
+    await checks.check_changed()
+    assert checked == ["broken", "shop", "broken"]

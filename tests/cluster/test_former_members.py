@@ -1,0 +1,64 @@
+"""Leaving, removal and draining survive a restart."""
+
+import pytest
+
+from cluster import NotJoined, markers
+from tests.cluster.members import get, until
+from tests.cluster.tables import Counter, increment
+
+
+async def test_a_node_that_left_is_a_former_member_until_it_joins(members):
+    a = await members.open("a")
+    b = await members.join("b", a)
+    with pytest.raises(NotJoined, match="has not left"):
+        b.start_new_cluster()
+    await b.leave()
+    for _ in range(2):
+        b = await members.reopen("b")
+        assert b.former_member
+    await b.join(a.address)
+    b = await members.reopen("b")
+    assert not b.former_member
+
+
+async def test_a_removed_node_remembers_its_removal_until_it_starts_a_new_cluster(
+    members, monkeypatch
+):
+    monkeypatch.setattr("cluster.node.LOST_SECONDS", 0.3)
+    a, b, c = await members.three()
+    await c.store.transact(increment, "c")
+    await c.close()
+    await a.remove("c")
+    c = await members.open("c")
+    await until(lambda: c.former_member)
+    await a.close()
+    await b.close()
+    c = await members.reopen("c")
+    assert (c.former_member, c.removed) == (True, True)
+    c.start_new_cluster()
+    c = await members.reopen("c")
+    assert (c.former_member, c.leading, get(c, Counter, "c")) == (False, True, None)
+
+
+async def test_a_misreported_removal_is_corrected(members, monkeypatch):
+    monkeypatch.setattr("cluster.node.LOST_SECONDS", 0.3)
+    b = await members.join("b", await members.open("a"))
+    await until(lambda: b.raft.quorum)
+    markers.write(b.settings.directory, markers.FORMER_MEMBER, b.raft.member)
+    b = await members.reopen("b", bind=b.address)
+    assert b.former_member
+    await until(lambda: not b.former_member)
+    assert markers.read(b.settings.directory, markers.FORMER_MEMBER) is None
+
+
+async def test_leadership_moves_to_a_member_that_is_not_drained(members):
+    a, b, c = await members.three()
+    await b.drain()
+    await a.drain()
+    await until(lambda: c.raft.ready)
+    assert await a.store.transact(increment, "c") == 1
+    await c.drain()
+    await b.undrain()
+    await until(lambda: b.raft.ready)
+    assert (await members.reopen("a")).drained
+    assert not (await members.reopen("b")).drained

@@ -1,0 +1,80 @@
+"""The wiring of background tasks: each is scheduled, runs, and is visible when it fails."""
+
+import asyncio
+import re
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from hexhub import config
+from hexhub.cli import checks_cluster
+from hexhub.local import control_socket
+from hexhub.node import background_tasks
+from tests.hexhub.browser import Browser
+from tests.hexhub.cli.commands import operated
+from tests.support.node import ROOT
+
+NOT_CONFIGURED_HERE = {
+    *("advisory_feed", "mirror_names", "mirror_quota", "mirror_survey", "upstream_probe"),
+    *("rate_limit_sync", "storage_backfill"),
+    *("docs_index", "metrics_history", "saved_lists", "tls_certificate"),
+}
+"""These need an upstream or a cluster, or start with the listener."""
+
+
+@pytest.fixture
+async def node(tmp_path):
+    async with operated(tmp_path, hexhub_backup_dir=str(tmp_path / "backups")) as running:
+        yield running
+
+
+@pytest.fixture
+def tasks(node, tmp_path):
+    settings = config.load({"UPSTREAM_ENABLED": "false"}, checkout=tmp_path)
+    return {task.name: task for task in background_tasks.configured(node.hub.hub, settings)}
+
+
+async def test_every_documented_task_is_scheduled_and_runs(node, tasks):
+    page = (ROOT / "docs/operations/background-tasks.md").read_text()
+    documented = dict(re.findall(r"^\| `(\w+)` \| (leader|every node) \|", page, re.MULTILINE))
+    assert {
+        name: "leader" if task.leader_only else "every node" for name, task in tasks.items()
+    } == {name: where for name, where in documented.items() if name not in NOT_CONFIGURED_HERE}
+    for task in tasks.values():
+        async with task.resources():
+            await task.step()
+
+
+async def test_an_unreadable_backup_folder_is_reported_until_backups_resume(
+    node, tasks, tmp_path, monkeypatch
+):
+    hub = node.hub
+    options = SimpleNamespace(ask=lambda *request: control_socket.ask(node.data_dir, *request)[1])
+
+    async def doctor():
+        findings = await asyncio.to_thread(list, checks_cluster.background_tasks(options))
+        return {finding.about: finding.level for finding in findings}
+
+    def unreadable(_):
+        raise PermissionError("access denied")
+
+    (tmp_path / "backups").mkdir(exist_ok=True)
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "iterdir", unreadable)
+        assert not await hub.hub.tasks.run_once(tasks["backup"])
+    assert hub.hub.backups.failures == 1
+    assert (await doctor())["task backup"] == "bad"
+    metrics = (await hub.nobody.get("/metrics")).body.decode()
+    assert 'hexhub_task_failures_total{task="backup"} 1.0' in metrics
+    assert 'hexhub_task_last_success_timestamp_seconds{task="backup"} 0.0' in metrics
+    await hub.user("root", password="a good password", admin=True)
+    browser = Browser(hub)
+    await browser.sign_in("root", "a good password")
+    assert "backup failing" in (await browser.get("/admin")).text
+    assert "PermissionError: access denied" in (await browser.get("/admin/jobs")).text
+
+    assert await hub.hub.tasks.run_once(tasks["backup"])
+    assert len(hub.hub.backups.kept()) == 1
+    assert (await doctor())["task backup"] == "ok"
+    assert "none failing" in (await browser.get("/admin")).text

@@ -1,0 +1,19 @@
+"""The source code of earlier releases, from the Git history."""
+
+import subprocess
+
+from tests.programs import cannot
+from tests.support.node import ROOT
+
+FIRST = "786dbe0b16cca50f6c3f1719a7b7f1ea54e4a18f"
+PREVIOUS = (ROOT / "tests/upgrade/BASE").read_text().strip()
+
+
+def check_out(commit, folder):
+    """Extract a release into a new folder, and return the folder."""
+    archive = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
+    if archive.returncode:
+        cannot(f"this clone does not contain commit {commit}")
+    folder.mkdir()
+    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
+    return folder
