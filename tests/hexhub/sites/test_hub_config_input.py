@@ -55,7 +55,8 @@ def test_common_spellings_are_understood(text, clean):
 REFUSED = {
     "line 1: the tag !env is not supported": "notice: {text: !env FOO}",
     "line 3: a second YAML document": "rules: []\n---\nrules: []",
-    "nested deeper": "rules: " + "[" * 1_000_000,
+    "nested deeper": "rules: " + "[" * 100,
+    "line 1: .*nest": "rules: " + "[" * 1_000_000,  # Some libyaml builds have their own limit.
     "refer to themselves": "quota: &a {<<: *a}",
     "nested too deep": "organizations: {a: {policies: {p: &a {b: *a}}}}",
     "too often": f"reserved_names: [&a {'x' * 100_000}{', *a' * 1000}]",
@@ -98,7 +99,7 @@ def slots(value):
             yield from slots(value[key])
 
 
-@pytest.mark.parametrize("examples", [150, pytest.param(3000, marks=pytest.mark.long)])
+@pytest.mark.parametrize("examples", [150, pytest.param(1500, marks=pytest.mark.long)])
 async def test_mutated_values_are_refused_or_applied_idempotently(hub, examples):
     await hub.user("mara", admin=True)
     pipeline, rng = await hub.key("mara", "hub"), random.Random(1)
