@@ -92,7 +92,7 @@ class Table(Generic[R]):
 
     def key_of(self, record: R) -> bytes:
         """The packed key of this record. Raises KeyInvalid when it cannot be one."""
-        return bounded(self.prefix + pack(tuple(getattr(record, field) for field in self.key)))
+        return bounded(self.prefix + pack(tuple([getattr(record, field) for field in self.key])))
 
     def index_keys_of(self, record: R, key: bytes) -> tuple[bytes, ...]:
         """The keys of all index rows of a record with this packed key."""
@@ -196,13 +196,15 @@ def _check(
 
 def pack(parts: tuple[str, ...]) -> bytes:
     """Join key parts so that the bytes sort part by part, each by code point."""
+    if not parts:
+        return b""
     try:
-        packed = "\x00".join(parts).encode()
+        packed = "\x00".join(parts).encode() + SEPARATOR
     except UnicodeEncodeError:
         raise KeyInvalid("a key part holds a lone surrogate") from None
-    if packed.count(SEPARATOR) != max(len(parts) - 1, 0):
+    if packed.count(SEPARATOR) != len(parts):
         raise KeyInvalid("a key part holds a NUL")
-    return packed + SEPARATOR if parts else b""
+    return packed
 
 
 def unpack(packed: bytes) -> tuple[str, ...]:

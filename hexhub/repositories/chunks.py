@@ -12,6 +12,8 @@ from bisect import bisect_left, bisect_right, insort
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+import msgspec
+
 from hexhub.derived.package_values import Name, PerPackage
 from hexhub.derived.saved_values import Basis, SavedValues
 from hexhub.domain import registry
@@ -32,8 +34,7 @@ ENCODING = 1
 """Raised when a chunk of the same rows has other bytes: those in files are then made again."""
 
 
-@dataclass(frozen=True, slots=True)
-class Chunk:
+class Chunk(msgspec.Struct, frozen=True, gc=False):
     """The entries of one package in both lists."""
 
     names: bytes

@@ -9,11 +9,12 @@ from __future__ import annotations
 import heapq
 import sys
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
 from datetime import date, datetime
-from itertools import chain
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
+
+import msgspec
+from msgspec.structs import replace
 
 from cluster import Change
 from hexhub.derived.package_values import Name, PerPackage
@@ -31,7 +32,7 @@ if TYPE_CHECKING:
 SORTS = ("name", "recent_downloads", "total_downloads", "inserted_at", "updated_at")
 PUBLISHED_MAX = 5
 
-LISTED = 1
+LISTED = 2
 """Raise it when `_listed` makes something else of the same rows: saved values are then left alone."""
 
 EVERYTHING = Query()
@@ -42,8 +43,7 @@ REMEMBERED_MAX = 64
 Asked = tuple[frozenset[str], Query, str]
 
 
-@dataclass(frozen=True, slots=True)
-class Published:
+class Published(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One published release: what, by whom and when."""
 
     repository: str
@@ -53,8 +53,7 @@ class Published:
     at: datetime
 
 
-@dataclass(frozen=True, slots=True)
-class Listed:
+class Listed(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A package as lists show it. `requires` holds `repository/package` of any release."""
 
     repository: str
@@ -120,11 +119,17 @@ class Catalogue:
         await self._packages.save()
 
     def _basis(self, view: View, key: Name) -> Basis:
-        rows = (view.revision(record, *key) for record in (Package, Release))
         counted, newest = view.revision(Downloads, *key)
         # How many downloads are recent is another number tomorrow.
         day = str(self._day) if counted else ""
-        return LISTED, *chain.from_iterable(rows), counted, newest, day
+        return (
+            LISTED,
+            *view.revision(Package, *key),
+            *view.revision(Release, *key),
+            counted,
+            newest,
+            day,
+        )
 
     async def ready(self, today: date) -> None:
         """Read the changed packages; the first time all, and once a day those with downloads."""
