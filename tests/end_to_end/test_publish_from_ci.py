@@ -70,3 +70,24 @@ def test_a_package_with_a_private_dependency_is_published_with_its_docs(
     changed = node.try_command(*verify)
     assert changed.code == 1
     assert "the registry names another" in changed.stderr
+
+
+def test_a_job_publishes_a_public_package_without_api_read_access(node, mara, outside, tmp_path):
+    node.must_publish(tarball("acorn", "1.0.0", mix_project("acorn", "1.0.0")), mara)
+    with issuing_beside() as issuer:
+        node.command("issuer", "add", "public", issuer.url, "--kind", "github")
+        node.command(
+            "publisher", "add", "acorn", "--issuer", "public", "--claim", "repository=acme/core"
+        )
+        variables = {
+            "MIX_HOME": mix_home(),
+            "HEX_API_URL": f"{node.url}/api",
+            "JWT": issuer.sign(node.url, **JOB),
+        }
+        project = write_project(tmp_path, "acorn", "1.1.0", "[]")
+        Machine(tmp_path / "home", project, outside.environment | variables).run(
+            'HEX_API_KEY=$(curl -fsS -d "jwt=$JWT" $HEX_API_URL/trusted-publishing/token'
+            " | jq -re .token) mix hex.publish --yes"
+        )
+    release = node.request("GET", "/api/packages/acorn/releases/1.1.0").json()
+    assert (release["has_docs"], release["provenance"]["kind"]) == (True, "ci")

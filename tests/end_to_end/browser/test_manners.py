@@ -77,6 +77,7 @@ MEMBER = (
 ADMINISTRATOR = (
     "/admin",
     "/admin/users",
+    "/admin/users/mara/access",
     "/admin/organizations",
     "/admin/keys",
     "/admin/identity",
