@@ -75,6 +75,8 @@ class AccessSettings:
     dependency_check: str = "upstream"
     client_documents: bool = True
     """Whether an application may be known by the document at its own address."""
+    ca_file: Path | None = None
+    """Additional certificate authorities for fetching those documents."""
     metrics: str = "open"
     """Who may read the metrics: `open` is everybody, `token`, `loopback`."""
     package_size: int = 16 << 20

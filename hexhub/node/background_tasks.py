@@ -52,7 +52,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     webhooks = _hook_sender(hub, config)
     yield webhooks.task()
     yield webhooks.cleanup_task()
-    yield set_up_file.task(hub)
+    yield set_up_file.task(hub, shared=config.apply_shared)
     yield hub_setup.task(hub)
     yield from storage_tasks.configured(hub, config)
     if config.advisories_url is not None and not config.offline:

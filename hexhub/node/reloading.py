@@ -32,6 +32,7 @@ def access_settings_of(config: Config) -> AccessSettings:
         confirm_addresses=config.smtp_url is not None and not config.hex_test_mode,
         dependency_check=config.dependency_check,
         client_documents=not config.offline,
+        ca_file=config.upstream_ca_file,
         metrics=config.metrics,
         package_size=config.package_size,
         secret_scan=config.secret_scan,

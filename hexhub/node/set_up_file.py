@@ -28,11 +28,11 @@ REPLACED = (
 )
 
 
-def task(hub: Hub) -> Task:
+def task(hub: Hub, *, shared: bool = False) -> Task:
     """Apply the file at startup, after it changes, and after a settings reload."""
     return Task(
         "hub_config_file",
-        _Watcher(hub).poll,
+        _Watcher(hub, shared=shared).poll,
         LOOK_EVERY_S,
         initial_delay_s=0,
         wake=hub.set_up_file.look,
@@ -42,14 +42,16 @@ def task(hub: Hub) -> Task:
 class _Watcher:
     """Holds the parsed file between polls."""
 
-    def __init__(self, hub: Hub) -> None:
+    def __init__(self, hub: Hub, *, shared: bool) -> None:
         self._hub = hub
         self._reloads: int | None = None
         self._stamp_when_read: object = None
         self._previous_stamp: object = None
         self._files: list[HubFile] = []
         self._digest = ""
-        self._matched: AppliedFile | None = None
+        # A shared file is never stale, so earlier content at startup is a revert.
+        with hub.store.view() as view:
+            self._matched = applied_files.latest(view) if shared else None
 
     async def poll(self) -> None:
         path, reloads = self._hub.set_up_file.path, self._hub.set_up_file.reloads

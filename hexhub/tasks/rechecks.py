@@ -19,7 +19,7 @@ from hexhub.formats import sealed
 from hexhub.openid import BadToken, IssuerAway
 from hexhub.provider import Lapsed, NotSignedIn, Provider, ProviderSettings, Unexplained
 from hexhub.schema import Identity
-from hexhub.task_runner import Task
+from hexhub.task_runner import Batch, Task
 from hexhub.tasks import group_roles as group_sync
 
 if TYPE_CHECKING:
@@ -66,21 +66,29 @@ async def check_due_users(store: Store, provider: Provider, root: bytes, now: da
             await asyncio.sleep(0)
     due.sort(key=lambda item: rechecks.last_attempt(item[0]))
     failures = 0
-    for row, token in due[:USERS_PER_ROUND]:
-        with store.view() as view:
-            if failures >= CONSECUTIVE_FAILURES_MAX or not encryption.is_current(view, root):
-                return
-        try:
-            await _check_user(store, provider, settings, row, token, root, now)
-            failures, last_success = 0, now
-        except Lapsed:
-            failures = 0
-            await store.revoke(rechecks.reject_token, row, settings.name, settings.grace, now)
-        except (IssuerAway, NotSignedIn, BadToken) as error:
-            failures += not isinstance(error, Unexplained)
-            provider.failures.note(_cause(error), now, row.username, event="SSO re-check failed")
-            if await store.transact(rechecks.record_failure, row, _cause(error), last_success, now):
-                await store.revoke(rechecks.lapse, row, settings.name, settings.grace, now)
+    with Batch() as batch:
+        for row, token in due[:USERS_PER_ROUND]:
+            with store.view() as view:
+                if failures >= CONSECUTIVE_FAILURES_MAX or not encryption.is_current(view, root):
+                    return
+            with batch.item(row.username):
+                try:
+                    await _check_user(store, provider, settings, row, token, root, now)
+                    failures, last_success = 0, now
+                except Lapsed:
+                    failures = 0
+                    await store.revoke(
+                        rechecks.reject_token, row, settings.name, settings.grace, now
+                    )
+                except (IssuerAway, NotSignedIn, BadToken) as error:
+                    failures += not isinstance(error, Unexplained)
+                    provider.failures.note(
+                        _cause(error), now, row.username, event="SSO re-check failed"
+                    )
+                    if await store.transact(
+                        rechecks.record_failure, row, _cause(error), last_success, now
+                    ):
+                        await store.revoke(rechecks.lapse, row, settings.name, settings.grace, now)
 
 
 async def _check_user(
@@ -163,9 +171,13 @@ async def suspend_overdue(store: Store, provider: Provider, now: datetime) -> No
             event = "SSO provider is unavailable; suspensions are postponed"
             provider.failures.note(_cause(error), now, event=event)
             return
-    for row in overdue:
-        await store.revoke(rechecks.suspend, row, now)
-        structlog.get_logger().warning("account suspended by SSO re-check", username=row.username)
+    with Batch() as batch:
+        for row in overdue:
+            with batch.item(row.username):
+                await store.revoke(rechecks.suspend, row, now)
+                structlog.get_logger().warning(
+                    "account suspended by SSO re-check", username=row.username
+                )
 
 
 async def run_once(store: Store, provider: Provider, root: bytes, now: datetime) -> None:
@@ -173,8 +185,10 @@ async def run_once(store: Store, provider: Provider, root: bytes, now: datetime)
     with store.view() as view:
         if not encryption.is_current(view, root):
             return  # Until the restart, no token can be stored and no user can sign in again.
-    await check_due_users(store, provider, root, now)
-    await suspend_overdue(store, provider, now)
+    with Batch() as batch:
+        with batch.item("re-checks"):
+            await check_due_users(store, provider, root, now)
+        await suspend_overdue(store, provider, now)
 
 
 def task(store: Store, provider: Provider, root: bytes, now: Callable[[], datetime]) -> Task:

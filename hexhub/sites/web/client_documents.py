@@ -28,7 +28,7 @@ async def find(call: Call, address: str, redirect_uri: str) -> OauthClient:
     """The application, if the document names this redirect URI. Raises BadRequest."""
     if not call.hub.access_settings.client_documents:
         raise BadRequest("This hub asks no other servers: an administrator can add the application")
-    document = await _document(address)
+    document = await _document(address, call.hub.access_settings.ca_file)
     uris = document.get("redirect_uris")
     listed = [each for each in uris if isinstance(each, str)] if isinstance(uris, list) else []
     if document.get("client_id") != address or not any(

@@ -5,10 +5,13 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from hexhub.domain import organizations, users
+from hexhub.domain import identities, organizations, suspension, users
+from hexhub.domain.audit import OPERATOR
 from hexhub.domain.group_roles import OIDC
+from hexhub.schema import ScimUser
 from hexhub.tasks import group_roles
 from tests.hexhub.cli.commands import operated
+from tests.support import provider as providers
 
 
 async def test_a_group_is_mapped_listed_and_removed(tmp_path: Path) -> None:
@@ -74,3 +77,33 @@ async def test_people_with_many_groups_are_no_obstacle(tmp_path: Path) -> None:
             await node.hub.user(f"person{number}")
         assert await group_roles.apply_to_each(hub.store, people, OIDC, hub.now()) == {}
         assert "10 people" in (await node("sso", "map", "dev", "acme:read")).out
+
+
+async def test_status_and_doctor_list_the_gaps_in_deprovisioning(tmp_path):
+    async with (
+        providers.providing() as acme,
+        operated(tmp_path, **providers.settings(acme)) as node,
+    ):
+        store, now = node.hub.hub.store, node.hub.clock()
+        assert (await node("sso", "status")).out == "No users need attention.\n"
+        await node.hub.user("mara")
+        await node.hub.user("nils")
+        await store.transact(identities.link, OPERATOR, "mara", acme.url, "1", "", now)
+        await group_roles.apply(store, "nils", ["staff"], "scim", now)
+        lena = ScimUser(id="2", user_name="lena", created_at=now, updated_at=now)
+        await store.transact(lambda tx: tx.put(lena))
+        assert "no refresh token is stored" in (await node("sso", "status")).out
+        report = (await node("doctor")).out
+        assert "Users who cannot be re-checked: mara" in report
+        assert "SCIM users without a matching account: lena" in report
+        assert "Accounts detached from SCIM: nils" in report
+
+
+async def test_resume_reports_a_remaining_suspension(tmp_path):
+    async with operated(tmp_path) as node:
+        await node.hub.user("mara")
+        await node.hub.hub.store.transact(
+            suspension.add, OPERATOR, "mara", "scim", node.hub.clock()
+        )
+        await node("user", "suspend", "mara")
+        assert "still suspended by scim" in (await node("user", "resume", "mara")).out

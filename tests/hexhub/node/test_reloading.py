@@ -108,6 +108,7 @@ PROVIDER = {
     "HEXHUB_OIDC_MISSING_GROUPS": "none",
     "HEXHUB_OIDC_REQUIRED_GROUP": "staff",
     "HEXHUB_OIDC_RECHECK": "2h",
+    "HEXHUB_OIDC_OFFLINE_ACCESS": "false",
     "HEXHUB_OIDC_GRACE": "0",
     "HEXHUB_OIDC_SCIM_CLAIM": "oid",
     "HEXHUB_PASSWORD_SIGN_IN": "false",
@@ -125,6 +126,7 @@ async def test_people_may_sign_in_elsewhere_from_now_on(hub: hubs.TestHub, tmp_p
     assert found.missing_means_none
     assert (found.recheck, found.grace) == (timedelta(hours=2), timedelta())
     assert "secret" not in repr(found)
+    assert not found.offline_access
     assert found.scim_claim == "oid"
     assert not hub.hub.password_sign_in
     apply(load({}, checkout=tmp_path), hub.hub)

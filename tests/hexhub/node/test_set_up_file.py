@@ -103,3 +103,18 @@ async def test_a_node_with_a_stale_file_does_not_revert(hub: TestHub) -> None:
         assert rules(hub) == ["deny fir"]
     await settle("elm", latest)
     assert rules(hub) == ["deny elm"]
+
+
+async def test_earlier_content_at_startup_is_applied_only_from_a_shared_file(hub, tmp_path):
+    path = tmp_path / "hub.yaml"
+    hub.hub.set_up_file.take(path, prune=True)
+
+    async def start(text, **options):
+        write(path, text)
+        await TaskRunner().run_once(set_up_file.task(hub.hub, **options))
+        return rules(hub), hub.hub.set_up_file.level
+
+    await start(OLD)
+    await start(NEW)
+    assert await start(OLD) == (["deny elm"], "bad")
+    assert await start(OLD, shared=True) == (["deny oak"], "ok")

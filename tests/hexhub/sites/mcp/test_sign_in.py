@@ -31,7 +31,7 @@ ASKED = {
 
 @pytest.fixture
 async def browser(hub: TestHub, monkeypatch: pytest.MonkeyPatch) -> Browser:
-    async def document(address: str) -> dict[str, object]:
+    async def document(address, ca_file) -> dict[str, object]:
         assert address == CLIENT
         return {
             "client_id": CLIENT,
