@@ -54,13 +54,13 @@ def hexhub(context: click.Context, data_dir: str | None, config_file: str | None
 def main() -> None:
     """Run the command and exit with its code."""
     try:
-        hexhub.main(standalone_mode=False)
+        # In this mode click returns the code of an Exit exception instead of raising it.
+        if code := hexhub.main(standalone_mode=False):
+            sys.exit(code)
     except click.exceptions.Abort:
         _fail(_interrupted(), 130)
     except click.ClickException as error:
         error.show()
-        sys.exit(error.exit_code)
-    except click.exceptions.Exit as error:
         sys.exit(error.exit_code)
     except node.Failed as error:
         _fail(str(error), error.exit_code)

@@ -43,6 +43,11 @@ def config_check(options: Options, as_json: bool) -> None:
     check_listening(options.config)
     check_data_dir(options.config)
     check_extra(options.config.storage_type)
+    settings = options.config
+    if settings.upstream_enabled and not settings.offline and settings.upstream_key_unknown:
+        from hexhub.repositories.upstream import KEY_LINE, KEY_UNKNOWN
+
+        click.echo(f"warning: UPSTREAM_URL: {KEY_UNKNOWN}. Run `{KEY_LINE}`.", err=True)
     show({"good": True}, as_json, "the settings are valid")
 
 

@@ -289,3 +289,21 @@ async def test_an_offline_hub_tells_the_hosts_that_its_operator_listed(
     hub.clock.ahead += timedelta(hours=1)
     async with sending(hub, "127.0.0.1", offline=True):
         assert (await inbox.until(1))[0].value["type"] == "release.publish"
+
+
+async def test_an_exception_while_building_an_event_counts_as_an_attempt(
+    hub, mara, inbox, monkeypatch
+):
+    def attempted():
+        with hub.hub.store.view() as view:
+            return any(row.attempts for row in view.scan(Delivery))
+
+    def broken(*_):
+        raise KeyError("field")
+
+    monkeypatch.setattr(hook_sender.hook_messages, "body", broken)
+    await added(hub, inbox, organization="")
+    await mara.publish(tarball("acorn", "1.0.0", {"README.md": b"text"}))
+    async with sending(hub):
+        await hub.settled(attempted)
+    assert attempted()
