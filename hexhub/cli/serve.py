@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import sys
 from dataclasses import asdict
 
@@ -35,12 +36,15 @@ def serve(
     if dry_run:
         _foresee(options, as_json)
         return
+    # At the default of 700, the requests in flight alone trigger one collection after another.
+    gc.set_threshold(10_000)
     # Imported here: no other command needs the server, and all should start quickly.
     import uvloop
 
     from hexhub.node import serving
     from hexhub.telemetry import logs
 
+    gc.freeze()  # modules live until the process exits
     config = options.config
     check_extra(config.storage_type)
     file = logs.open_file(config.log_file, config.log_file_max)
