@@ -35,6 +35,8 @@ UPLOADS = 4
 """Uploads at one time; with PART it bounds their memory."""
 READ_TRIES = 4
 LOOK_AGAIN_S, LOOK_S = 3.0, 2.0
+OUTAGE_WAIT_S = 4.0
+"""During an outage, a load balancer can try three nodes within the 15 s that Hex waits."""
 RETRY_S = 0.2
 YOUNG = timedelta(minutes=30)
 """An object at least this old is put again, so that no sweep takes it before it is pointed to."""
@@ -172,6 +174,7 @@ class S3Storage:
     async def put(self, spooled: Spooled) -> None:
         """Upload a file, which stays where it is; the spool deletes it."""
         try:
+            await self._fail_fast_during_outage()
             await self.guard.before_write(spooled.checksum)
             await self._put(spooled)
         except Unavailable:
@@ -269,6 +272,7 @@ class S3Storage:
     # reading
 
     async def open(self, checksum: bytes) -> S3Blob:
+        await self._fail_fast_during_outage()
         head = await self._head(checksum)
         if head is None:
             raise NotFound
@@ -439,6 +443,16 @@ class S3Storage:
             except Unavailable:
                 pass
         return self.last_error is None and not self._write_failed
+
+    async def _fail_fast_during_outage(self) -> None:
+        """After a failure, test the bucket briefly instead of waiting for all of the SDK's retries."""
+        if self.last_error is None:
+            return
+        try:
+            async with asyncio.timeout(OUTAGE_WAIT_S):
+                await self._head(NOBODYS)
+        except TimeoutError as error:
+            raise self._error(error) from error
 
     async def _probe(self) -> None:
         if self._write_failed:  # a full or read-only bucket still answers reads

@@ -77,7 +77,7 @@ class Drill:
         self.mix.publish(name)
         self.mix.fetch(name)
 
-    def _publish(self, seen):
+    def publish(self, seen):
         name = f"by_http_{next(self._numbers)}"
         body, headers = package(name), {"content-type": "application/octet-stream"}
         status = status_of(
@@ -86,6 +86,7 @@ class Drill:
         seen.append(("publish", status))
         if status in (200, 201):
             self.published[name] = sha256(body)
+        return status
 
     def _read(self, seen):
         name = list(self.published)[-1]
@@ -108,7 +109,7 @@ class Drill:
 
         with ThreadPoolExecutor() as pool:
             clients = [
-                pool.submit(repeat, self._publish, 0.4),
+                pool.submit(repeat, self.publish, 0.4),
                 pool.submit(repeat, self._read, 0.2),
             ]
             try:
@@ -221,6 +222,7 @@ def bucket_outage(drill):
         for node in drill.cluster:
             wait_for_status(node, "/health/ready", 503)
         wait_for_status(drill.front, "/api/packages/first", 200)
+        assert drill.publish([]) == 503
         drill.minio.start()
         for node in drill.cluster:
             wait_for_status(node, "/health/ready", 200)

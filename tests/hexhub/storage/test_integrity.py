@@ -1,5 +1,6 @@
 """Missing and corrupt objects are detected, reported and repaired; degraded states clear."""
 
+import asyncio
 import hashlib
 import json
 from datetime import timedelta
@@ -8,6 +9,7 @@ import pytest
 
 from hexhub.errors import Unavailable
 from hexhub.repositories.fetch_coordinator import ValidatedFile
+from hexhub.repositories.upstream import Fetched
 from hexhub.storage import s3, s3_client
 from hexhub.tasks import storage_integrity
 from tests.hexhub.cli.commands import operated
@@ -114,6 +116,16 @@ async def test_bucket_outage_clears_without_traffic_and_cache_repairs_bucket(
         assert (await node("storage", "verify", "--deep")).code == 0
 
 
+async def test_known_outage_does_not_wait_for_the_bucket(s3_server, monkeypatch):
+    monkeypatch.setattr(s3, "OUTAGE_WAIT_S", 0)
+    storage = await s3.S3Storage.connect(await buckets.make_bucket(s3_server))
+    monkeypatch.setattr(storage, "_head", lambda _: asyncio.Event().wait())
+    storage.last_error = "EndpointConnectionError"
+    with pytest.raises(Unavailable):
+        await storage.open(bytes(32))
+    await storage.close()
+
+
 async def cache_and_lose(pair, *paths):
     """Cache files of the upstream, then delete their objects and every copy in memory."""
     hub = pair.hub.hub
@@ -157,6 +169,14 @@ async def test_lost_mirror_object_is_503_when_the_upstream_cannot_supply_it(pair
         await pair.hub.hub.mirror.vouch("packages/oak", None)
     for path in (TARBALL, "/packages/oak", "/repo/packages/oak", "/names") * 2:
         assert (await pair.get(path)).status == 503, path
+
+
+async def test_importing_a_cached_file_restores_its_lost_object(pair):
+    await cache_and_lose(pair, TARBALL)
+    mirror = pair.hub.hub.mirror
+    fetched = Fetched.small((await pair.author.get(TARBALL)).body, None)
+    await mirror.mirrored.bring(TARBALL[1:], mirror.verified.tarball, fetched, mirror.now())
+    assert await pair.hub.hub.storage.missing([fetched.checksum]) == []
 
 
 async def test_scrub_repairs_from_the_upstream(pair):
