@@ -110,7 +110,7 @@ def _the_last_disk_is_a_cluster_again(lone: Members) -> None:
     assert "hub3" in named.stderr
     said = first.command("cluster", "recover", "--discard-others", "hub2", "hub3")
     assert "index" in said
-    assert "gone" in said
+    assert "acknowledged are lost" in said
     first.start()
     _healthy(1, first)
     assert first.state()["cluster"] != before
