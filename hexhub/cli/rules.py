@@ -133,7 +133,7 @@ def rules_advisory(
     _add(options, as_json, repository=repository, kind="advisory", pattern=pattern, value=severity)
 
 
-@rules.group("licence")
+@rules.group("license")
 def licence() -> None:
     """Rules for licences: of AGPL-* or MIT, none (it names none) and unknown.
 
@@ -165,6 +165,10 @@ def licence_allow(
 ) -> None:
     """Allow a licence whatever less specific rules for licences say."""
     _add_licence(options, as_json, "allow", licence, pattern, repository)
+
+
+# The spelling of 0.1.0.
+rules.add_command(click.Group("licence", licence.commands, help=licence.help, hidden=True))
 
 
 def _add_licence(
@@ -218,6 +222,7 @@ def rules_explain(options: Options, package: str, version: str, as_json: bool) -
 @click.option("--retired", is_flag=True, help="As if releases retired for security were blocked.")
 @click.option("--advisory", metavar="SEVERITY", help="As if releases with advisories were blocked.")
 @click.option(
+    "--license",
     "--licence",
     "licences",
     multiple=True,

@@ -12,8 +12,8 @@ from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
 
 from hexhub.errors import Invalid
-from hexhub.formats import license_terms, spdx
-from hexhub.formats.license_terms import UNKNOWN, Terms
+from hexhub.formats import license_names, license_terms, spdx
+from hexhub.formats.license_terms import LENGTH_MAX, UNKNOWN, Terms
 from hexhub.formats.quoted import quoted
 from hexhub.formats.spelling import suggestion
 from hexhub.schema import Rule
@@ -46,7 +46,7 @@ def _licence(text: str) -> str:
         text = f"{text}-*"
     ids = set(spdx.current_ids().values())
     if "*" not in text:
-        found = license_terms.one(text)
+        found = license_names.identify(text) if len(text) <= LENGTH_MAX else None
     else:
         custom = text.casefold().startswith("licenseref-")
         good = _PATTERN.fullmatch(text) and (custom or any(_matches(text, id) for id in ids))
@@ -62,14 +62,15 @@ def judge(said: Sequence[str] | None, rules: Sequence[Rule]) -> tuple[Rule | Non
 
     None for `said`: nobody could say, which counts against the package.
     """
+    any_deny = next((rule for rule in rules if _parts(rule)[0] == "deny"), None)
     if said is None:
-        blocking = _decisive(UNKNOWN, rules) or next(
-            (rule for rule in rules if _parts(rule)[0] == "deny"), None
-        )
+        blocking = _decisive(UNKNOWN, rules) or any_deny
         return _unless_allowed(blocking), "its licence could not be found out"
     if not said:
         return _unless_allowed(_decisive(NONE, rules)), "it names no licence"
-    terms = [(text, license_terms.read(text)) for text in said]
+    if len(said) > LENGTH_MAX or sum(map(len, said)) > LENGTH_MAX:
+        return any_deny, f"its license declaration is longer than {LENGTH_MAX:,} characters"
+    terms = [(text, license_terms.read(text)) for text in dict.fromkeys(said)]
     for text, each in terms:
         if (found := _blocking(each, rules)) is not None:
             rule, name = found
@@ -91,7 +92,11 @@ def _blocking(terms: Terms, rules: Sequence[Rule]) -> tuple[Rule, str] | None:
         return (rule, str(terms)) if rule is not None and _parts(rule)[0] == "deny" else None
     found = [_blocking(part, rules) for part in terms.parts]
     blocked = [each for each in found if each is not None]
-    if terms.choice and len(blocked) < len(found):
+    # Unrecognized words are no alternative to a denied license: `GPL-3.0 or contact us`.
+    if terms.choice and any(
+        block is None and any(each.name != UNKNOWN for each in part.licenses())
+        for part, block in zip(terms.parts, found, strict=True)
+    ):
         return None
     return next(iter(blocked), None)
 

@@ -67,6 +67,13 @@ class RuleSet:
         """Whether a decision needs a package's licences, which the registry does not tell."""
         return any(rule.kind == license_rules.KIND for rule in self._automatic)
 
+    def needs_licenses(self, name: str, version: str) -> bool:
+        """Whether a license rule applies to this release, and no `allow` or `deny` overrides it."""
+        patterns = (rule.pattern for rule in self._automatic if rule.kind == license_rules.KIND)
+        return any(fnmatchcase(name, each) for each in patterns) and not self._decisive(
+            name, version
+        )
+
     @property
     def needs_facts(self) -> bool:
         """Whether a decision needs more than name and version."""

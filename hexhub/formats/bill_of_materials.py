@@ -8,7 +8,7 @@ from __future__ import annotations
 import hashlib
 import re
 import uuid
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
@@ -173,23 +173,18 @@ def _cyclonedx_licenses(texts: Sequence[str]) -> list[dict[str, Any]]:
 
 def _expression(texts: Sequence[str]) -> str | None:
     """The SPDX expression for all declared licenses; None unless every one is certain."""
+    if sum(len(text) + 1 for text in texts) > license_terms.LENGTH_MAX:
+        return None
     parts = []
     for text in texts:
         terms = license_terms.Terms(text) if text in spdx.ids() else license_terms.read(text)
-        for name in _license_names(terms):
+        for each in terms.licenses():
             # Rules assume a version for a bare `BSD` or `GPL`. An SBOM must not.
-            version = re.search("[0-9]", name)
-            if name not in spdx.ids() or (version and version[0] not in text):
+            version = re.search("[0-9]", each.name)
+            if each.inferred or each.name not in spdx.ids() or (version and version[0] not in text):
                 return None
         parts.append(f"({terms})" if terms.parts and len(texts) > 1 else str(terms))
     return " AND ".join(parts) or None
-
-
-def _license_names(terms: license_terms.Terms) -> Iterator[str]:
-    if not terms.parts:
-        yield terms.name
-    for part in terms.parts:
-        yield from _license_names(part)
 
 
 def license_of(text: str) -> dict[str, str]:

@@ -1,42 +1,55 @@
-"""Reads what packages say of their licences: SPDX expressions, and what people write instead of them."""
+"""Parses a package's declared licenses: SPDX expressions and free text.
+
+A recognized license is never discarded. If the structure of a text is unclear, all licenses in it
+apply.
+"""
 
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
-from functools import cache, lru_cache
-from itertools import product
-from typing import Any
+import unicodedata
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+from functools import lru_cache
 
-from hexhub.formats import spdx
+from hexhub.formats import license_names
 
-LENGTH_MAX = 500
-"""A longer text is no expression that a person wrote, and means nothing here."""
+LENGTH_MAX = 2000
+"""Longer texts are not parsed."""
+DEPTH_MAX = 20
 UNKNOWN = "unknown"
-"""The name of a licence that nobody here has heard of."""
+"""The name of any unrecognized license."""
 
-_LATER = re.compile(r"(?:,\s*|\s+|\s*\()or\s+(?:any\s+)?(?:later|newer)(?:\s+versions?)?\)?", re.I)
-_EITHER = re.compile(r"\s+and/or\s+", re.I)
-_OPERATORS = re.compile(r"(\(|\)|\s+(?:and|or|with)\s+|\s*/\s*)", re.I)
-_EXCEPTION = re.compile(r"[A-Za-z0-9.-]+-exception(?:-[A-Za-z0-9.-]+)?", re.I)
-_WORDS = re.compile(r"[a-z]+|[0-9]+(?:\.[0-9]+)*|\+")
-_VERSION = re.compile(r"v(?=\.? ?[0-9])")
-_FILLING = frozenset(
-    {"the", "license", "licence", "licensed", "version", "software", "clause", "gnu"}
+_OPERATOR = re.compile(r"([()/]|(?<![^ ()])(?:and/or|and|or)(?![^ ()]))", re.I)
+_OPERATORS = {"/": "or", "and/or": "or"}
+_PARENTHESES = re.compile(r"\(([^()]*)\)")
+_URL = re.compile(r"(?:://|\.(?:org|com|net|io)/)[^ ()]*")
+_EXCEPTION = re.compile(r" with ([A-Za-z0-9.-]++)\Z", re.I)
+_REFERENCE = re.compile(r"\bsee\b", re.I)
+_RESTRICTION = re.compile(
+    r"\b(?:not?|non|except|proprietary|(?:non)?commercial|commons.clause|like|style|based"
+    r"|restrict\w*|additional|use only)\b",
+    re.I,
 )
 
 
 @dataclass(frozen=True, slots=True)
 class Terms:
-    """One licence, by its SPDX id, or several: all of them hold, or one may be chosen (`choice`).
-
-    `exception` is what a licence is `WITH`.
-    """
+    """An SPDX ID with an optional `WITH` exception, or `parts` joined by AND or by OR (`choice`)."""
 
     name: str = ""
     exception: str | None = None
     parts: tuple[Terms, ...] = ()
     choice: bool = False
+    inferred: bool = False
+    """Whether the license was extracted from text that says more than the result does."""
+
+    def licenses(self) -> Iterator[Terms]:
+        """Every single license in the expression."""
+        if not self.parts:
+            yield self
+        for part in self.parts:
+            yield from part.licenses()
 
     def __str__(self) -> str:
         if not self.parts:
@@ -45,114 +58,93 @@ class Terms:
         return (" OR " if self.choice else " AND ").join(each)
 
 
-@lru_cache(4096)
 def read(text: str) -> Terms:
-    """What a text of a package's `licenses` means. Never fails: `UNKNOWN` is a licence, too."""
-    if len(text) > LENGTH_MAX:
-        return Terms(UNKNOWN)
-    whole = one(text)
-    if whole is not None:
-        return Terms(whole)
-    rebuilt = ""
-    for part in _OPERATORS.split(_EITHER.sub(" or ", _LATER.sub("+", text))):
-        word = part.strip()
-        if word.lower() in ("(", ")", "and", "or", "with", "/"):
-            rebuilt += {"/": " OR "}.get(word, f" {word.upper()} ")
-        elif word:
-            rebuilt += word if _EXCEPTION.fullmatch(word) else one(word) or UNKNOWN
-    return _parsed(rebuilt) or Terms(UNKNOWN)
+    """Parse one entry of a package's `licenses`. Never raises; the fallback is `UNKNOWN`."""
+    return _read(text) if len(text) <= LENGTH_MAX else Terms(UNKNOWN)
 
 
-def one(text: str) -> str | None:
-    """The current SPDX id of one licence, by an id or a common spelling; None for any other text."""
-    text = text.strip()
-    known = spdx.current_ids()
-    if spdx.is_custom(text):
-        return known.get(text.casefold(), text)
-    found = known.get(text.casefold()) or known.get(text.removesuffix("+").casefold())
-    return found or _spellings().get(_plain(text))
+@lru_cache(4096)
+def _read(text: str) -> Terms:
+    text = unicodedata.normalize("NFKC", text)
+    text = "".join(c for c in text if unicodedata.category(c) != "Cf")  # invisible characters
+    if name := license_names.identify(text):
+        return Terms(name)
+    tokens = list(_tokenize(text))
+    if terms := _parse(tokens):
+        return terms
+    found = (each for token in tokens if isinstance(token, Terms) for each in token.licenses())
+    return _join(replace(each, inferred=True) for each in found)
 
 
-def _plain(text: str) -> str:
-    """The words that tell one licence from another: `The Apache License, Version 2.0` is `apache 2`."""
-    words = _WORDS.findall(_VERSION.sub(" ", _LATER.sub("+", text.casefold())))
-    kept = (re.sub(r"(\.0)+$", "", word) for word in words if word not in _FILLING)
-    return " ".join(kept)
+def _tokenize(text: str) -> Iterator[str | Terms]:
+    """Operators, parentheses, and the licenses in the text between them."""
+    text = _URL.sub(lambda url: url[0].replace("/", " "), license_names.abbreviate_or_later(text))
+    text = _PARENTHESES.sub(_unwrap_remark, text)
+    if (see := _REFERENCE.search(text)) and not license_names.find_all(text[see.end() :]):
+        text = text[: see.end()] + _OPERATOR.sub(" ", text[see.end() :])
+    family = ""
+    for index, part in enumerate(_OPERATOR.split(text)):
+        if index % 2:
+            yield _OPERATORS.get(part.lower(), part.lower())
+        elif any(map(str.isalnum, part)):
+            terms = _operand(part.strip())
+            if terms.name == UNKNOWN and part.lower().lstrip("version .")[:1].isdigit():
+                terms = _operand(f"{family} {part.strip()}")  # `GPL v2 or v3`
+            family = terms.name.partition("-")[0]
+            yield terms
 
 
-@cache
-def _spellings() -> dict[str, str]:
-    """SPDX ids by the plain words that people write for them."""
-    found = {
-        "apache": "Apache-2.0",
-        "apache 1.1": "Apache-1.1",
-        "mit": "MIT",
-        "mit x 11": "MIT",
-        "expat": "MIT",
-        "bsd": "BSD-3-Clause",
-        "isc": "ISC",
-        "public domain cc 0": "CC0-1.0",
-        "cc 0": "CC0-1.0",
-        "cc 0 1": "CC0-1.0",
-        "unlicense": "Unlicense",
-        "unlicence": "Unlicense",
-        "wtfpl": "WTFPL",
-        "wtfpl 2": "WTFPL",
-        "do what the fuck you want to public": "WTFPL",
-        "zlib": "Zlib",
-        "boost": "BSL-1.0",
-        "boost 1": "BSL-1.0",
-        "artistic 2": "Artistic-2.0",
-        "erlang public": "ErlPL-1.1",
-        "erlang public 1.1": "ErlPL-1.1",
-        "eupl 1.2": "EUPL-1.2",
-    }
-    found |= dict.fromkeys(("apache 2", "asl 2", "apl 2", "al 2", "aslv 2"), "Apache-2.0")
-    bsd: tuple[tuple[tuple[str, ...], str], ...] = (
-        (("2", "simplified", "freebsd", "2 simplified"), "BSD-2-Clause"),
-        (("3", "new", "modified", "revised", "3 new"), "BSD-3-Clause"),
-        (("4", "original"), "BSD-4-Clause"),
-    )
-    for words, id in bsd:
-        for word in words:
-            found |= {f"bsd {word}": id, f"{word} bsd": id}
-    for name, known in (("mozilla public", ("1.1", "2")), ("mpl", ("1.1", "2"))):
-        found |= {f"{name} {each}": f"MPL-{_full(each)}" for each in known} | {name: "MPL-2.0"}
-    for name, version in product(("eclipse public", "epl"), ("1", "2")):
-        found[f"{name} {version}"] = f"EPL-{version}.0"
-    for names, id, versions, oldest in (
-        (("gpl", "general public"), "GPL", ("1", "2", "3"), "1.0"),
-        (("lgpl", "lesser general public", "lesser gpl"), "LGPL", ("2", "2.1", "3"), "2.0"),
-        (("agpl", "affero general public", "affero gpl"), "AGPL", ("1", "3"), "3.0"),
+def _unwrap_remark(match: re.Match[str]) -> str:
+    """Remove parentheses unless they group licenses."""
+    words, operators = _OPERATOR.subn(" ", match[1])
+    groups = operators and (license_names.find_all(words) or any(map(str.isdigit, words)))
+    return match[0] if groups else f" {words} "
+
+
+def _operand(text: str) -> Terms:
+    if name := license_names.identify(text):
+        return Terms(name)
+    exception = _EXCEPTION.search(text)
+    if (
+        exception
+        and "-exception" in exception[1].lower()
+        and (name := license_names.identify(text[: exception.start()]))
     ):
-        for name in names:
-            found[name] = f"{id}-{oldest}-or-later"
-            for version in versions:
-                found[f"{name} {version}"] = f"{id}-{_full(version)}-only"
-                found[f"{name} {version} +"] = f"{id}-{_full(version)}-or-later"
-    return found
+        return Terms(name, exception[1])
+    names = license_names.find_all(text)
+    if _RESTRICTION.search(text):
+        names.append(UNKNOWN)  # `MIT, non-commercial` must not pass an allowlist as MIT
+    return _join(Terms(name, inferred=True) for name in names)
 
 
-def _full(version: str) -> str:
-    return version if "." in version else f"{version}.0"
-
-
-def _parsed(expression: str) -> Terms | None:
-    """An expression of ids; None for one that cannot be read."""
-    from license_expression import ExpressionError, Licensing
-
-    try:
-        found = Licensing().parse(expression, simple=True)
-        return _terms(found) if found is not None else None
-    except (ExpressionError, RecursionError):
+def _parse(tokens: list[str | Terms]) -> Terms | None:
+    """The expression, in which AND binds tighter than OR; None if malformed or ambiguous."""
+    groups: list[list[list[Terms]]] = [[[]]]  # open parentheses > alternatives > operands
+    expects_operand = True
+    for token in tokens:
+        if expects_operand != (isinstance(token, Terms) or token == "("):
+            return None
+        if isinstance(token, Terms):
+            if token.parts:  # `AGPL; docs MIT or ISC`: the scope of `or` is unclear
+                return None
+            groups[-1][-1].append(token)
+        elif token == "(":
+            if len(groups) > DEPTH_MAX:
+                return None
+            groups.append([[]])
+        elif token == ")":
+            if len(groups) == 1:
+                return None
+            closed = _join(map(_join, groups.pop()), choice=True)
+            groups[-1][-1].append(closed)
+        elif token == "or":
+            groups[-1].append([])
+        expects_operand = token in ("(", "and", "or")
+    if expects_operand or len(groups) > 1:
         return None
+    return _join(map(_join, groups[0]), choice=True)
 
 
-def _terms(found: Any) -> Terms:
-    """The library's tree as ours."""
-    if found.isliteral:
-        if hasattr(found, "license_symbol"):
-            return Terms(found.license_symbol.key, found.exception_symbol.key)
-        return Terms(found.key)
-    parts = tuple(map(_terms, found.args))
-    return Terms(parts=parts, choice=found.operator.strip().upper() == "OR")
+def _join(terms: Iterable[Terms], *, choice: bool = False) -> Terms:
+    parts = tuple(dict.fromkeys(terms)) or (Terms(UNKNOWN),)
+    return parts[0] if len(parts) == 1 else Terms(parts=parts, choice=choice)

@@ -256,9 +256,8 @@ class LockCheck:
                 copy, package = await mirror.package(locked.name, newer_than=since)
         except NotFound:
             return RegistryFacts()
-        if self._rules.of(PUBLIC).asks_for_licenses:
-            with suppress(HubError):
-                package = await mirror.with_licenses(package)
+        if self._rules.of(PUBLIC).needs_licenses(locked.name, locked.version):
+            package = await mirror.licenses.attach(package, locked.version)
         with self._store.view() as view:
             package = advisories.beside_theirs(view, package)
         release = _find(package, locked.version)

@@ -52,7 +52,7 @@ class MergedRepository:
         path = f"packages/{name}"
         now = self._mirror.now()
         if self._mirror.rules.asks_for_licenses:
-            package = await self._mirror.with_licenses(package)
+            package = await self._mirror.licenses.require(package)
         source = (copy.row.checksum, self._mirror.active_rules.changes, package.licenses)
         made = self._memo.get(path, source, now)
         if made is None:

@@ -10,7 +10,6 @@ import asyncio
 import random
 import re
 from collections.abc import Callable, Iterable, Set
-from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, TypeVar
 
@@ -72,7 +71,7 @@ class Mirror:
         self.copies = CacheIndex(store)
         self.mirrored = FileCache(upstream, self.copies, storage, small, now)
         self.verified = VerifiedFiles(self.copies, self.mirrored, storage, small, public_key)
-        self._licenses = UpstreamLicenses(self)
+        self.licenses = UpstreamLicenses(self)
         self.now = now
         self.active_rules = active_rules
         self.quota = quota
@@ -172,7 +171,7 @@ class Mirror:
         if kept is None or (self.rules.needs_facts and kept.removed_at is None):
             package = await self._package_with(name, version)
             if self.rules.asks_for_licenses:
-                package = await self.with_licenses(package)
+                package = await self.licenses.require(package, version)
         self.require_free(name, version, package)
         try:
             return await self.mirrored.get(path, self.verified.tarball)
@@ -205,10 +204,6 @@ class Mirror:
         """A JSON document of the upstream's API about a package; `path` is below its API's URL."""
         self.require_askable(name)
         return await self.mirrored.get(f"api/{path}", self.verified.document, at=path)
-
-    async def with_licenses(self, package: wire.RegistryPackage) -> wire.RegistryPackage:
-        """A package with its licences, which are not in the signed registry."""
-        return replace(package, licenses=await self._licenses.of(package))
 
     async def install(self, file: str) -> CacheResult:
         """A file below `installs/`: a list of builds, its signature, or a build."""

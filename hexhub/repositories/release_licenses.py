@@ -51,7 +51,10 @@ async def of_upstream(mirror: Mirror, package: RegistryPackage, version: str) ->
     except HubError:
         if package.releases[-1].version != version or not is_stable(version):
             return ()
-    return (await mirror.with_licenses(package)).licenses or ()
+    try:
+        return await mirror.licenses.from_api(package.name) or ()
+    except HubError:
+        return ()
 
 
 def _declared(data: bytes) -> tuple[str, ...]:

@@ -1,4 +1,4 @@
-"""The HTTP client for the upstream: few connections, limited waits, retries, a circuit breaker.
+"""The HTTP client for the upstream: few connections, limited waits, retries, circuit breakers.
 
 Credentials of clients or of a `.netrc` are never sent: only the key in the settings for this
 upstream, and only to the host of its repository. A response is kept in memory or in a spooled file,
@@ -19,7 +19,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 from pathlib import Path
-from typing import Literal, TypeAlias, TypeVar
+from typing import Literal, TypeAlias, TypeVar, get_args
 
 from aiohttp import (
     ClientConnectionError,
@@ -131,7 +131,10 @@ class Upstream:
         self, settings: UpstreamSettings, spool: Spool, now: Callable[[], datetime]
     ) -> None:
         self.settings = settings
-        self.circuit = Circuit(now)
+        self.circuits: dict[Site, Circuit] = {site: Circuit(now) for site in get_args(Site)}
+        """One per site, so that the API's rate limit cannot stop downloads."""
+        self.circuit = self.circuits["repo"]
+        """The breaker that health checks and metrics report."""
         self.results: Counter[str] = Counter()
         """Requests by outcome: `ok`, `not_modified`, `missing`, `failed`, `wrong`."""
         self.spool = spool
@@ -180,10 +183,10 @@ class Upstream:
                 pause = self._pause(attempt, failed, time.monotonic() - began)
                 if pause is None:
                     if failed.connecting or failed.after_s is not None:
-                        self.circuit.open(str(failed), failed.after_s)
+                        self.circuits[site].open(str(failed), failed.after_s)
                     raise Unreachable(
                         f"the upstream cannot be reached: {failed}",
-                        self.circuit.again_in(failed.after_s or self.settings.retry_delay_s),
+                        self.circuits[site].again_in(failed.after_s or self.settings.retry_delay_s),
                     ) from None
             attempt += 1
             await asyncio.sleep(pause)
@@ -248,22 +251,22 @@ class Upstream:
         headers: dict[str, str],
     ) -> Fetched | None:
         """A request whose result is counted and reported to the circuit breaker."""
-        self.circuit.enter()
+        self.circuits[site].enter()
         try:
             with tracing.span(f"upstream {site}", tracing.CLIENT, {"url.path": path}):
                 headers = headers | tracing.carried_outside()
                 result = await self._request(site, path, stack, size_max, headers)
         except _Failed as failed:
-            self.circuit.failed(str(failed))
+            self.circuits[site].failed(str(failed))
             raise
         except (NotFound, BadUpstreamResponse) as error:
             self.results["missing" if isinstance(error, NotFound) else "wrong"] += 1
-            self.circuit.succeeded()
+            self.circuits[site].succeeded()
             raise
         except BaseException:
-            self.circuit.abandoned()
+            self.circuits[site].abandoned()
             raise
-        self.circuit.succeeded()
+        self.circuits[site].succeeded()
         self.results["not_modified" if result is None else "ok"] += 1
         return result
 

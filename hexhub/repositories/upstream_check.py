@@ -45,7 +45,8 @@ async def ask(mirror: Mirror, store: Store) -> list[CheckResult]:
     The first request passes even an open circuit. A package is only asked for when it is in the
     upstream's own list and its name is not used here.
     """
-    mirror.upstream.circuit.try_now()
+    for circuit in mirror.upstream.circuits.values():
+        circuit.try_now()
     names: list[str] = []
 
     async def listed(fetched: Fetched) -> str:

@@ -1,18 +1,23 @@
-"""The licences of the upstream's packages, for rules.
+"""Finds the licenses of upstream packages for license rules.
 
-The signed registry does not have them. The upstream's API tells those of a package's newest release; where
-that cannot be had, as on a hub without a way to the upstream, a cached tarball does.
+The signed registry has no licenses, and hex.pm's API allows only 100 requests a minute. They are
+read from the newest stable release's tarball, which is verified and not rate-limited.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from hexhub.errors import HubError, Malformed
+from hexhub.domain import license_rules
+from hexhub.errors import BadUpstreamResponse, HubError, Malformed, NotFound
 from hexhub.formats import registry as wire, tarball
+from hexhub.formats.version import is_stable
 
 if TYPE_CHECKING:
     from hexhub.repositories.mirror import Mirror
@@ -34,28 +39,80 @@ class UpstreamLicenses:
         self._mirror = mirror
         self._known: OrderedDict[bytes, tuple[str, ...] | None] = OrderedDict()
 
-    async def of(self, package: wire.RegistryPackage) -> tuple[str, ...] | None:
-        """The licences of a package, as it writes them; None when nobody can say."""
+    async def attach(
+        self, package: wire.RegistryPackage, version: str | None = None
+    ) -> wire.RegistryPackage:
+        """The package with its licenses, for a report. They are None if they cannot be read."""
         try:
-            copy = await self._mirror.document(package.name, f"packages/{package.name}")
-            found = await self._read(copy.row, _in_document)
-        except (HubError, TimeoutError):
-            found = None
-        if found is not None:
-            return found
-        for release in reversed(package.releases):
-            row = self._mirror.copies.get(f"tarballs/{package.name}-{release.version}.tar")
+            return replace(package, licenses=await self._of_newest(package))
+        except HubError:
+            return replace(package, licenses=await self._of_cached(package, version))
+
+    async def require(
+        self, package: wire.RegistryPackage, version: str | None = None
+    ) -> wire.RegistryPackage:
+        """The package with the licenses that rules need to serve one release, or to list all.
+
+        Raises the upstream's or the storage's error if that failure would otherwise become a 403.
+        """
+        rules, name = self._mirror.rules, package.name
+        versions = [version] if version else [each.version for each in package.releases]
+        affected = next((each for each in versions if rules.needs_licenses(name, each)), None)
+        if affected is None:
+            return package
+        try:
+            return replace(package, licenses=await self._of_newest(package))
+        except HubError:
+            package = replace(package, licenses=await self._of_cached(package, version))
+            # Another release's license is a final answer only if no retry can do better.
+            final = package.licenses is not None and (
+                version is not None or self._mirror.upstream.settings.offline
+            )
+            rule = rules.judge(name, affected, package, self._mirror.now()).rule
+            if not final and rule is not None and rule.kind == license_rules.KIND:
+                raise
+            return package
+
+    async def from_api(self, name: str) -> tuple[str, ...] | None:
+        """The licenses in the upstream's API. Raises the mirror's errors, except NotFound."""
+        try:
+            copy = await self._mirror.document(name, f"packages/{name}")
+        except NotFound:
+            return None
+        return await self._read(copy.row, _in_document)
+
+    async def _of_newest(self, package: wire.RegistryPackage) -> tuple[str, ...] | None:
+        if not package.releases:
+            return None
+        stable = (each for each in reversed(package.releases) if is_stable(each.version))
+        newest = next(stable, package.releases[-1])
+        found = self._known.get(newest.outer_checksum or b"")  # outlives the tarball's eviction
+        if found is None:
+            cache, path = self._mirror.mirrored, f"tarballs/{package.name}-{newest.version}.tar"
+            with suppress(NotFound, BadUpstreamResponse):
+                _, found = await cache.read(
+                    lambda: cache.get(path, self._mirror.verified.tarball),
+                    lambda copy: self._read(copy.row, _in_tarball),
+                )
+        return found if found is not None else await self.from_api(package.name)
+
+    async def _of_cached(
+        self, package: wire.RegistryPackage, version: str | None
+    ) -> tuple[str, ...] | None:
+        """The licenses in this version's cached tarball or, without one given, in the newest."""
+        for each in [version] if version else [one.version for one in reversed(package.releases)]:
+            row = self._mirror.copies.get(f"tarballs/{package.name}-{each}.tar")
             if row is not None:
-                try:
+                with suppress(HubError):
                     return await self._read(row, _in_tarball)
-                except HubError:
-                    continue
         return None
 
-    async def _read(self, row: CachedFile, how: Any) -> tuple[str, ...] | None:
+    async def _read(
+        self, row: CachedFile, parse: Callable[[bytes], tuple[str, ...] | None]
+    ) -> tuple[str, ...] | None:
         if row.checksum not in self._known:
             body = await self._mirror.verified.read(row)
-            self._known[row.checksum] = await self._mirror.verified.on_thread(lambda: how(body))
+            self._known[row.checksum] = await self._mirror.verified.on_thread(lambda: parse(body))
             while len(self._known) > REMEMBERED_MAX:
                 self._known.popitem(last=False)
         return self._known[row.checksum]
@@ -77,4 +134,6 @@ def _in_tarball(body: bytes) -> tuple[str, ...] | None:
 
 
 def _texts(given: object) -> tuple[str, ...]:
+    if isinstance(given, str):
+        return (given,)
     return tuple(str(each) for each in given) if isinstance(given, list) else ()

@@ -43,7 +43,7 @@ async def judge(
     rules = RuleSet([*hub.filtered.rules.of(repository).rules, *more])
     package = await _facts(hub, repository, name) if rules.needs_facts else None
     if package is not None and repository == PUBLIC and rules.asks_for_licenses and hub.mirror:
-        package = await hub.mirror.with_licenses(package)
+        package = await hub.mirror.licenses.attach(package)
     if package is not None and repository == PUBLIC:
         with hub.store.view() as view:
             package = advisories.beside_theirs(view, package)

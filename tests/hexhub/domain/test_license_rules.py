@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from datetime import UTC, datetime
 
 import pytest
@@ -52,12 +53,27 @@ def verdict(licenses: tuple[str, ...] | None, *rules: Rule) -> Verdict:
         (None, ["deny AGPL-*"], True),
         (None, ["deny AGPL-*", "allow unknown"], False),
         (None, ["allow MIT"], False),
+        (("GPL-3.0 or contact us",), ["deny GPL-*"], True),
+        (("MIT or contact us",), ["deny unknown"], False),
+        (("MIT, non-commercial",), ["deny *", "allow MIT"], True),
+        (("x " * 2000 + "AGPL",), ["deny AGPL-*", "allow unknown"], True),
     ],
 )
 def test_licences_are_judged_by_their_meaning(
     licenses: tuple[str, ...] | None, values: list[str], refused: bool
 ) -> None:
     assert verdict(licenses, *map(rule, values)).refused is refused
+
+
+def test_no_surrounding_text_hides_a_denied_license():
+    rng, rules = random.Random(1), [rule("deny AGPL-*")]
+    noise = [*"()()/,;+-.\n\0\ud800é²", " or ", " AND ", " with ", " see ", " later ", "v3", "://"]
+    names = ["AGPL-3.0-or-later", "agplv3", "GNU Affero General Public License", "Affero GPL 3"]
+    for _ in range(2000):
+        before, after = ("".join(rng.choices(noise, k=rng.randrange(10))) for _ in range(2))
+        text = f"{before} {rng.choice(names)} {after}"
+        assert verdict((text,), *rules).refused, text
+        assert not verdict((before + after,), *rules).refused
 
 
 def test_a_verdict_says_how_a_spelling_was_read() -> None:

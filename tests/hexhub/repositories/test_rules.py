@@ -8,6 +8,7 @@ import pytest
 
 from hexhub.domain import advisories, release_rules
 from hexhub.domain.audit import OPERATOR
+from hexhub.errors import Unreachable
 from hexhub.formats import osv, registry as wire
 from hexhub.sites.shared import rule_verdicts
 from tests.hexhub.formats.test_osv import advisory
@@ -169,13 +170,46 @@ async def test_a_licence_is_asked_of_the_upstream_and_blocks_by_every_way(pair: 
     assert (found.refused, found.why) == (False, "its licence is MIT")
 
 
-async def test_where_the_api_is_away_a_cached_tarball_tells_the_licence(pair: Pair) -> None:
-    for name in ("pine", "oak"):
-        await pair.publish(name, "1.0.0")
-    assert (await pair.get("/tarballs/pine-1.0.0.tar")).status == 200
-    pair.between.fault, pair.between.only = "503", "/api/"
+async def test_license_rules_and_downloads_do_not_depend_on_the_api(pair):
+    await pair.publish("pine", "1.0.0")
     await rule(pair, "licence", value="deny AGPL-*")
-    assert (await pair.get("/tarballs/pine-1.0.0.tar")).status == 200
-    assert (await pair.get("/tarballs/oak-1.0.0.tar")).status == 403
+    pair.between.fault, pair.between.only = "503", "/api/"
+    mirror = pair.hub.hub.mirror
+    for number in range(5):
+        with pytest.raises(Unreachable):
+            await mirror.licenses.from_api(f"oak{number}")
+    assert mirror.upstream.circuits["api"].state != "closed"
+    assert mirror.upstream.circuit.state == "closed"
+    for path in ("/repo/packages/pine", "/tarballs/pine-1.0.0.tar"):
+        assert (await pair.get(path)).status == 200
+
+
+async def test_outage_is_503_unless_a_cached_tarball_has_the_license(pair):
+    for name, license in (("pine", "MIT"), ("fir", "AGPL-3.0-only"), ("oak", "MIT")):
+        await pair.author.publish(package(name, licenses=[license]))
+        await pair.publish(name, "2.0.0")
+        assert (await pair.get(f"/packages/{name}")).status == 200
+    for name in ("pine", "fir"):
+        assert (await pair.get(f"/tarballs/{name}-1.0.0.tar")).status == 200
+    pair.between.fault = "503"
+    await rule(pair, "licence", value="deny AGPL-*")
+    expected = {
+        "/tarballs/pine-1.0.0.tar": 200,
+        "/tarballs/fir-1.0.0.tar": 403,
+        "/tarballs/oak-1.0.0.tar": 503,
+        "/repo/packages/pine": 200,
+        "/repo/packages/fir": 503,
+        "/repo/packages/oak": 503,
+    }
+    assert {path: (await pair.get(path)).status for path in expected} == expected
     await rule(pair, "licence", value="allow unknown")
-    assert (await pair.get("/tarballs/oak-1.0.0.tar")).status == 200
+    assert (await pair.get("/repo/packages/oak")).status == 200
+
+
+async def test_package_denied_by_name_is_not_downloaded_for_its_license(pair):
+    await pair.publish("pine", "1.0.0")
+    await rule(pair, "licence", value="deny AGPL-*")
+    await rule(pair, "deny", "pine")
+    for path in ("/repo/packages/pine", "/tarballs/pine-1.0.0.tar"):
+        assert (await pair.get(path)).status == 403
+    assert pair.hub.hub.mirror.copies.get("tarballs/pine-1.0.0.tar") is None
