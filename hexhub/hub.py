@@ -202,6 +202,8 @@ class Hub:
     access_settings: AccessSettings = field(default_factory=AccessSettings)
     branding: Branding = field(default_factory=Branding)
     set_up_file: SetUpFile = field(default_factory=SetUpFile)
+    offline: bool = False
+    webhook_hosts: frozenset[str] = frozenset()
     test_mode: bool = False
     first_run_token: str | None = None
     first_run_until: datetime | None = None

@@ -80,6 +80,11 @@ def is_public(address: str) -> bool:
     return found.is_global and not found.is_multicast
 
 
+def is_ip_literal(host: str) -> bool:
+    """Whether a host is an IP address in any notation, such as `127.1`."""
+    return ":" in host or host.rpartition(".")[2][:1] in tuple("0123456789")
+
+
 def proxy_for(url: str) -> str | None:
     """The proxy that the environment names for an address (HTTPS_PROXY, HTTP_PROXY, NO_PROXY)."""
     parts = urlsplit(url)
@@ -146,7 +151,7 @@ class Client:
         fine = url.scheme in ("http", "https") and bool(host)
         fine = fine and (self._ports is None or url.port in self._ports)
         # The resolver does not see a host that is an address already, in whatever spelling.
-        if self._allowed and (":" in host or host.rpartition(".")[2][:1] in tuple("0123456789")):
+        if self._allowed and is_ip_literal(host):
             fine = fine and self._allowed(host)
         if not fine:
             raise NotAllowed(f"{url.host} may not be asked")

@@ -6,6 +6,7 @@ numbers that its system never gives twice. `sub` is never looked at: its shape i
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
@@ -93,6 +94,27 @@ def identity(kind: str, claims: Mapping[str, str]) -> str | None:
     name = IDENTITY.get(kind)
     value = text(claims, name) if name else None
     return value.casefold() if value else None
+
+
+def unmatchable(kind: str, claims: Mapping[str, str], workflow: str | None) -> dict[str, str]:
+    """Errors, by field, for publisher values that no token can match.
+
+    A URL is not reduced to its path, because that path may have another owner at this issuer.
+    """
+    errors = {}
+    if (source := identity(kind, claims)) is not None:
+        parts = source.split("/")
+        valid_depth = len(parts) >= 2 if kind == GITLAB else len(parts) == 2
+        valid_names = all(re.fullmatch(r"[\w.+-]+", part) for part in parts)
+        if not (valid_depth and valid_names) or source.endswith(".git") or parts[0] == "gitlab.com":
+            errors["claims"] = "must be a repository path such as acme/core, without a host or .git"
+    if (
+        kind == GITHUB
+        and workflow
+        and not re.fullmatch(r"(\.github/workflows/)?[^/]+\.ya?ml", workflow)
+    ):
+        errors["workflow"] = "must be a file name such as publish.yml"
+    return errors
 
 
 def problem(kind: str, expected: Expected, claims: Mapping[str, Any]) -> str | None:

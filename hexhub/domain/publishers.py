@@ -141,6 +141,8 @@ def add(
         privileged=origin.operator,
         created_at=now,
     )
+    if not expected:  # A configuration exported by an earlier release must still apply.
+        validation.check(ci_claims.unmatchable(row.kind, row.claims, row.workflow))
     tx.put(row)
     _audit(tx, origin, "publisher.add", row, now)
     return row

@@ -129,7 +129,11 @@ def change(
     wanted = given.get("approvals", rules.approvals)
     if not isinstance(wanted, int) or isinstance(wanted, bool) or wanted not in APPROVALS:
         wrong["approvals"] = one_of(map(str, APPROVALS))
-    elif wanted > rules.approvals and not pending and _able(tx, repository, package) < wanted:
+    elif (
+        wanted > rules.approvals
+        and not pending
+        and possible_approvers(tx, repository, package) < wanted
+    ):
         wrong["approvals"] = "too few people could approve: add an administrator or a full owner"
     if wrong:
         raise Invalid(wrong)
@@ -154,7 +158,7 @@ def change(
     return changed
 
 
-def _able(view: View, repository: str, package: str) -> int:
+def possible_approvers(view: View, repository: str, package: str) -> int:
     """How many people could approve, with those who are expected."""
     expected = expected_members.all_of(view, repository)
     later = sum(row.role == "admin" for row in expected)

@@ -229,6 +229,8 @@ async def open_hub(
             fingerprint=signing_key.fingerprint(key),
             url=config.url,
             docs_host=config.docs_host,
+            offline=config.offline,
+            webhook_hosts=frozenset(host.lower() for host in config.hook_hosts),
             access_settings=access_settings_of(config),
             branding=branding.read(config),
             set_up_file=SetUpFile(path=config.apply, prune=config.apply_prune),

@@ -13,7 +13,7 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler
 from hexhub.schema import Session, User
-from hexhub.sites.web import browser_sessions, pages, typed
+from hexhub.sites.web import browser_sessions, flash, lockouts, pages, typed
 
 PERSON = Access("who is signed in", credentials=True)
 CONFIRMED = Access("who is signed in and gave the password lately", credentials=True)
@@ -48,7 +48,15 @@ async def forms(
             return _to("/login", call, page_of, sent)
         if allow is CONFIRMED and not sessions.confirmed(signed_in(call)[1], call.now):
             return _to("/login/confirm", call, page_of, sent)
-        return await handler(call)
+        try:
+            response = await handler(call)
+        except lockouts.ConfirmationRequired as warning:
+            path = call.request.raw_path.partition("?")[0]
+            back = page_of(call) if page_of else _page_of_form(path)
+            return lockouts.confirmation_page(call, warning, browser_sessions.local_path(back))
+        if sent and allow.credentials:
+            flash.attach_default(call, response)
+        return response
 
     return await pages.web(call, checked)
 

@@ -53,7 +53,7 @@ async def add(call: Call) -> StreamResponse:
         return _page(call, error.errors, 422)
     if hub.confirm_addresses:
         await account_mails.verify_address(call, user.username, address)
-        return pages.redirect(f"/dashboard/emails?{urlencode({'sent': address})}")
+        return pages.redirect(f"/dashboard/emails?{urlencode({'sent': address})}", message="")
     return pages.redirect("/dashboard/emails")
 
 
@@ -78,7 +78,9 @@ async def change(call: Call) -> StreamResponse:
                 )
             case "resend":
                 await account_mails.verify_address(call, username, address)
-                return pages.redirect(f"/dashboard/emails?{urlencode({'sent': address})}")
+                return pages.redirect(
+                    f"/dashboard/emails?{urlencode({'sent': address})}", message=""
+                )
             case _:
                 return pages.error(404)
     except Invalid as error:

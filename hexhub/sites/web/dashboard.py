@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain import accounts, audit, clients, sessions, users, validation
+from hexhub.domain import accounts, clients, sessions, users, validation
 from hexhub.errors import Errors, Invalid, NotFound, TooManyRequests
 from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import OauthClient, SessionUse
-from hexhub.sites.web import browser_sessions, history, pages
+from hexhub.sites.web import audit_log, browser_sessions, pages
 from hexhub.sites.web.account import CONFIRMED, PERSON, forms, secret, signed_in, text
 from hexhub.sites.web.login import has_password
 
@@ -32,7 +32,6 @@ def _profile(call: Call, errors: Errors, status: int = 200) -> Response:
         services=accounts.HANDLES,
         handles=accounts.handles(user),
         errors=errors,
-        saved="saved" in call.query,
     )
 
 
@@ -51,7 +50,7 @@ async def save_profile(call: Call) -> StreamResponse:
         )
     except Invalid as error:
         return _profile(call, error.errors, 422)
-    return pages.redirect("/dashboard?saved")
+    return pages.redirect("/dashboard")
 
 
 # Password
@@ -62,7 +61,7 @@ async def password(call: Call) -> StreamResponse:
     """The form."""
     if not call.hub.password_sign_in:
         raise NotFound
-    return pages.page("dashboard_password.html", errors={}, saved="saved" in call.query)
+    return pages.page("dashboard_password.html", errors={})
 
 
 @routes.post("/dashboard/password", allow=PERSON)
@@ -86,8 +85,8 @@ async def change_password(call: Call) -> StreamResponse:
             keep=session.id,
         )
     except Invalid as error:
-        return pages.page("dashboard_password.html", status=422, errors=error.errors, saved=False)
-    return pages.redirect("/dashboard/password?saved")
+        return pages.page("dashboard_password.html", status=422, errors=error.errors)
+    return pages.redirect("/dashboard/password")
 
 
 # Sessions
@@ -142,8 +141,9 @@ async def revoke_others(call: Call) -> StreamResponse:
 async def show_audit(call: Call) -> StreamResponse:
     """The changes made by this account, newest first."""
     username = signed_in(call)[0].username
-    with call.hub.store.view() as view:
-        found = history.read(call, lambda page: audit.of_user(view, username, page))
+    if "export" in call.query:
+        return await audit_log.export(call, ("user", username))
+    found = await audit_log.search(call, ("user", username))
     return pages.page("dashboard_audit.html", found=found)
 
 

@@ -44,21 +44,6 @@ def moment(text: str, now: datetime) -> Markup:
     return when(datetime.fromisoformat(text), now)
 
 
-def about(record: object) -> str:
-    """The subject of an audit log record: the names in its params."""
-    found: list[str] = []
-    for name, value in getattr(record, "params", {}).items():
-        if isinstance(value, dict):
-            value = value.get("name") or value.get("username") or value.get("version")
-        if (
-            isinstance(value, str)
-            and name not in ("id", "repository", "type", "user_agent")
-            and value
-        ):
-            found.append(value[:80])
-    return ", ".join(dict.fromkeys(found[:4]))
-
-
 def date(then: datetime) -> Markup:
     """A day, such as `3 May 2026`."""
     exact = then.astimezone(UTC)
@@ -173,7 +158,6 @@ FILTERS = {
     "when": when,
     "date": date,
     "moment": moment,
-    "about": about,
     "counted": counted,
     "size": size,
     "bound": bound,

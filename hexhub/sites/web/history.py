@@ -1,4 +1,4 @@
-"""The audit log on pages: of a package, an organization or a person."""
+"""Pages through a package's activity."""
 
 from __future__ import annotations
 

@@ -14,6 +14,7 @@ from hexhub.sites.web import (
     cached_descriptions,
     cached_packages,
     pages,
+    pending_approvals,
     setup,
     visibility,
 )
@@ -66,6 +67,7 @@ async def front(call: Call) -> StreamResponse:
         totals=(packages, releases, downloads),
         needs_administrator=needs_administrator,
         done=done,
+        pending=await pending_approvals.visible(call),
         fetched=fetched[:FETCHED],
         described=await cached_descriptions.of(hub, [each.name for each in fetched[:FETCHED]]),
         public=PUBLIC,

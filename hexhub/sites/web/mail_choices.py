@@ -39,7 +39,6 @@ async def show(call: Call) -> StreamResponse:
         "dashboard_mails.html",
         user=user,
         mails=MAILS,
-        saved="saved" in call.query,
         sends=call.hub.sender.enabled,
     )
 
@@ -51,7 +50,7 @@ async def save(call: Call) -> StreamResponse:
     await call.hub.store.transact(
         accounts.choose_mails, call.origin, signed_in(call)[0].username, wanted, call.now
     )
-    return pages.redirect("/dashboard/mails?saved")
+    return pages.redirect("/dashboard/mails")
 
 
 def _of_link(call: Call) -> tuple[User, str]:

@@ -14,8 +14,10 @@ from hexhub.http.routes import Handler, Routes
 from hexhub.schema import Organization
 from hexhub.sites.web import (
     form_errors,
+    lockouts,
     package,
     pages,
+    pending_approvals,
     publisher_form,
     retention_form,
     visibility,
@@ -32,17 +34,17 @@ def _named(call: Call) -> tuple[str, str]:
     return call.path["repository"], call.path["name"]
 
 
-def _changes(*fields: str) -> Callable[[Callable[[Call], Awaitable[None]]], Handler]:
-    """Answer a form with the package's page; values that were refused stand at these fields."""
+def _changes(*fields: str) -> Callable[[Callable[[Call], Awaitable[str | None]]], Handler]:
+    """Redirect to the package with the handler's message, or show errors at these fields."""
 
-    def declare(change: Callable[[Call], Awaitable[None]]) -> Handler:
+    def declare(change: Callable[[Call], Awaitable[str | None]]) -> Handler:
         @wraps(change)
         async def answered(call: Call) -> StreamResponse:
             try:
-                await change(call)
+                message = await change(call)
             except Invalid as error:
                 return await _wrong(call, error, *fields)
-            return pages.redirect(_to_package(call))
+            return pages.redirect(_to_package(call), message=message)
 
         return answered
 
@@ -87,6 +89,7 @@ async def add_owner(call: Call) -> None:
     """Add an owner, or change a level."""
     who, level = text(call, "who"), text(call, "level") or None
     _require_somebody(call, who)
+    lockouts.check_owner_level(call, *_named(call), who.lower(), level or "full")
     await call.hub.store.revoke(
         owners.put, call.origin, *_named(call), who, level, transfer=False, now=call.now
     )
@@ -96,6 +99,7 @@ async def add_owner(call: Call) -> None:
 @_changes()
 async def remove_owner(call: Call) -> None:
     """Remove an owner."""
+    lockouts.check_owner_level(call, *_named(call), text(call, "who"), "")
     await call.hub.store.revoke(
         owners.remove, call.origin, *_named(call), text(call, "who"), call.now
     )
@@ -112,6 +116,7 @@ async def add_publisher(call: Call) -> None:
 @_changes()
 async def remove_publisher(call: Call) -> None:
     """Remove a trusted publisher."""
+    lockouts.check_publisher_removal(call, *_named(call), text(call, "id"))
     await call.hub.store.revoke(
         publishers.remove, call.origin, *_named(call), text(call, "id"), call.now
     )
@@ -119,12 +124,14 @@ async def remove_publisher(call: Call) -> None:
 
 @routes.post(PATH + "/approvals", allow=CONFIRMED)
 @_changes("approvals")
-async def approvals(call: Call) -> None:
+async def approvals(call: Call) -> str:
     """Ask for approval of each release, or for fewer people."""
     given = {"approvals": publishing_rules.number(text(call, "approvals"))}
-    await call.hub.store.transact(
+    lockouts.check_approvals(call, *_named(call), given["approvals"])
+    rules = await call.hub.store.transact(
         publishing_rules.change, call.origin, *_named(call), given, call.now
     )
+    return pending_approvals.confirmation(rules)
 
 
 @routes.post(PATH + "/secret-scan", allow=CONFIRMED)

@@ -12,7 +12,14 @@ from typing import TYPE_CHECKING, Any
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.derived import table_scans
-from hexhub.domain import audit, expected_members, keys, organizations, permissions, policies
+from hexhub.domain import (
+    expected_members,
+    invitations,
+    keys,
+    organizations,
+    permissions,
+    policies,
+)
 from hexhub.domain.organization_keys import ADMINISTERS
 from hexhub.errors import Forbidden, Invalid, NotFound
 from hexhub.http.call import Call
@@ -20,9 +27,10 @@ from hexhub.http.routes import Routes
 from hexhub.schema import GroupRole, Key, KeyUse, Membership, Organization, Policy
 from hexhub.search import Query
 from hexhub.sites.web import (
+    audit_log,
     form_errors,
-    history,
     key_facts,
+    lockouts,
     organization_head,
     pages,
     policy_form,
@@ -65,7 +73,6 @@ async def _mine(
         pager_of=pager,
         counts=counts,
         errors=errors,
-        left=str(call.query.get("left", ""))[:128],
     )
 
 
@@ -88,6 +95,8 @@ async def create(call: Call) -> StreamResponse:
 @contested.get("/orgs/{name}", allow=PERSON)
 async def show(call: Call) -> StreamResponse:
     """The packages, or what `show` names."""
+    if call.query.get("show") == "audit" and "export" in call.query:
+        return await audit_log.export(call, ("organization", _found(call).name))
     return await _page(call)
 
 
@@ -140,14 +149,12 @@ async def _page(
         }
         if chosen == "keys":
             part = [each | {"use": view.get(KeyUse, each["key"].lookup)} for each in part]
-        records = (
-            history.read(call, lambda page: audit.of_organization(view, found, page))
-            if chosen == "audit"
-            else None
-        )
         known = policies.all_of(view, found.name)
         manages = chosen == "members" and head["role"] == "admin"
         expected = expected_members.all_of(view, found.name) if manages else []
+        invited = invitations.pending(view, found.name, call.now) if manages else []
+    scope = ("organization", found.name)
+    records = await audit_log.search(call, scope) if chosen == "audit" else None
     return pages.page(
         "organization.html",
         status=status,
@@ -156,6 +163,7 @@ async def _page(
         roles=ROLES,
         by_groups=by_groups,
         expected=expected,
+        invited=invited,
         part=part,
         pager_of=pager,
         records=records,
@@ -244,6 +252,7 @@ async def change_member(call: Call) -> StreamResponse:
     """
     who, role = call.path["who"], text(call, "role")
     found = _found(call) if who == call.actor.name and not role else _administered(call)
+    lockouts.check_member_role(call, found.name, who, role)
     revoke = call.hub.store.revoke
     left: list[str] = []
     try:
@@ -258,15 +267,20 @@ async def change_member(call: Call) -> StreamResponse:
         wrong = form_errors.sentence(error.errors)
         return await _page(call, tab="members", wrong=wrong, status=422)
     if not role and who == call.actor.name:
-        return pages.redirect(f"/orgs?left={found.name}")
-    return pages.redirect(f"/orgs/{found.name}?show={'keys' if left else 'members'}")
+        return pages.redirect("/orgs", message=f"You left {found.name}.")
+    return pages.redirect(
+        f"/orgs/{found.name}?show={'keys' if left else 'members'}",
+        message="Role changed." if role else "Member removed.",
+    )
 
 
 @routes.post("/orgs/{name}/keys", allow=CONFIRMED)
 async def make_key(call: Call) -> StreamResponse:
     """Create a key of the organization; only this page shows its secret."""
     found, hub = _administered(call), call.hub
-    days = text(call, "days") if text(call, "days") in LIFETIMES else ""
+    days = text(call, "days")
+    if days not in LIFETIMES:
+        return await _page(call, tab="keys", wrong="Choose an expiry from the list.", status=422)
     wanted = [{"domain": "repository", "resource": found.name}]
     if text(call, "may") in ("write", "admin"):
         wanted = [{"domain": "api", "resource": "write"}, *wanted]

@@ -7,12 +7,19 @@ from typing import Any
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain import publishing_rules, secret_scans
+from hexhub.domain import approvals, publishing_rules, secret_scans
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization
-from hexhub.sites.web import form_errors, organization_head, pages, retention_form
+from hexhub.sites.web import (
+    form_errors,
+    lockouts,
+    organization_head,
+    pages,
+    pending_approvals,
+    retention_form,
+)
 from hexhub.sites.web.account import CONFIRMED, PERSON, forms, text
 from hexhub.sites.web.organization_hooks import administered
 
@@ -42,6 +49,7 @@ async def _page(
     usual = dict(SECRET_SCANS)[call.hub.access_settings.secret_scan]
     with call.hub.store.view() as view:
         rules = publishing_rules.of(view, found.name)
+        approvers = approvals.approvers(view, found.name, "")
         marked = list(secret_scans.marked(view, found.name))
         values: dict[str, Any] = retention_form.values(view, found.name) | more
     return pages.page(
@@ -54,6 +62,7 @@ async def _page(
             *SECRET_SCANS,
         ),
         approvals=APPROVALS,
+        approvers=approvers,
         marked=marked,
         errors=errors,
         **values,
@@ -76,13 +85,16 @@ async def change(call: Call) -> StreamResponse:
     }
     if "secret_scan_ignore" in call.body:
         given["secret_scan_ignore"] = publishing_rules.patterns(text(call, "secret_scan_ignore"))
+    lockouts.check_approvals(call, found.name, "", given["approvals"])
     try:
-        await call.hub.store.transact(
+        rules = await call.hub.store.transact(
             publishing_rules.change, call.origin, found.name, "", given, call.now
         )
     except Invalid as error:
         return await _page(call, found, errors=form_errors.sentences(error.errors), status=422)
-    return pages.redirect(f"/orgs/{found.name}/publishing")
+    return pages.redirect(
+        f"/orgs/{found.name}/publishing", message=pending_approvals.confirmation(rules)
+    )
 
 
 @routes.post("/orgs/{name}/publishing/retention", allow=CONFIRMED)

@@ -19,6 +19,7 @@ from hexhub.sites.web import (
     package_advisories,
     package_dependants,
     pages,
+    pending_approvals,
     readmes,
     visibility,
 )
@@ -107,6 +108,7 @@ async def shown(
     with call.hub.store.view() as view:
         values = _frame(view, call, found, release)
     values["dependants"] = await package_dependants.count(call, repository, name)
+    values["pending"] = await pending_approvals.visible(call, repository, name)
     values |= {"tab": tab, "by_version": version is not None, "folder": folder}
     values |= {"wrong": wrong, "errors": errors or {}}
     values |= await TABS[tab](call, found, release, values)

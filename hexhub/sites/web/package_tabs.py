@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from urllib.parse import urlsplit
 
 from hexhub.domain import (
+    approvals,
     audit,
     downloads,
     owners,
@@ -159,6 +160,7 @@ async def _manage(call: Call, found: visibility.Shown, release: Release, values:
             "owners": _owners(view, package),
             "publishers": publishers.of_package(view, package.repository, package.name),
             "issuers": publisher_form.offered(view),
+            "approvers": approvals.approvers(view, package.repository, package.name),
             "reasons": REASONS,
             "marked": list(secret_scans.marked(view, package.repository, package.name)),
             "full_owner": permissions.is_owner(

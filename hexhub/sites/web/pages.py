@@ -26,7 +26,7 @@ from hexhub.http.call import Call
 from hexhub.http.link_previews import makes_previews
 from hexhub.http.routes import Access, Handler
 from hexhub.hub import Branding, Hub
-from hexhub.sites.web import browser_sessions, typed
+from hexhub.sites.web import browser_sessions, flash, typed
 
 ANYONE = browser_sessions.ANYONE
 READER = Access("who may read here")
@@ -79,7 +79,15 @@ _CALL: ContextVar[Call | None] = ContextVar("call", default=None)
 @cache
 def templates() -> Environment:
     """The templates of this folder, with what all of them may use."""
-    from hexhub.sites.web import assets, form_errors, formatting, history, setup_lines, visibility
+    from hexhub.sites.web import (
+        assets,
+        audit_values,
+        form_errors,
+        formatting,
+        history,
+        setup_lines,
+        visibility,
+    )
 
     made = Environment(
         loader=PackageLoader("hexhub.sites.web"),
@@ -89,7 +97,7 @@ def templates() -> Environment:
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    for each in (formatting, visibility, form_errors, history):
+    for each in (formatting, visibility, form_errors, history, audit_values):
         made.filters.update(each.FILTERS)
     made.globals.update(asset=assets.address, snippet=setup_lines.snippet, version=__version__)
     return made
@@ -138,6 +146,7 @@ def _context(nonce: str, values: Mapping[str, object]) -> dict[str, object]:
         "csrf": browser_sessions.form_token(call) if call else "",
         "hub": call.hub if call else None,
         "notice": _notice(call) if call else None,
+        "flash": flash.read(call),
         "now": call.now if call else None,
         "query": str(call.query.get("search", "")) if call else "",
         "cookies": call.request.cookies if call else {},
@@ -157,6 +166,8 @@ def _answer(text: str, nonce: str, status: int, forms_to: str = "") -> Response:
         status=status, body=body, headers=headers | {"Content-Type": "text/html; charset=utf-8"}
     )
     typed.forget(call, response, text)
+    if flash.read(call):
+        response.del_cookie(flash.COOKIE, path="/")
     return response
 
 
@@ -205,9 +216,12 @@ def error(status: int, message: str | None = None) -> Response:
     )
 
 
-def redirect(address: str, *, status: int = 303) -> Response:
-    """Redirect; after a form, with a GET."""
-    return Response(status=status, headers={"Location": address, "Cache-Control": "no-store"})
+def redirect(address: str, *, status: int = 303, message: str | None = None) -> Response:
+    """Redirect; after a form, with a GET. `message` replaces the form's default confirmation."""
+    response = Response(status=status, headers={"Location": address, "Cache-Control": "no-store"})
+    if message is not None and (call := _CALL.get()) is not None:
+        flash.attach(call, response, message)
+    return response
 
 
 def _must_sign_in(call: Call) -> bool:

@@ -66,7 +66,7 @@ async def upload(call: Call) -> StreamResponse:
     name = _organization(call, "write")
     if text(call, "act") == "revoke":
         await _revoke(call)
-        return pages.redirect(f"/orgs/{name}/projects?done=revoke")
+        return pages.redirect(f"/orgs/{name}/projects", message=CONFIRMATIONS["revoke"])
     data = call.body.get("lock")
     try:
         project, ref = (
@@ -80,11 +80,11 @@ async def upload(call: Call) -> StreamResponse:
         return await _index(call, [name], name, error.errors)
     except (BadRequest, TooLarge) as error:
         return await _index(call, [name], name, {"lock": str(error)})
-    return pages.redirect(f"{project_values.page(lock)}&done=upload")
+    return pages.redirect(project_values.page(lock), message=CONFIRMATIONS["upload"])
 
 
 def _form_values(call: Call, name: str, project: str | None = None) -> dict[str, Any]:
-    """The caller's permissions, the acceptances to list, and the confirmation of a change."""
+    """The caller's permissions and the acceptances to list."""
     with call.hub.store.view() as view:
         rows = (
             accepted_advisories.of_project(view, name, project)
@@ -95,7 +95,6 @@ def _form_values(call: Call, name: str, project: str | None = None) -> dict[str,
             "writes": permissions.has_role(view, call.actor, name, "write"),
             "administers": permissions.has_role(view, call.actor, name, "admin"),
             "acceptances": [lock_reports.acceptance_json(row, call.now) for row in rows],
-            "confirmation": CONFIRMATIONS.get(call.query.get("done", "")),
         }
 
 
@@ -197,7 +196,7 @@ async def change(call: Call) -> StreamResponse:
     lock, store = _lock(call), call.hub.store
     if act == "remove":
         await store.transact(projects.remove, call.origin, name, lock.project, None, call.now)
-        return pages.redirect(f"/orgs/{name}/projects")
+        return pages.redirect(f"/orgs/{name}/projects", message="Project removed.")
     if act == "revoke":
         await _revoke(call)
     elif act == "accept":
@@ -212,7 +211,7 @@ async def change(call: Call) -> StreamResponse:
             return await _project_page(call, lock, error.errors)
     else:
         raise NotFound
-    return pages.redirect(f"{project_values.page(lock)}&done={act}")
+    return pages.redirect(project_values.page(lock), message=CONFIRMATIONS[act])
 
 
 async def _revoke(call: Call) -> None:

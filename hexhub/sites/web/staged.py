@@ -12,7 +12,7 @@ from hexhub.formats.version import Version
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Package, Release, StagedRelease
-from hexhub.sites.web import diff, form_errors, pages, visibility
+from hexhub.sites.web import diff, form_errors, pages, pending_approvals, visibility
 from hexhub.sites.web.account import CONFIRMED, PERSON, forms, text
 from hexhub.unpacked import Pack
 
@@ -27,12 +27,7 @@ PATH = "/staged/{repository}/{name}/{version}"
 @routes.get("/staged", allow=PERSON)
 async def index(call: Call) -> StreamResponse:
     """What waits, of the packages that the reader may publish."""
-    with call.hub.store.view() as view:
-        rows = [
-            (row, staging.path_of(row), staging.why_not(view, call.actor, row) is None)
-            for row in staging.waiting(view, call.actor)
-        ]
-    return pages.page("staged_list.html", rows=rows)
+    return await pages.long_page("staged_list.html", rows=await pending_approvals.visible(call))
 
 
 @routes.get(PATH, allow=PERSON)
@@ -51,7 +46,7 @@ async def decide(call: Call) -> StreamResponse:
         if text(call, "act") == "reject":
             reason = text(call, "reason")
             await store.transact(staging.reject, call.origin, *where, reason, call.now)
-            return pages.redirect("/staged")
+            return pages.redirect("/staged", message="Release rejected.")
         reviewed = staging.Reviewed(text(call, "checksum"), text(call, "docs_checksum"))
         settings = call.hub.admission_settings
         done = await store.revoke(
@@ -61,8 +56,8 @@ async def decide(call: Call) -> StreamResponse:
         wrong = " ".join(form_errors.sentences(error.errors).values())
         return await _page(call, wrong=wrong, status=422)
     if isinstance(done, StagedRelease):
-        return pages.redirect(staging.path_of(done))
-    return pages.redirect(visibility.release_path(*where))
+        return pages.redirect(staging.path_of(done), message="Approval recorded.")
+    return pages.redirect(visibility.release_path(*where), message="Approved and published.")
 
 
 def _find(call: Call) -> StagedRelease:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from urllib.parse import urlsplit
 
 from aiohttp.web import Response, StreamResponse
 
+from hexhub import outbound
 from hexhub.domain import hooks
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
@@ -68,6 +70,7 @@ async def add(call: Call, organization: str, page: Page) -> StreamResponse:
     """Make a hook; the only page that shows its secret."""
     events = [kind for kind, _ in GROUPS + OF_THE_HUB if f"event:{kind}" in call.body]
     try:
+        _check_destination(call, organization, text(call, "url"))
         row, secret = await shared.add(
             call,
             call.origin,
@@ -80,6 +83,25 @@ async def add(call: Call, organization: str, page: Page) -> StreamResponse:
         errors = form_errors.sentences(error.errors)
         return overview(call, organization, page, errors=errors, status=422)
     return overview(call, organization, page, made={"hook": row, "secret": secret})
+
+
+def _check_destination(call: Call, organization: str, url: str) -> None:
+    """Raise Invalid for a URL to which every delivery would be refused.
+
+    Host names are not resolved here. The sender checks their IP addresses on each connection.
+    """
+    if problem := hooks.url_problem(url):
+        raise Invalid({"url": problem})
+    host = urlsplit(url).hostname or ""
+    if host in call.hub.webhook_hosts:
+        return
+    advice = f"Ask the operator to add {host} to HEXHUB_HOOK_HOSTS."
+    if call.hub.offline:
+        raise Invalid({"url": f"This hub is offline. {advice}"})
+    is_localhost = host.rstrip(".").rpartition(".")[2] == "localhost"
+    is_private = outbound.is_ip_literal(host) and not outbound.is_public(host)
+    if organization and (is_localhost or is_private):
+        raise Invalid({"url": f"Organization webhooks cannot reach private hosts. {advice}"})
 
 
 def detail(
@@ -116,7 +138,7 @@ async def act(call: Call, organization: str, page: Page) -> StreamResponse:
             return detail(call, organization, page, made={"hook": row, "secret": secret})
         if wanted == "remove":
             await store.transact(hooks.remove, by, organization, id, call.now)
-            return pages.redirect(hooks.page_of(organization))
+            return pages.redirect(hooks.page_of(organization), message="Webhook removed.")
         if wanted == "test":
             await store.transact(hooks.test, by, organization, id, call.now)
         elif wanted == "again":
@@ -127,7 +149,8 @@ async def act(call: Call, organization: str, page: Page) -> StreamResponse:
             await store.transact(hooks.change, by, organization, id, call.now, active=on)
     except Invalid as error:
         return detail(call, organization, page, wrong=_words(error), status=422)
-    return pages.redirect(f"{hooks.page_of(organization)}/{id}")
+    message = "Delivery queued." if wanted in ("test", "again") else None
+    return pages.redirect(f"{hooks.page_of(organization)}/{id}", message=message)
 
 
 def _words(error: Invalid) -> str:

@@ -124,6 +124,8 @@ async def change_user(call: Call) -> StreamResponse:
                     "address": await account_mails.password_link(call, call.origin, name),
                 },
             )
+        case _:
+            raise NotFound
     return pages.redirect("/admin/users")
 
 

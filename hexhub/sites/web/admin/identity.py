@@ -19,7 +19,7 @@ from hexhub.http.routes import Routes
 from hexhub.provider import ProviderSettings, Told
 from hexhub.schema import Organization, User
 from hexhub.sites.shared import sso_status
-from hexhub.sites.web import form_errors, pages
+from hexhub.sites.web import form_errors, lockouts, pages
 from hexhub.sites.web.account import text
 from hexhub.sites.web.admin import gate
 from hexhub.sites.web.formatting import counted
@@ -136,6 +136,7 @@ async def add(call: Call) -> StreamResponse:
 async def remove(call: Call) -> StreamResponse:
     """End what a group gives, for each person at once."""
     store, given = call.hub.store, group_roles.parse(text(call, "right"))
+    lockouts.check_group_removal(call, text(call, "group"), given[0])
     await store.transact(group_roles.remove, call.origin, text(call, "group"), given, call.now)
     await apply_to_all(store, call.now)
     return pages.redirect(ADDRESS)

@@ -85,12 +85,12 @@ async def live(call: Call) -> StreamResponse:
 async def stop(call: Call) -> StreamResponse:
     """Ask the node that runs the job to stop it."""
     await call.hub.store.transact(jobs.stop, call.origin, call.path["id"], call.now)
-    return pages.redirect(f"/admin/jobs/{call.path['id']}")
+    return pages.redirect(f"/admin/jobs/{call.path['id']}", message="Stop requested.")
 
 
 def to(id: str) -> StreamResponse:
     """Redirect to the page of a job."""
-    return pages.redirect(f"/admin/jobs/{id}")
+    return pages.redirect(f"/admin/jobs/{id}", message="")
 
 
 def shown(job: Job, now: datetime) -> dict[str, object]:

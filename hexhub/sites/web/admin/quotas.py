@@ -7,7 +7,7 @@ from contextlib import suppress
 from hexhub.domain import quotas
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
-from hexhub.sites.web import form_errors
+from hexhub.sites.web import form_errors, lockouts
 from hexhub.sites.web.account import text
 
 MEBIBYTE = 1 << 20
@@ -25,6 +25,7 @@ async def put(call: Call) -> dict[str, str]:
                 await store.transact(quotas.remove, call.origin, repository, call.now)
         else:
             most = None if size is None else size * MEBIBYTE
+            lockouts.check_quota(call, repository, most)
             await store.transact(quotas.put, call.origin, repository, most, packages, call.now)
     except Invalid as error:
         return form_errors.sentences(error.errors, bytes="mebibytes")

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections import Counter
-from itertools import islice
 
 from aiohttp.web import Response, StreamResponse
 
@@ -11,52 +10,22 @@ from hexhub.domain import mails, notices
 from hexhub.errors import Errors, Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import AuditRecord, Mail
-from hexhub.sites.web import pages
+from hexhub.schema import Mail
+from hexhub.sites.web import audit_log, pages
 from hexhub.sites.web.account import text
 from hexhub.sites.web.admin import gate
-from hexhub.sites.web.formatting import about
 
 routes = Routes(gate.administration)
 
-LOOKED_AT_MAX = 20_000
-"""The most records that a search of the audit log reads for one page."""
 MAILS_SHOWN = 1_000
 
 
 @routes.get("/audit", allow=gate.LOOKS)
-async def audit_log(call: Call) -> StreamResponse:
-    """The matching records, newest first, in pages."""
-    wanted, before = gate.wanted(call), str(call.query.get("before", ""))[:200]
-    after = tuple(before.split(" ")) if before.count(" ") == 2 else None
-    with call.hub.store.view() as view:
-        looked = islice(view.scan(AuditRecord, after=after, reverse=True), LOOKED_AT_MAX + 1)
-        found: list[AuditRecord] = []
-        last = None
-        for count, each in enumerate(looked):
-            if len(found) == gate.PER_PAGE or count == LOOKED_AT_MAX:
-                break
-            last = each
-            if not wanted or _matches(each, wanted):
-                found.append(each)
-        else:
-            last = None  # this was the oldest one
-    return gate.page(
-        "audit.html",
-        records=found,
-        wanted=wanted,
-        paging=before != "",
-        older=_key(last) if last else None,
-    )
-
-
-def _key(record: AuditRecord) -> str:
-    return f"{record.moment} {record.by} {record.n}"
-
-
-def _matches(record: AuditRecord, wanted: str) -> bool:
-    words = (record.action, record.by, record.ip, record.organization or "", about(record))
-    return any(wanted in word.lower() for word in words)
+async def show_audit_log(call: Call) -> StreamResponse:
+    """The matching records, newest first, as a page or a download."""
+    if "export" in call.query:
+        return await audit_log.export(call, None)
+    return gate.page("audit.html", results=await audit_log.search(call, None))
 
 
 @routes.get("/mails", allow=gate.LOOKS)

@@ -219,7 +219,3 @@ for (const live of document.querySelectorAll("[data-live]")) {
     }
   });
 }
-
-// On a narrow window the open tab may be one that has to be scrolled to.
-const tab = document.querySelector(".tabs [aria-current]");
-if (tab) tab.parentElement.scrollLeft = tab.offsetLeft - tab.parentElement.offsetLeft - 48;

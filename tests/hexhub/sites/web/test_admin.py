@@ -339,19 +339,19 @@ async def test_own_packages_of_every_repository_are_listed(hub: TestHub, root: B
 async def test_the_audit_log_is_searched_and_read_page_by_page(
     hub: TestHub, root: Browser, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hexhub.sites.web.admin.gate.PER_PAGE", 3)
+    monkeypatch.setattr("hexhub.domain.audit.PER_PAGE", 3)
     for number in range(7):
         await root.send("/admin/names", "/admin/names/reserve", pattern=f"paged{number}_*")
     address, seen = "/admin/audit?q=paged", []
     for _ in range(20):
         page = (await root.get(address)).text
         seen += re.findall(r"paged(\d)_", page)
-        older = re.search(r'rel="next" href="([^"]+)"', page)
+        older = re.search(r'href="([^"]+)" rel="next"', page)
         if older is None:
             break
         address = older[1].replace("&amp;", "&")
     assert seen == ["6", "5", "4", "3", "2", "1", "0"]
-    assert "Nothing found here" in (await root.get("/admin/audit?q=nothinglikeit")).text
+    assert "No matching records" in (await root.get("/admin/audit?q=nothinglikeit")).text
 
 
 async def test_a_mail_that_was_given_up_is_tried_again(hub: TestHub, root: Browser) -> None:

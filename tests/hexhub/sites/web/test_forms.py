@@ -83,5 +83,5 @@ async def test_the_only_administrator_of_an_organization_stays(
     assert (await mara.delete("/api/orgs/acme/members/mara")).status == 422
     await browser.send(members, "/orgs/acme/members/tomas", role="admin")
     left = await browser.submit(await browser.get(members), "/orgs/acme/members/mara", role="")
-    assert left.location == "/orgs?left=acme"
+    assert left.location == "/orgs"
     assert "You left acme." in (await browser.get(left.location)).text

@@ -91,7 +91,8 @@ async def test_a_ci_job_is_let_in_and_out_again(hub: TestHub, owner: Browser) ->
     assert "mara/pine" in (await owner.get(PAGE)).text
     assert (await owner.send(PAGE, f"{BASE}/trusted-only", only="yes")).status == 303
     assert "Let owners publish too" in (await owner.get(PAGE)).text
-    assert (await owner.send(PAGE, f"{BASE}/unpublisher")).status == 303
+    warning = await owner.send(PAGE, f"{BASE}/unpublisher")
+    assert (await owner.submit(warning, f"{BASE}/unpublisher")).status == 303
     assert "mara/pine" not in (await owner.get(PAGE)).text
     answer = await owner.send(PAGE, f"{BASE}/publisher", issuer="github", sources="")
     assert answer.status == 422

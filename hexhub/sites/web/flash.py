@@ -1,0 +1,94 @@
+"""Confirms a successful form submission on the page that it redirects to.
+
+The message travels in a short-lived cookie, so any node can display it. Its signature covers the
+session and the target path, so neither a link nor another tab can show a false confirmation.
+"""
+
+from __future__ import annotations
+
+import hmac
+from urllib.parse import quote, unquote
+
+from aiohttp.web import StreamResponse
+
+from hexhub.http.call import Call
+
+COOKIE = "hexhub-flash"
+MAX_AGE_S = 60
+DEFAULT = "Saved."
+
+INTERMEDIATE_STEPS = (
+    "/login",
+    "/oauth/",
+    "/dashboard/security/begin",
+    "/dashboard/security/confirm",
+)
+"""Prefixes of routes whose redirect continues a flow instead of completing a change."""
+
+MESSAGES = {
+    "/admin/keys/revoke": "API key revoked.",
+    "/admin/mails/again": "Email queued for delivery.",
+    "/admin/organizations": "Organization created.",
+    "/admin/rules/new": "Rule added.",
+    "/admin/rules/remove": "Rule removed.",
+    "/admin/kept/{name}/forget": "Removed from the cache.",
+    "/admin/packages/{repository}/{name}/remove": "Removed from the repository.",
+    "/dashboard/keys/revoke": "API key revoked.",
+    "/dashboard/keys/revoke-all": "API keys revoked.",
+    "/dashboard/keys/tokens/{token}/revoke": "Access token revoked.",
+    "/dashboard/password": "Your password is changed. Every other session has ended.",
+    "/dashboard/security/off": "Two-factor authentication is disabled.",
+    "/dashboard/sessions/revoke": "Other sessions revoked.",
+    "/dashboard/sessions/{session}/revoke": "Session revoked.",
+    "/manage/{repository}/{name}/disown": "Owner removed.",
+    "/manage/{repository}/{name}/publisher": "Trusted publisher added.",
+    "/manage/{repository}/{name}/restore": "Release restored.",
+    "/manage/{repository}/{name}/retire": "Release retired.",
+    "/manage/{repository}/{name}/unpublisher": "Trusted publisher removed.",
+    "/orgs": "Organization created.",
+    "/orgs/{name}/invitations": "Invitation withdrawn.",
+    "/orgs/{name}/keys/revoke": "API key revoked.",
+    "/orgs/{name}/members": "Member added.",
+    "/orgs/{name}/policies/delete": "Policy deleted.",
+    "/orgs/{name}/publishing/restore": "Release restored.",
+}
+"""Messages by route. A handler with several outcomes passes its own to `pages.redirect`."""
+
+
+def attach_default(call: Call, response: StreamResponse) -> None:
+    """Confirm a signed-in user's form, unless the handler chose a message."""
+    pattern = call.route.pattern
+    completed = response.status == 303 and not pattern.startswith(INTERMEDIATE_STEPS)
+    if completed and COOKIE not in response.cookies:
+        attach(call, response, MESSAGES.get(pattern, DEFAULT))
+
+
+def attach(call: Call, response: StreamResponse, message: str) -> None:
+    """Show `message` once on the target of a redirect. An empty message shows nothing."""
+    text = quote(message, safe="")
+    response.set_cookie(
+        COOKIE,
+        f"{text}:{_signature(call, response.headers['Location'], text)}",
+        max_age=MAX_AGE_S,
+        path="/",
+        httponly=True,
+        samesite="Lax",
+        secure=call.hub.url.startswith("https://"),
+    )
+
+
+def read(call: Call | None) -> str:
+    """The message for the requested page, or an empty string."""
+    if call is None or call.request.method != "GET":
+        return ""
+    cookie = call.request.cookies.get(COOKIE, "")
+    if not cookie or not cookie.isascii():
+        return ""
+    text, _, signature = cookie.partition(":")
+    valid = hmac.compare_digest(signature, _signature(call, call.request.raw_path, text))
+    return unquote(text) if valid else ""
+
+
+def _signature(call: Call, url: str, text: str) -> str:
+    path = unquote(url.partition("?")[0])
+    return call.hub.secret_hash(f"flash {call.visitor} {text} {path!a}")
