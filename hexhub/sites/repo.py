@@ -7,6 +7,7 @@ Never a 401, which would start an interactive login that hangs CI: what may not 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from urllib.parse import quote
 
 from aiohttp.web import Response, StreamResponse
 
@@ -14,6 +15,7 @@ from cluster import ClusterError
 from hexhub.domain import permissions
 from hexhub.domain.actors import Actor
 from hexhub.errors import HubError, NotFound, Unauthenticated
+from hexhub.formats import resource_path
 from hexhub.http import auth, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Route, Routes
@@ -26,14 +28,38 @@ READER = Access("who may fetch from the repository")
 ANYONE = Access("anyone")
 POLICY_READER = Access("who may read the policy")
 
+PRINTED_DOCS_ROUTES = ("/docs/{file}", "/repos/{repository}/docs/{file}")
+"""The archive URLs that mix prints after publishing documentation."""
+JAVA_DEFAULT_ACCEPT = "text/html, image/gif, image/jpeg"
+
 
 async def _repo(call: Call, handler: Handler) -> StreamResponse:
+    if call.route.pattern in PRINTED_DOCS_ROUTES and (url := _docs_url_for_browser(call)):
+        return Response(status=302, headers={"Location": url, "Cache-Control": "no-store"})
     try:
         if call.route.allow is READER:
             await _require_fetch(call)
         return await handler(call)
     except (HubError, ClusterError) as error:
         return responses.error_text(call, error)
+
+
+def _docs_url_for_browser(call: Call) -> str | None:
+    """Return the URL of the hosted documentation if a browser requests its archive.
+
+    Nothing is looked up, so the redirect does not reveal whether the package exists. Browsers are
+    recognized by `Accept`, because they omit `Sec-Fetch-Mode` over plain HTTP.
+    """
+    headers = call.request.headers
+    accept = headers.get("Accept", "")
+    if not accept.startswith("text/html") or accept.startswith(JAVA_DEFAULT_ACCEPT):
+        return None
+    archive = resource_path.parse(f"docs/{call.path['file']}")
+    if archive is None or "Authorization" in headers:
+        return None
+    repository = archives.repository(call)
+    prefix = "" if repository == PUBLIC else f"/repos/{quote(repository, safe='')}"
+    return f"{call.hub.url}{prefix}/docs/{archive.name}/{archive.version}/"
 
 
 async def _require_fetch(call: Call) -> None:

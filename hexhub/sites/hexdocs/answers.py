@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 import gzip
 import hashlib
 import re
-from dataclasses import dataclass
+from functools import partial
 from pathlib import PurePosixPath
 
 from aiohttp.web import Response, StreamResponse
@@ -56,9 +55,7 @@ SANDBOX = (
     "sandbox allow-scripts allow-forms allow-popups allow-popups-to-escape-sandbox "
     "allow-downloads allow-modals; form-action {forms}"
 )
-ON_LOOP_MAX = 128 * 1024
-"""Larger files are read, and larger pages compressed, on a thread."""
-
+LINK_SYNTAX = {TYPES["html"]: package_links.HTML, TYPES["md"]: package_links.MARKDOWN}
 DOCTYPE = b"<!doctype html>"
 
 
@@ -99,10 +96,14 @@ async def file(
     suffix = PurePosixPath(entry.path).suffix.lower().lstrip(".")
     content_type = TYPES.get(suffix, OCTETS)
     is_page = content_type.startswith("text/html")
-    changes = _changes(call, place) if is_page else None
-    etag = entry.etag
-    if changes is not None:
-        etag = f'{entry.etag[:-1]}-{changes.mark}"'
+    script = _storage_shim(call, place) if is_page else b""
+    etag, rewritten = entry.etag, None
+    if (syntax := LINK_SYNTAX.get(content_type)) is not None:
+        page = await package_links.offload(call, entry.size, partial(pack.read, entry))
+        page, targets = await package_links.rewrite(call, release, page, syntax)
+        if script or targets:
+            digest = hashlib.sha256(script + targets.encode()).hexdigest()[:8]
+            etag, rewritten = f'{entry.etag[:-1]}-{digest}"', page
     headers = walls(call, place) | {
         "Content-Type": content_type,
         "ETag": etag,
@@ -112,35 +113,17 @@ async def file(
         newest = Place(place.repository, place.name, None)
         canonical = urls.address(call, newest, None, entry.path).partition("?")[0]
         headers["Link"] = f'<{canonical.removesuffix("index.html")}>; rel="canonical"'
-    if changes is not None and changes.before and "Cookie" not in headers["Vary"]:
+    if script and "Cookie" not in headers["Vary"]:
         headers["Vary"] += ", Cookie"
     if is_fresh(call.request, etag):
         return Response(status=304, headers=headers)
     takes_gzip = "gzip" in call.request.headers.get("Accept-Encoding", "")
-    if entry.size <= ON_LOOP_MAX:
-        body, gzipped = _body(pack, entry, changes, takes_gzip)
-    else:
-        loop = asyncio.get_running_loop()
-        body, gzipped = await loop.run_in_executor(
-            call.hub.unpacking, _body, pack, entry, changes, takes_gzip
-        )
+    body, gzipped = await package_links.offload(
+        call, entry.size, partial(_body, pack, entry, rewritten, script, takes_gzip)
+    )
     if gzipped:
         headers["Content-Encoding"] = "gzip"
     return Response(body=body, headers=headers)
-
-
-@dataclass(frozen=True, slots=True)
-class _Changes:
-    """What is different in a page when it is sent: a script before it, and links to its package."""
-
-    before: bytes
-    name: str
-    address: str
-
-    @property
-    def mark(self) -> str:
-        """Tells apart what the same page becomes."""
-        return hashlib.sha256(self.before + self.address.encode()).hexdigest()[:8]
 
 
 def made(call: Call, place: Place, text: str) -> Response:
@@ -152,29 +135,24 @@ def made(call: Call, place: Place, text: str) -> Response:
     return Response(body=text.encode(), headers=headers)
 
 
-def _changes(call: Call, place: Place) -> _Changes:
-    """A sandboxed page gets a replacement for the browser's storage."""
-    before = b""
-    if urls.is_hub(call):
-        base = urls.base(call, place.repository, place.name)
-        before = storage_shim.script(base, theme(call.request.headers.get("Cookie", "")))
-    return _Changes(before, place.name, package_links.package(call, place))
+def _storage_shim(call: Call, place: Place) -> bytes:
+    """Return the script that replaces the browser's storage in a sandboxed page."""
+    if not urls.is_hub(call):
+        return b""
+    base = urls.base(call, place.repository, place.name)
+    return storage_shim.script(base, theme(call.request.headers.get("Cookie", "")))
 
 
 def _body(
-    pack: Pack, entry: PackedFile, changes: _Changes | None, takes_gzip: bool
+    pack: Pack, entry: PackedFile, page: bytes | None, script: bytes, takes_gzip: bool
 ) -> tuple[bytes, bool]:
-    """The bytes to send, and whether they are compressed."""
-    as_stored = entry.gzipped and takes_gzip
-    if changes is None:
+    """Return the bytes to send, and whether they are compressed. `page` replaces the stored file."""
+    if page is None:
+        as_stored = entry.gzipped and takes_gzip
         return (pack.stored(entry), True) if as_stored else (pack.read(entry), False)
-    read = pack.read(entry)
-    page = package_links.led_here(read, changes.name, changes.address)
-    if page is read and not changes.before:
-        return (pack.stored(entry), True) if as_stored else (page, False)
-    if changes.before:
+    if script:
         has_type = page.lstrip()[:9].lower() == b"<!doctype"
-        page = (DOCTYPE if has_type else b"") + changes.before + page
+        page = (DOCTYPE if has_type else b"") + script + page
     return (gzip.compress(page, 2, mtime=0), True) if takes_gzip else (page, False)
 
 

@@ -16,7 +16,15 @@ from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.hexdocs import access_tokens, answers, generated, missing, upstream, urls
+from hexhub.sites.hexdocs import (
+    access_tokens,
+    answers,
+    generated,
+    missing,
+    package_links,
+    upstream,
+    urls,
+)
 from hexhub.sites.hexdocs.access_tokens import Place, Recognise
 from hexhub.sites.repo_mirror import BRIEFLY_S
 from hexhub.sites.shared import docs_markdown
@@ -161,7 +169,7 @@ async def _file(
         return answers.redirect(f"{raw}/")
     if entry is None and path.endswith(".md") and f"{path[:-3]}.html" in pack.entries:
         text = await docs_markdown.of(call, pack, release, path[:-3])
-        return answers.made(call, place, text)
+        return answers.made(call, place, await package_links.rewrite_markdown(call, release, text))
     if entry is None:
         raise NotFound(f"{place.name} {release.version} has no page {path[:200]}.")
     return await answers.file(call, place, pack, entry, release)

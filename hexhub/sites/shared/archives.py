@@ -118,7 +118,7 @@ async def docs_archive(call: Call, file: str) -> StreamResponse:
         call.hub.storage,
         call.hub.small_blobs,
         release.docs_checksum,
-        {"Content-Type": OCTETS, "Cache-Control": f"{scope(call)}, {REVALIDATE}"},
+        {"Content-Type": OCTETS, "Cache-Control": f"{scope(call)}, {REVALIDATE}", "Vary": "Accept"},
     )
 
 

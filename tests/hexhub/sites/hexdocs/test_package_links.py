@@ -1,4 +1,4 @@
-"""Documentation leads to its package on this hub, not to hex.pm."""
+"""Links to packages on this hub stay on this hub."""
 
 from __future__ import annotations
 
@@ -7,13 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.sites.hexdocs.package_links import led_here
+from hexhub.sites.hexdocs.package_links import TRACKED_NAMES_MAX
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
-from tests.support.packages import docs_archive, tarball
+from tests.support.packages import Requirement, docs_archive, tarball
 
-HERE = "https://hub.example/packages/acme/ledger"
 FOOTER = (
     '<a href="https://hex.pm/packages/ledger/1.0.0" class="footer-hex-package">Hex Package</a>'
     '<a href="https://preview.hex.pm/preview/ledger/1.0.0">Hex Preview</a>'
@@ -22,35 +21,94 @@ FOOTER = (
 PAGE = f"<!DOCTYPE html><title>ledger</title><footer>{FOOTER}</footer>" + "<p>text" * 200
 
 
-@pytest.mark.parametrize(
-    ("link", "leads_to"),
-    [
-        ('href="https://hex.pm/packages/ledger"', f'href="{HERE}"'),
-        ("href='http://www.hex.pm/packages/ledger#x'", f"href='{HERE}#x'"),
-        ('href="https://hex.pm/packages/ledger/1.0.0"', f'href="{HERE}/1.0.0"'),
-        ('href="https://preview.hex.pm/preview/ledger/1.0.0"', f'href="{HERE}/1.0.0/files"'),
-        (
-            'href="https://preview.hex.pm/preview/ledger/1.0.0/show/lib/a.ex"',
-            f'href="{HERE}/1.0.0/files/lib/a.ex"',
-        ),
-    ],
+REWRITTEN = {
+    "https://hex.pm/packages/ledger": "/packages/acme/ledger",
+    "http://www.hex.pm/packages/ledger#x": "/packages/acme/ledger#x",
+    "https://hex.pm/packages/ledger/1.0.0": "/packages/acme/ledger/1.0.0",
+    "https://hex.pm/packages/acme/my_core": "/packages/acme/my_core",
+    "https://preview.hex.pm/preview/ledger/1.0.0": "/packages/acme/ledger/1.0.0/files",
+    "https://preview.hex.pm/preview/ledger/1.0.0/show/lib/a.ex": "/packages/acme/ledger/1.0.0/files/lib/a.ex",
+    "https://hexdocs.pm/ledger": "/repos/acme/docs/ledger/",
+    "https://hexdocs.pm/my_core/1.0.0/A.html#t:t/0": "/repos/acme/docs/my_core/1.0.0/A.html#t:t/0",
+    "https://my-core.hexdocs.pm/1.0.0/Ä.html": "/repos/acme/docs/my_core/1.0.0/Ä.html",
+    "https://my-core.hexdocs.pm": "/repos/acme/docs/my_core/",
+    "https://acme.hexdocs.pm/my_core/A.html": "/repos/acme/docs/my_core/A.html",
+    "https://hexdocs.pm/other_app/A.html": "/repos/acme/docs/renamed/A.html",
+    "https://hexdocs.pm/forked/A.html": "/docs/forked/A.html",
+}
+UNCHANGED = (
+    '<a href="https://hex.pm/packages/ledger_more">'
+    '<a href="https://hex.pm/packages/other/1.0.0">'
+    '<a href="https://elixir.hexdocs.pm/Enum.html">'
+    '<a href="https://hex.pm.example/packages/ledger">'
+    '<a href="https://ledger.hexdocs.pm.example/">'
+    f'<a href="https://hexdocs.pm/{"a" * 255}">'
+    "<code>curl https://hex.pm/packages/ledger</code>"
 )
-def test_links_to_the_package_lead_here(link: str, leads_to: str) -> None:
-    assert led_here(f"<a {link}>".encode(), "ledger", HERE) == f"<a {leads_to}>".encode()
+
+
+async def _release(user, repository, name, page=None, **metadata):
+    package = tarball(name, "1.0.0", {"a": b"a"}, **metadata)
+    assert (await user.publish(package, repository=repository)).status == 201
+    if page is not None:
+        docs = docs_archive({"index.html": page.encode(), "page.md": page.encode()})
+        path = f"/api/repos/{repository}/packages/{name}/releases/1.0.0/docs"
+        assert (await user.post(path, data=docs)).status == 201
 
 
 @pytest.mark.parametrize(
-    "text",
-    [
-        '<a href="https://hex.pm/packages/ledger_more">',
-        '<a href="https://hex.pm/packages/other/1.0.0">',
-        '<a href="https://hexdocs.pm/ledger">',
-        '<a href="https://hex.pm.example/packages/ledger">',
-        "<code>curl https://hex.pm/packages/ledger</code>",
-    ],
+    ("file", "syntax"),
+    [("index.html", '<a href="{}">'), ("index.html", "<a href='{}'>"), ("page.md", "[a]({})")],
 )
-def test_everything_else_stays(text: str) -> None:
-    assert led_here(text.encode(), "ledger", HERE) == text.encode()
+async def test_link_forms(hub, mara, file, syntax):
+    await hub.organization("acme", mara)
+    for name in ("my_core", "renamed", "forked"):
+        await _release(mara, "hexpm", name)
+        await _release(mara, "acme", name)
+    requirements = {
+        "renamed": Requirement("1.0.0", app="other_app", repository="acme"),
+        "forked": Requirement("1.0.0", repository="hexpm"),
+    }
+    page = "\n".join(["", *map(syntax.format, REWRITTEN), UNCHANGED])
+    await _release(mara, "acme", "ledger", page, requirements=requirements)
+    reader = await hub.key("mara", "repositories")
+    served = (await reader.get(f"/repos/acme/docs/ledger/{file}")).body.decode().splitlines()
+    expected = [*(syntax.format(hub.hub.url + path) for path in REWRITTEN.values()), UNCHANGED]
+    assert served[-len(expected) :] == expected
+
+
+@pytest.mark.parametrize("other_links", [0, TRACKED_NAMES_MAX])
+@pytest.mark.parametrize(
+    ("source", "target"), [("hexpm", "hexpm"), ("acme", "acme"), ("acme", "hexpm")]
+)
+async def test_cached_page_follows_the_linked_package(hub, mara, source, target, other_links):
+    await hub.organization("acme", mara)
+    names = ["core", *(f"other{number}" for number in range(other_links))]
+    await _release(
+        mara, source, "ledger", "".join(f'<a href="https://hexdocs.pm/{name}/">' for name in names)
+    )
+    reader, path = await hub.key("mara", "repositories"), f"/repos/{source}/docs/ledger/"
+    before = await reader.get(path)
+    etag = before.headers["ETag"]
+    assert (await reader.get(path, If_None_Match=etag)).status == 304
+    await _release(mara, target, "core")
+    assert b"/docs/core/" in (await reader.get(path)).body
+    assert (await reader.get(path, If_None_Match=etag)).status == 200
+    assert (await mara.delete(f"/api/repos/{target}/packages/core/releases/1.0.0")).status == 204
+    assert (await reader.get(path)).body == before.body
+
+
+@pytest.mark.parametrize("source", ["hexpm", "other"])
+async def test_links_do_not_reveal_another_organizations_packages(hub, mara, source):
+    for name in ("acme", "other"):
+        await hub.organization(name, mara)
+    page = '<a href="https://hexdocs.pm/core/"><a href="https://acme.hexdocs.pm/core/">'
+    await _release(mara, source, "ledger", page)
+    reader, path = await hub.key("mara", "repositories"), f"/repos/{source}/docs/ledger/"
+    before = await reader.get(path)
+    await _release(mara, "acme", "core")
+    after = await reader.get(f"{path}index.html")
+    assert (after.body, after.headers["ETag"]) == (before.body, before.headers["ETag"])
 
 
 async def _publish(person: Person, repository: str | None = None) -> None:
