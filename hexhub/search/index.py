@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import sqlite3
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -14,6 +15,16 @@ BATCH = 500
 MATCH_WORDS_MAX = 8
 TIME_STEPS_MAX = 400
 """Progress reports (one for ten thousand steps of SQLite) after which a search is given up."""
+
+STOP_WORD = re.compile(
+    "a|an|and|are|can|do|does|for|from|how|i|in|is|it|my|of|on|should|the|to|we|what|when|where"
+    "|which|why|with|you",
+    re.IGNORECASE,
+)
+SENTENCE_WORDS_MIN = 3
+"""Shorter queries keep their stop words: `from`, `where` and `with` are also function names."""
+EXACT_NAME = "instr('.' || replace(title, ':', '.') || '/', ?) > 0 and instr(title, ' ') = 0"
+"""Whether the query is the entry's name. The tokenizer drops `!` and `?`, so BM25 cannot rank this."""
 
 TABLES = """
 create table if not exists sources (
@@ -132,9 +143,23 @@ class Index:
         self, text: str, repositories: Sequence[str], package: str | None, limit: int, offset: int
     ) -> list[Hit]:
         """The best matches in the documentation of these repositories."""
-        match = _match(text)
-        if not match or not repositories:
-            return []
+        name = f".{text.strip().replace(':', '.')}/".encode(errors="replace").decode()
+        for match in _expressions(text) if repositories else ():
+            hits = self._query(match, name, repositories, package, limit, offset)
+            # A page past the last result must not fall back to a broader expression.
+            if hits or (offset and self._query(match, name, repositories, package, 1, 0)):
+                return hits
+        return []
+
+    def _query(
+        self,
+        match: str,
+        name: str,
+        repositories: Sequence[str],
+        package: str | None,
+        limit: int,
+        offset: int,
+    ) -> list[Hit]:
         marks = ", ".join("?" * len(repositories))
         only = "and package = ?" if package else ""
         steps = 0
@@ -151,8 +176,8 @@ class Index:
                 "snippet(items, 1, char(1), char(2), '…', 24) from items "
                 "join sources on sources.id = items.source "
                 f"where items match ? and repository in ({marks}) {only} "
-                "order by bm25(items, 12.0, 1.0) limit ? offset ?",
-                (match, *repositories, *([package] if package else []), limit, offset),
+                f"order by ({EXACT_NAME}) desc, bm25(items, 12.0, 1.0) limit ? offset ?",
+                (match, *repositories, *([package] if package else []), name, limit, offset),
             ).fetchall()
         except sqlite3.OperationalError:
             return []
@@ -167,11 +192,19 @@ class Index:
         self._connection.close()
 
 
-def _match(text: str) -> str:
-    """The words of a search as an FTS5 expression; the last one may be unfinished."""
-    clean = "".join(char if char.isalnum() or char == "_" else " " for char in text)
-    words = clean.split()[:MATCH_WORDS_MAX]
-    return " ".join(f'"{word}"' for word in words) + "*" if words else ""
+def _expressions(text: str) -> list[str]:
+    """Return the FTS5 expressions to try in order.
+
+    All words must match, the last one as a prefix. A sentence matches by all of its keywords, or
+    failing that by any of them.
+    """
+    terms = text.split()
+    keywords = [term for term in terms if not STOP_WORD.fullmatch(term)]
+    is_sentence = len(terms) >= SENTENCE_WORDS_MIN and 0 < len(keywords) < len(terms)
+    words = re.findall(r"\w+", " ".join(keywords) if is_sentence else text)[:MATCH_WORDS_MAX]
+    quoted = [f'"{word}"' for word in words]
+    operators = (" ", " OR ") if is_sentence else (" ",)
+    return [operator.join(quoted) + "*" for operator in operators] if words else []
 
 
 def _pieces(snippet: str) -> tuple[str, ...]:
