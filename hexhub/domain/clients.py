@@ -43,6 +43,21 @@ SEEDED: Mapping[str, OauthClient] = {
 }
 """The ids are compiled into the clients. A row of the same id wins."""
 
+LOCAL_MCP = OauthClient(
+    client_id="5d0c7f0e-3b6a-4c59-9a41-8e2f6b1d7c34",
+    name="Local MCP client",
+    grants=(CODE, REFRESH),
+    scopes=(scopes.ASSISTANT,),
+)
+"""Shared by all dynamically registered clients. Its codes are sent only to loopback URIs."""
+MCP_OAUTH_PATH = "/mcp/oauth"
+"""The MCP endpoint that rejects anonymous requests. Clients start OAuth only after a 401."""
+
+# Not `urlsplit`: it disagrees with browsers about the host in `http://a.example\@localhost`.
+_LOOPBACK = re.compile(
+    r"(https?://(?:localhost|127\.0\.0\.1|\[::1\]))(?::[0-9]{1,5})?([/?][^#]{0,2000})?"
+)
+
 
 def by_address(address: str, name: str = "", redirect_uris: Iterable[str] = ()) -> OauthClient:
     """A client that is known by the document at its address (client ID metadata documents)."""
@@ -62,6 +77,8 @@ def known(view: View, client_id: object) -> OauthClient | None:
     if not isinstance(client_id, str) or not UUID.fullmatch(client_id.lower()):
         return None
     client_id = client_id.lower()
+    if client_id == LOCAL_MCP.client_id:
+        return LOCAL_MCP
     return view.get(OauthClient, client_id) or SEEDED.get(client_id)
 
 
@@ -114,7 +131,18 @@ def has_redirect(client: OauthClient, uri: object) -> bool:
     """
     if not isinstance(uri, str) or not uri.isascii() or not uri.isprintable() or " " in uri:
         return False
-    return any(_matches(own, uri) if "*" in own else uri == own for own in client.redirect_uris)
+    if client.client_id == LOCAL_MCP.client_id:
+        return _LOOPBACK.fullmatch(uri) is not None
+    return any(
+        _matches(own, uri) if "*" in own else same_redirect(own, uri)
+        for own in client.redirect_uris
+    )
+
+
+def same_redirect(registered: str, requested: str) -> bool:
+    """Compare redirect URIs, ignoring the port on loopback hosts (RFC 8252, section 7.3)."""
+    first, second = _LOOPBACK.fullmatch(registered), _LOOPBACK.fullmatch(requested)
+    return first.groups() == second.groups() if first and second else registered == requested
 
 
 def _matches(pattern: str, uri: str) -> bool:

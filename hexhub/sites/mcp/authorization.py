@@ -1,4 +1,4 @@
-"""How a client finds out where to sign in (RFC 9728, RFC 8414)."""
+"""OAuth discovery (RFC 9728, RFC 8414) and client registration (RFC 7591) for MCP clients."""
 
 from __future__ import annotations
 
@@ -12,6 +12,8 @@ from hexhub.hub import Hub
 
 RESOURCE = "/.well-known/oauth-protected-resource"
 SERVER = "/.well-known/oauth-authorization-server"
+REGISTRATION = "/oauth/register"
+REDIRECT_URIS_MAX = 20
 ANYONE = Access("anyone", verified=False)
 
 
@@ -22,19 +24,20 @@ async def _open(call: Call, handler: Handler) -> StreamResponse:
 routes = Routes(_open)
 
 
-def challenge(hub: Hub) -> str:
+def challenge(hub: Hub, path: str) -> str:
     """The header of a refusal, by which clients find the rest."""
-    return f'Bearer resource_metadata="{hub.url}{RESOURCE}/mcp", scope="{scopes.ASSISTANT}"'
+    return f'Bearer resource_metadata="{hub.url}{RESOURCE}{path}", scope="{scopes.ASSISTANT}"'
 
 
 @routes.get(RESOURCE, allow=ANYONE)
 @routes.get(f"{RESOURCE}/mcp", allow=ANYONE)
+@routes.get(RESOURCE + clients.MCP_OAUTH_PATH, allow=ANYONE)
 async def resource(call: Call) -> StreamResponse:
     """What `/mcp` asks for, and who gives it."""
     url = call.hub.url
     return _json(
         {
-            "resource": f"{url}/mcp",
+            "resource": url + (call.route.pattern.removeprefix(RESOURCE) or "/mcp"),
             "authorization_servers": [url],
             "scopes_supported": [scopes.ASSISTANT],
             "bearer_methods_supported": ["header"],
@@ -53,6 +56,7 @@ async def server(call: Call) -> StreamResponse:
             "authorization_endpoint": f"{url}/oauth/authorize",
             "token_endpoint": f"{url}/api/oauth/token",
             "device_authorization_endpoint": f"{url}/api/oauth/device_authorization",
+            "registration_endpoint": url + REGISTRATION,
             "revocation_endpoint": f"{url}/api/oauth/revoke",
             "scopes_supported": list(clients.SCOPES),
             "response_types_supported": ["code"],
@@ -64,10 +68,39 @@ async def server(call: Call) -> StreamResponse:
     )
 
 
-def _json(value: dict[str, object]) -> Response:
+@routes.post(REGISTRATION, allow=ANYONE)
+async def register(call: Call) -> StreamResponse:
+    """Return the built-in client for local applications.
+
+    Registration is anonymous, so it stores nothing and ignores the name that the caller claims.
+    """
+    client, requested = clients.LOCAL_MCP, call.body.get("redirect_uris")
+    uris = requested[:REDIRECT_URIS_MAX] if isinstance(requested, list) else []
+    accepted = [uri for uri in uris if clients.has_redirect(client, uri)]
+    if not accepted:
+        reason = (
+            "Dynamic registration requires a redirect URI on localhost, 127.0.0.1 or [::1]. "
+            "Use an API key, or ask an administrator to register this client."
+        )
+        return _json({"error": "invalid_redirect_uri", "error_description": reason}, 400)
+    return _json(
+        {
+            "client_id": client.client_id,
+            "client_name": client.name,
+            "redirect_uris": accepted,
+            "grant_types": client.grants,
+            "response_types": ["code"],
+            "token_endpoint_auth_method": "none",
+            "scope": scopes.ASSISTANT,
+        },
+        201,
+    )
+
+
+def _json(value: dict[str, object], status: int = 200) -> Response:
     headers = {
         "Content-Type": "application/json",
-        "Cache-Control": "public, max-age=3600",
+        "Cache-Control": "public, max-age=3600" if status == 200 else "no-store",
         "Access-Control-Allow-Origin": "*",
     }
-    return Response(body=msgspec.json.encode(value), headers=headers)
+    return Response(status=status, body=msgspec.json.encode(value), headers=headers)

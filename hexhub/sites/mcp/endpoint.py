@@ -11,7 +11,7 @@ from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
 from hexhub import __version__
-from hexhub.domain import permissions
+from hexhub.domain import clients, permissions
 from hexhub.errors import Forbidden, HubError, TooManyRequests, Unauthenticated
 from hexhub.formats import mcp
 from hexhub.formats.mcp import Refused
@@ -44,7 +44,7 @@ async def _mcp(call: Call, handler: Handler) -> StreamResponse:
         return await handler(call)
     except (HubError, ClusterError) as error:
         if isinstance(error, Unauthenticated):
-            error.challenge = authorization.challenge(call.hub)
+            error.challenge = authorization.challenge(call.hub, call.route.pattern)
         return responses.error_object(call, error, "json")
 
 
@@ -61,7 +61,7 @@ def _check_origin(call: Call) -> None:
 def _require_reader(call: Call) -> None:
     actor = call.actor
     if actor.anonymous:
-        if call.hub.anonymous_read == "false":
+        if call.hub.anonymous_read == "false" or call.route.pattern == clients.MCP_OAUTH_PATH:
             raise Unauthenticated(permissions.MISSING)
         return
     if not permissions.allows(actor, permissions.ASSISTANT):
@@ -77,6 +77,7 @@ def _count(call: Call) -> None:
 
 
 @routes.post("/mcp", allow=WHO)
+@routes.post(clients.MCP_OAUTH_PATH, allow=WHO)
 async def receive(call: Call) -> StreamResponse:
     """Answer a message."""
     message = dict(call.body)
@@ -107,7 +108,9 @@ def _note_client(call: Call, name: str) -> None:
 
 
 @routes.get("/mcp", allow=WHO)
+@routes.get(clients.MCP_OAUTH_PATH, allow=WHO)
 @routes.delete("/mcp", allow=WHO)
+@routes.delete(clients.MCP_OAUTH_PATH, allow=WHO)
 async def no_stream(call: Call) -> StreamResponse:
     """There is no stream to listen to and no session to end; clients know this status for it."""
     return Response(status=405, headers={"Allow": "POST"})
@@ -123,14 +126,14 @@ async def answer(call: Call, message: dict[str, Any], *, stateless: bool) -> dic
             result = {
                 "supportedVersions": [*mcp.HANDSHAKE, *mcp.STATELESS],
                 "capabilities": capabilities,
-                "instructions": INSTRUCTIONS,
+                "instructions": _instructions(call),
             } | _fresh(3600)
         case "initialize" if not stateless:
             return {
                 "protocolVersion": mcp.agreed(params.get("protocolVersion")),
                 "capabilities": capabilities,
                 "serverInfo": INFO,
-                "instructions": INSTRUCTIONS,
+                "instructions": _instructions(call),
             }
         case "ping" if not stateless:
             return {}
@@ -143,6 +146,13 @@ async def answer(call: Call, message: dict[str, Any], *, stateless: bool) -> dic
     if stateless:
         result |= {"resultType": "complete", "_meta": {mcp.SERVER_KEY: INFO}}
     return result
+
+
+def _instructions(call: Call) -> str:
+    return (
+        f"{INSTRUCTIONS} Private packages are hidden unless the client sends an API key or signs "
+        f"in at {call.hub.url}{clients.MCP_OAUTH_PATH}."
+    )
 
 
 def _fresh(seconds: int) -> dict[str, Any]:

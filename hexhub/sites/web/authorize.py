@@ -57,8 +57,9 @@ async def _client(call: Call) -> tuple[OauthClient, str]:
 def _wanted(call: Call, client: OauthClient) -> tuple[str, ...]:
     """The requested scopes, once the request is complete. Raises _Wrong."""
     state, challenge = _parameter(call, "state"), _parameter(call, "code_challenge")
-    if not state or len(state) > STATE_LENGTH_MAX or not state.isprintable():
-        raise _Wrong("state is missing")
+    # `state` is optional: PKCE is required, and protects against CSRF (RFC 9700, section 2.1).
+    if len(state) > STATE_LENGTH_MAX or not state.isprintable():
+        raise _Wrong("state is too long or contains control characters")
     if _parameter(call, "code_challenge_method") != "S256":
         raise _Wrong("code_challenge_method must be S256")
     if not authorization_codes.CHALLENGE.fullmatch(challenge):
@@ -71,7 +72,8 @@ def _wanted(call: Call, client: OauthClient) -> tuple[str, ...]:
     if not wanted:
         raise _Wrong("scope is missing")
     resource = _parameter(call, "resource")
-    if resource and resource.rstrip("/") not in (call.hub.url, f"{call.hub.url}/mcp"):
+    resources = [call.hub.url + path for path in ("", "/mcp", clients.MCP_OAUTH_PATH)]
+    if resource and resource.rstrip("/") not in resources:
         raise _Wrong("resource is not of this hub")
     return wanted
 

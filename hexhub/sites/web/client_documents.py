@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
 
 import msgspec
 from aiohttp import ClientError
@@ -21,7 +20,6 @@ from hexhub.schema import OauthClient
 
 SIZE_MAX = 16 * 1024
 ASK_S = 5.0
-ON_THIS_MACHINE = ("localhost", "127.0.0.1", "::1")
 
 
 async def find(call: Call, address: str, redirect_uri: str) -> OauthClient:
@@ -32,7 +30,7 @@ async def find(call: Call, address: str, redirect_uri: str) -> OauthClient:
     uris = document.get("redirect_uris")
     listed = [each for each in uris if isinstance(each, str)] if isinstance(uris, list) else []
     if document.get("client_id") != address or not any(
-        _same(each, redirect_uri) for each in listed
+        clients.same_redirect(each, redirect_uri) for each in listed
     ):
         raise BadRequest("The document at the application's address is about something else")
     name = document.get("client_name")
@@ -62,15 +60,3 @@ async def _document(address: str, ca_file: Path | None = None) -> dict[str, Any]
     if not isinstance(value, dict):
         raise BadRequest("The application's address does not describe it")
     return value
-
-
-def _same(listed: str, asked: str) -> bool:
-    """On the person's own machine an application listens at any port (RFC 8252)."""
-    if listed == asked:
-        return True
-    try:
-        one, two = urlsplit(listed), urlsplit(asked)
-        local = one.hostname in ON_THIS_MACHINE and two.hostname == one.hostname
-    except ValueError:
-        return False
-    return local and (one.scheme, one.path, one.query) == (two.scheme, two.path, two.query)

@@ -439,6 +439,14 @@ DOCS = {
 OPERATION = {
     "GET /llms.txt": ask(everybody),
     "POST /mcp": ask(asks_tools, {"jsonrpc": "2.0", "id": 1, "method": "ping"}),
+    "POST /mcp/oauth": ask(
+        lambda caller: not caller.nobody and asks_tools(caller),
+        {"jsonrpc": "2.0", "id": 1, "method": "ping"},
+    ),
+    "GET /mcp/oauth": ask(no_one),
+    "DELETE /mcp/oauth": ask(no_one),
+    "POST /oauth/register": ask(everybody, {"redirect_uris": ["http://localhost/callback"]}),
+    "GET /.well-known/oauth-protected-resource/mcp/oauth": ask(everybody),
     "GET /mcp": ask(no_one),
     "DELETE /mcp": ask(no_one),
     "GET /.well-known/oauth-protected-resource": ask(everybody),

@@ -8,6 +8,7 @@ from urllib.parse import parse_qs, urlencode, urlsplit
 
 import pytest
 
+from hexhub.domain import clients
 from hexhub.sites.web import client_documents
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
@@ -98,3 +99,65 @@ async def test_another_resource_is_refused(hub: TestHub, browser: Browser) -> No
 async def test_an_address_of_this_network_is_never_asked(hub: TestHub) -> None:
     with pytest.raises(client_documents.BadRequest):
         await client_documents._document("https://127.0.0.1/client.json")
+
+
+async def test_discovery_registration_and_sign_in_without_state(hub, browser):
+    """The requests that the TypeScript SDK sends with its defaults."""
+    url, ping = hub.hub.url, {"jsonrpc": "2.0", "id": 1, "method": "ping"}
+    refused = await hub.nobody.post("/mcp/oauth", ping)
+    assert refused.status == 401
+    metadata = refused.headers["WWW-Authenticate"].split('"')[1].removeprefix(url)
+    resource = (await hub.nobody.get(metadata)).value["resource"]
+    assert resource == f"{url}/mcp/oauth"
+    server = (await hub.nobody.get("/.well-known/oauth-authorization-server")).value
+    registered = await hub.nobody.post(
+        server["registration_endpoint"].removeprefix(url),
+        {"redirect_uris": [ASKED["redirect_uri"], "https://app.example/callback"]},
+    )
+    assert registered.value["redirect_uris"] == [ASKED["redirect_uri"]]
+    request = ASKED | {"client_id": registered.value["client_id"], "resource": resource}
+    del request["state"]
+    wider = await browser.get("/oauth/authorize?" + urlencode(request | {"scope": "api"}))
+    assert "error=invalid_request" in wider.location
+    fields = {**request, "scope:mcp": "on", "decision": "approve"}
+    back = await browser.send(
+        "/oauth/authorize?" + urlencode(request), "/oauth/authorize", **fields
+    )
+    query = parse_qs(urlsplit(back.location).query, keep_blank_values=True)
+    assert list(query) == ["code"]
+    grant = {
+        "grant_type": "authorization_code",
+        "code": query["code"][0],
+        "code_verifier": VERIFIER,
+    }
+    tokens = await hub.nobody.post("/api/oauth/token", request | grant)
+    assistant = Person(hub, "mara", f"Bearer {tokens.value['access_token']}")
+    assert (await assistant.post("/mcp/oauth", ping)).value["result"] == {}
+
+
+async def test_registration_requires_a_loopback_uri(hub):
+    for uris in (None, "http://localhost/", [], [1], ["https://app.example/"]):
+        response = await hub.nobody.post("/oauth/register", {"redirect_uris": uris})
+        assert (response.status, response.value["error"]) == (400, "invalid_redirect_uri")
+
+
+@pytest.mark.parametrize(
+    ("uri", "registered", "dynamic"),
+    [
+        ("http://localhost:9000/back", True, True),
+        ("http://localhost/back", True, True),
+        ("http://localhost:9000/other", False, True),
+        ("http://[::1]:8000/back", False, True),
+        ("http://localhost:9000/back#fragment", False, False),
+        ("http://localhost.example/back", False, False),
+        ("http://localhost:80@app.example/back", False, False),
+        ("http://app.example\\@localhost/back", False, False),
+        ("https://app.example:9000/back", False, False),
+    ],
+)
+def test_only_loopback_ports_may_vary(uri, registered, dynamic):
+    client = clients.by_address(
+        CLIENT, "", ["http://localhost:8000/back", "https://app.example/back"]
+    )
+    assert clients.has_redirect(client, uri) is registered
+    assert clients.has_redirect(clients.LOCAL_MCP, uri) is dynamic

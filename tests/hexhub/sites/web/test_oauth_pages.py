@@ -286,7 +286,7 @@ async def test_an_unknown_application_gets_an_error_page(browser: Browser, clien
 @pytest.mark.parametrize(
     "fields",
     [
-        {"state": ""},
+        {"state": "s" * 2049},
         {"code_challenge": ""},
         {"code_challenge": "short"},
         {"code_challenge_method": "plain"},
