@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import re
-from html import escape
-from urllib.parse import quote
 
 NOISE = ("script", "style", "svg", "nav", "button", "footer", "form", "template", "noscript")
-FOR_EYES = ".icon-action, .hover-link, .detail-link, .view-source, .sr-only"
-SPANS = re.compile(r"</?span\b[^>]*+>")
+CONTROLS = (
+    ".icon-action, .hover-link, .detail-link, .view-source, .sr-only, .navbar, .member-source"
+)
+SPANS = re.compile(r"</?span\b[^<>]*+>")
 """Most tags of a page colour its code."""
 DETAIL = '<section class="detail"'
 """How ExDoc begins the part about a function."""
@@ -18,8 +18,8 @@ CUTS = (DETAIL, "<h2", "<h3", "<section", "<p", "<li", "<tr", "<")
 """Before what a large page is cut, the best first."""
 
 
-def pieces(page: str, anchor: str = "") -> list[str]:
-    """A page in pieces that can be read one by one, or only the piece with this id."""
+def pieces(page: str) -> list[str]:
+    """Split a page into pieces that can be converted separately."""
     found, start = [], 0
     while len(page) - start > PIECE_SIZE:
         half, end = start + PIECE_SIZE // 2, start + PIECE_SIZE
@@ -28,51 +28,32 @@ def pieces(page: str, anchor: str = "") -> list[str]:
         found.append(page[start:cut])
         start = cut
     found.append(page[start:])
-    return [each for each in found if _id(each, anchor)][:1] if anchor else found
+    return found
 
 
-def markdown(page: str, anchor: str = "") -> str:
-    """The content of a page of ExDoc or EDoc, or only the part with this id; empty without one."""
+def markdown(page: str) -> str:
+    """Convert a page or a fragment to Markdown, without its navigation."""
     # Imported with the first page: the other tasks of this process do not need them.
-    from bs4 import BeautifulSoup, Tag
+    from bs4 import BeautifulSoup
     from markdownify import markdownify
 
-    id = _id(page, anchor) if anchor else ""
-    if anchor and not id:
-        return ""
-    soup = BeautifulSoup(SPANS.sub("", _part(page, id)), "html.parser")
-    for each in (*soup(NOISE), *soup.select(FOR_EYES)):
+    soup = BeautifulSoup(SPANS.sub("", page), "html.parser")
+    for each in (*soup(NOISE), *soup.select(CONTROLS)):
         each.decompose()
-    found = soup.find(id=True) if id and _part(page, id) != page else None
-    found = found or (soup.find(id=anchor) if id else soup.find(id="content") or soup.find("main"))
-    if id and isinstance(found, Tag) and found.name not in ("section", "div", "dl"):
-        found = found.find_parent(["section", "div", "dl"]) or found
+    for spec in soup("tt"):  # EDoc's markup for specs
+        spec.name = "code"
+    found = soup.find("div", id="content") or soup.find("main")
     text = markdownify(
         str(found or soup.body or soup), heading_style="ATX", code_language_callback=_language
     )
     return re.sub(r"[ \t]+\n", "\n", re.sub(r"\n{3,}", "\n\n", text)).strip() + "\n"
 
 
-def _id(page: str, anchor: str) -> str:
-    """The attribute as the page writes it; empty where nothing has this id."""
-    for value in dict.fromkeys((anchor, escape(anchor), quote(anchor, safe="/?!"))):
-        if f'id="{value}"' in page:
-            return f'id="{value}"'
-    return ""
-
-
-def _part(page: str, id: str) -> str:
-    """What has to be parsed for a function of ExDoc; everything for other parts of a page."""
-    start = page.rfind("<", 0, page.find(id)) if id else -1
-    if start < 0 or not page.startswith(DETAIL, start):
-        return page
-    end = page.find(DETAIL, start + 1)
-    return page[start:end] if end > 0 else page[start:]
-
-
 def _language(block: object) -> str:
     """ExDoc names the language of a block as a class of its code."""
     code = getattr(block, "code", None)
     classes = code.get("class") if code is not None else None
-    known = [each for each in classes or () if each not in ("makeup", "inline")]
+    known = [
+        each for each in classes or () if each not in ("makeup", "inline", "hljs", "hljs-ignore")
+    ]
     return str(known[0]) if known else ""

@@ -2,23 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+import asyncio
+from collections.abc import Mapping
+from urllib.parse import quote
 
 from hexhub.domain import docs
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.hexdocs import upstream
+from hexhub.sites.hexdocs import package_links, upstream
 from hexhub.sites.hexdocs.access_tokens import Place
-from hexhub.sites.mcp import marks
+from hexhub.sites.mcp import docs_references, marks
 from hexhub.sites.mcp.packages import require_files, split
 from hexhub.sites.shared import docs_markdown
 from hexhub.sites.web import visibility
 from hexhub.sites.web.catalogue import docs_address
-from hexhub.unpacked import Pack
 
 FOUND_MAX = 15
-OVERVIEWS = ("readme", "overview", "index", "api-reference")
+EDOC_MODULES = "modules-frame"
 
 
 async def search(call: Call, given: Mapping[str, str]) -> str:
@@ -63,11 +64,18 @@ async def read(call: Call, given: Mapping[str, str]) -> str:
     release = await _release(call, repository, name, given.get("version"))
     assert release.docs_checksum is not None
     pack = await call.hub.unpacked.get("docs", release.docs_checksum)
-    path, anchor = _place(pack, given.get("page", ""))
+    stem, entry = await asyncio.to_thread(docs_references.resolve, pack, given.get("page", ""))
     enough = marks.start(given.get("cursor", "")) + 2 * marks.ANSWER_MAX
-    text = await docs_markdown.of(call, pack, release, _stem(path), anchor, enough)
-    page = visibility.docs_path(repository, name, release.version) + path
-    url = f"{call.hub.url}{page}{f'#{anchor}' if anchor else ''}"
+    path = f"{stem}.html" if f"{stem}.html" in pack.entries else f"{stem}.md"
+    url = call.hub.url + visibility.docs_path(repository, name, release.version) + quote(path)
+    if entry:
+        text, anchor = await docs_markdown.of_entry(call, pack, release, stem, entry, enough)
+        url += "#" + quote(anchor, safe="/:?!")
+    else:
+        text = await docs_markdown.of(call, pack, release, stem, enough)
+        if stem == docs_references.EDOC_OVERVIEW and f"{EDOC_MODULES}.html" in pack.entries:
+            text += "\n" + await docs_markdown.of(call, pack, release, EDOC_MODULES, enough)
+    text = await package_links.rewrite_markdown(call, release, text)
     return f"{name} {release.version}: {url}\n\n{text}"
 
 
@@ -86,33 +94,3 @@ async def _release(call: Call, repository: str, name: str, version: str | None) 
         hint = f"; there is documentation of {there}" if there else ""
         said = f"{name} {version}" if version else name
         raise NotFound(f"there is no documentation of {said[:200]}{hint}") from None
-
-
-def _place(pack: Pack, page: str) -> tuple[str, str]:
-    """The file and anchor that a name means: `Mod`, `Mod.fun/2`, `mod.html#fun/2`. Raises NotFound."""
-    page = page.strip().strip("`").lstrip("/")
-    file, _, anchor = page.partition("#")
-    stems = {_stem(path): path for path in pack.entries if path.endswith((".html", ".md"))}
-    if not page:
-        return next(stems[each] for each in (*OVERVIEWS, *stems) if each in stems), ""
-    wanted = _stem(file.partition("?")[0])
-    module, dot, function = wanted.rpartition(".")
-    lower = {stem.lower(): path for stem, path in stems.items()}
-    for known, name in ((stems, str), (lower, str.lower)):
-        if name(wanted) in known:
-            return known[name(wanted)], anchor
-        if dot and name(module) in known:
-            return known[name(module)], function
-    close = _close(wanted, list(stems))
-    raise NotFound(f"there is no page {page[:100]}; there are {', '.join(close)}")
-
-
-def _stem(path: str) -> str:
-    return path.removesuffix(".html").removesuffix(".md").removeprefix("Elixir.")
-
-
-def _close(wanted: str, stems: Sequence[str]) -> list[str]:
-    """The pages whose names share most with what was asked for."""
-    words = set(wanted.lower().replace(".", " ").split())
-    ranked = sorted(stems, key=lambda each: -len(words & set(each.lower().split("."))))
-    return ranked[:15]

@@ -13,6 +13,7 @@ from hexhub.schema import PUBLIC, Advisory, Release
 from hexhub.search import Query
 from hexhub.sites.shared import docs_markdown, lock_reports, project_locks, rule_verdicts
 from hexhub.sites.web import changelogs, file_diff, visibility
+from hexhub.sites.web.package import install
 
 FOUND_MAX = 20
 VERSIONS_MAX = 30
@@ -99,7 +100,11 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
     lines = [f"# {_name(repository, name)}", ""]
     lines += [" ".join((shown.package.meta.description or "").split())]
     if best is not None:
-        lines += ["", f"Use {best.version}: {_dependency(repository, name, best)}"]
+        (file, line), *others = install(best, local=shown.ours)
+        lines += ["", f"Use {best.version}: {line} in {file}"]
+        lines += [f"In {file}: {line}" for file, line in others]
+        if shown.ours and "gleam" in best.build_tools:
+            lines.append("Gleam fetches only from hex.pm. Unpack this release at the path shown.")
     else:
         lines += ["", "No version may be used here."]
     lines += [
@@ -118,12 +123,6 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
         lines += ["", f"Maintained by {', '.join(people)}."]
     lines += ["", call.hub.url + visibility.package_path(repository, name)]
     return "\n".join(lines)
-
-
-def _dependency(repository: str, name: str, release: Release) -> str:
-    where = "" if repository == PUBLIC else f', repo: "{repository}"'
-    major, minor, *_ = release.version.split(".")
-    return f'{{:{name}, "~> {major}.{minor}"{where}}}'
 
 
 def _state(release: Release, verdict: Verdict, known: list[Advisory]) -> str:

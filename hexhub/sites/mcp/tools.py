@@ -59,8 +59,9 @@ TOOLS: Mapping[str, Tool] = {
         "A page of a package's documentation, or one function of it, for the version asked for.",
         {
             "package": PACKAGE,
-            "page": "A module, `Module.function/2`, or a page as search_docs names it; the overview "
-            "where it is left out.",
+            "page": "A module, a page from search_docs, or a function, callback or type: "
+            "`Module.name/2`, `module:name/2` or `gleam/module.name`. Omit the arity for all "
+            "arities. Defaults to the overview.",
             "version": VERSION,
         },
         ("package",),

@@ -7,7 +7,7 @@ import hashlib
 
 from hexhub.errors import NotFound, Unavailable
 from hexhub.http.call import Call
-from hexhub.rendering import NotYet, TooMuch, docs_text
+from hexhub.rendering import NotYet, TooMuch, docs_entries, docs_text
 from hexhub.schema import Release
 from hexhub.unpacked import Pack
 
@@ -16,59 +16,62 @@ READ_MAX = 8_000_000
 PATIENCE_S = 20.0
 
 
-async def of(
-    call: Call,
-    pack: Pack,
-    release: Release,
-    stem: str,
-    anchor: str = "",
-    enough: int | None = None,
-) -> str:
-    """The page `STEM.html`, or only its part with this id. Raises NotFound, Unavailable.
-
-    With `enough` it may end after so many characters.
-    """
-    written, page = pack.entries.get(f"{stem}.md"), pack.entries.get(f"{stem}.html")
-    if written is not None and not anchor:
-        return pack.read(written).decode("utf-8", "replace")
-    if page is None:
-        raise NotFound(f"{release.package} {release.version} has no page {stem[:200]}")
-    if page.size > READ_MAX:
-        raise NotFound(f"this page is too large to read here: {page.size} bytes")
-    html = (await asyncio.to_thread(pack.read, page)).decode("utf-8", "replace")
-    text = await of_html(call, release, html, anchor, enough)
+async def of(call: Call, pack: Pack, release: Release, stem: str, enough: int | None = None) -> str:
+    """Return a whole page, or at least `enough` characters of it. Raises NotFound, Unavailable."""
+    if f"{stem}.md" in pack.entries:
+        return await _read(pack, release, f"{stem}.md")
+    text = await of_html(call, release, await _read(pack, release, f"{stem}.html"), enough)
     if not text.strip():
-        raise NotFound(f"there is no {anchor[:100] or 'text'} on this page")
+        raise NotFound("there is no text on this page")
     return text
 
 
-async def of_html(
-    call: Call, release: Release, page: str, anchor: str = "", enough: int | None = None
-) -> str:
+async def of_entry(
+    call: Call, pack: Pack, release: Release, stem: str, reference: str, enough: int
+) -> tuple[str, str]:
+    """Return the text of the matching entries, and the first one's anchor.
+
+    Raises NotFound, Unavailable.
+    """
+    page = await _read(pack, release, f"{stem}.html")
+    entries = await asyncio.to_thread(docs_entries.find, page, reference)
+    html = "".join(entry.html for entry in entries)
+    return await of_html(call, release, html, enough), entries[0].anchor
+
+
+async def _read(pack: Pack, release: Release, path: str) -> str:
+    file = pack.entries.get(path)
+    if file is None:
+        raise NotFound(f"{release.package} {release.version} has no page {path[:200]}")
+    if file.size > READ_MAX:
+        raise NotFound(f"this page is too large to read here: {file.size} bytes")
+    return (await asyncio.to_thread(pack.read, file)).decode("utf-8", "replace")
+
+
+async def of_html(call: Call, release: Release, page: str, enough: int | None = None) -> str:
     """A text of a package in HTML as Markdown. Raises NotFound, Unavailable.
 
     Pieces of a large page that are done are kept, so that asking again goes on from there.
     """
     until = asyncio.get_running_loop().time() + PATIENCE_S
     done: list[str] = []
-    for piece in await asyncio.to_thread(docs_text.pieces, page, anchor):
+    for piece in await asyncio.to_thread(docs_text.pieces, page):
         if enough is not None and sum(map(len, done)) > enough:
             break
-        done.append(await _piece(call, release, piece, anchor, until))
+        done.append(await _piece(call, release, piece, until))
     return "\n".join(done)
 
 
-async def _piece(call: Call, release: Release, page: str, anchor: str, until: float) -> str:
+async def _piece(call: Call, release: Release, page: str, until: float) -> str:
     digest = hashlib.sha256(page.encode()).hexdigest()
     account = release.publisher or f"{release.repository}/{release.package}"
     try:
         text = await call.hub.rendering.work(
-            ("markdown", digest, anchor),
+            ("markdown", digest),
             "markdown",
             account=account,
             patience_s=max(0.0, until - asyncio.get_running_loop().time()),
             page=page,
-            anchor=anchor,
         )
     except NotYet:
         raise Unavailable("this page is still being read: ask again") from None

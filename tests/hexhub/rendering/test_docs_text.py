@@ -4,13 +4,19 @@ from __future__ import annotations
 
 import pytest
 
-from hexhub.rendering import docs_text
+from hexhub.errors import NotFound
+from hexhub.rendering import docs_entries, docs_text
 from hexhub.rendering.docs_text import markdown
 
 PAGE = """<body><nav>Menu</nav><div id="content"><h1>Acme <a class="icon-action" href="#">x</a></h1>
 <section class="detail" id="a/1"><h1>a(b)</h1><p>First, <a href="B.html">see B</a>.</p>
 <pre><code class="makeup elixir"><span class="n">a</span>(<span>1</span>)</code></pre></section>
 <section class="detail" id="&lt;&gt;/2"><h1>a &lt;&gt; b</h1><p>Second.</p></section></div><footer>Made</footer></body>"""
+
+
+def entry(page: str, reference: str) -> str:
+    (found,) = docs_entries.find(page, reference)
+    return markdown(found.html)
 
 
 def test_a_page_is_its_content() -> None:
@@ -24,18 +30,19 @@ def test_a_page_is_its_content() -> None:
     ("anchor", "said", "other"), [("a/1", "First", "Second"), ("<>/2", "Second", "First")]
 )
 def test_one_function_alone(anchor: str, said: str, other: str) -> None:
-    text = markdown(PAGE, anchor)
+    text = entry(PAGE, anchor)
     assert said in text
     assert other not in text
 
 
-def test_what_is_not_there_is_nothing() -> None:
-    assert markdown(PAGE, "c/3") == ""
+def test_missing_entry_is_not_found() -> None:
+    with pytest.raises(NotFound):
+        entry(PAGE, "c/3")
 
 
 def test_an_anchor_of_other_generators_has_its_surroundings() -> None:
     page = '<body><div><h3 id="f-1">f/1</h3><p>Of EDoc.</p></div><p>Else</p></body>'
-    assert markdown(page, "f-1") == "### f/1\n\nOf EDoc.\n"
+    assert entry(page, "f-1") == "### f/1\n\nOf EDoc.\n"
 
 
 def test_a_large_page_is_read_in_pieces_or_by_its_function_alone() -> None:
@@ -49,6 +56,6 @@ def test_a_large_page_is_read_in_pieces_or_by_its_function_alone() -> None:
     assert max(map(len, parts)) <= docs_text.PIECE_SIZE
     assert markdown(parts[0]).startswith("# Big\n")
     assert markdown(parts[1]).startswith("# f")
-    (one,) = docs_text.pieces(page, "f19999/1")
-    assert markdown(one, "f19999/1") == "# f19999(x)\n\nNumber 19999.\n"
-    assert docs_text.pieces(page, "f20000/1") == []
+    assert entry(page, "f19999/1") == "# f19999(x)\n\nNumber 19999.\n"
+    with pytest.raises(NotFound):
+        entry(page, "f20000/1")

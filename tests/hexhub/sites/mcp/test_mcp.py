@@ -40,7 +40,13 @@ async def mara(hub: TestHub) -> Person:
     await hub.organization("acme", mara)
     files = {"lib/core.ex": b"defmodule Acme.Core do\nend\n"}
     for version in ("2.0.0", "2.1.0"):
-        tar = tarball("core", version, files | {"v": version.encode()}, description="Retries")
+        tar = tarball(
+            "core",
+            version,
+            files | {"v": version.encode()},
+            description="Retries",
+            build_tools=["mix"],
+        )
         assert (await mara.publish(tar, repository="acme")).status == 201
         archive = docs_archive(
             {
