@@ -8,6 +8,7 @@ runs the same code as an apply, in a transaction that is discarded.
 from __future__ import annotations
 
 import hashlib
+import itertools
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -265,7 +266,7 @@ def changes(
             sign = "~" if previous in there else "+"
             yield Change(sign, kind.word, name, there.get(previous), value)
     if prune:
-        yield from _pruned(tx, origin, wanted, now)
+        yield from _pruned(tx, origin, wanted, now + timedelta(microseconds=count))
 
 
 def _replace_publisher(
@@ -321,6 +322,8 @@ def _pruned(
     managed: dict[str, list[AppliedPart]] = defaultdict(list)
     for row in sorted(tx.scan(AppliedPart), key=lambda row: row.name):
         managed[row.kind].append(row)
+    # Audit records that share a timestamp take quadratic time to number.
+    moments = (now + timedelta(microseconds=n) for n in itertools.count())
     with_members = {name[0] for name in wanted["member"]}
     for kind in reversed(KINDS):
         if kind.remove is None or not managed[kind.word]:
@@ -338,7 +341,7 @@ def _pruned(
                 yield Change("~", kind.word, name, there.pop(name), LAST_ADMIN)
             else:
                 with _named(kind.word, name):
-                    kind.remove(tx, origin, name, now)
+                    kind.remove(tx, origin, name, next(moments))
                 yield Change("-", kind.word, name, there.pop(name))
 
 

@@ -286,7 +286,7 @@ def expire(
         and (release := tx.get(Release, row.repository, package, version))
     ]
     gone = _unused(tx, row.repository, package, unneeded, now)
-    for release in gone:
+    for number, release in enumerate(gone):
         tx.delete(release)
         quotas.charge(tx, row.repository, size=-release.size)
         tx.put(
@@ -299,7 +299,9 @@ def expire(
             )
         )
         params = audit_params.release(there, release)
-        audit.record(tx, OPERATOR, "release.expire", params, now, package=there)
+        # Audit records with the same timestamp are numbered by counting them, which is quadratic.
+        moment = now + timedelta(microseconds=number)
+        audit.record(tx, OPERATOR, "release.expire", params, moment, package=there)
     if gone:
         there = packages.touched(there, now)
         tx.put(there)

@@ -196,10 +196,11 @@ def read(text: str, *, secrets: bool = False, check_rule: RuleCheck | None = Non
 
 def _without_tabs(text: str) -> list[str]:
     """YAML takes no tabs where a line begins. How far one leads depends on the editor."""
-    text = re.sub(r"^([ \t]*-)\t", r"\1 ", text, flags=re.MULTILINE)
+    if "-\t" in text:
+        text = re.sub(r"^([ \t]*-)\t", r"\1 ", text, flags=re.MULTILINE)
     if text.lstrip().startswith("{"):
         text = SURROGATES.sub(_letter, text)
-    elif re.search(r"^\t", text, flags=re.MULTILINE):
+    elif text.startswith("\t") or "\n\t" in text:
         return [_expanded(text, width) for width in (8, 4, 2)]
     return [text]
 
@@ -225,7 +226,7 @@ def _read(text: str, reader: _Reader) -> HubFile:
     try:
         return msgspec.convert(reader.value(root, inspect.type_info(HubFile)), HubFile)
     except RecursionError:
-        raise Malformed("aliases are nested too deep, or refer to themselves") from None
+        raise Malformed("aliases are nested too deep") from None
 
 
 def written(file: HubFile) -> str:
@@ -257,6 +258,8 @@ class _Reader:
         self._count(node)
         if isinstance(kind, inspect.UnionType):
             if node.tag == NULL:
+                if not kind.includes_none:
+                    raise _wrong(node, "a value is required")
                 return None
             kind = _fitting(node, kind)
         if isinstance(kind, inspect.Metadata):
@@ -281,9 +284,10 @@ class _Reader:
             if name not in fields:
                 near = suggestion(name, fields)
                 raise _wrong(key, f"unknown key {name[:80]}{near}")
+            given = item
             if name == "keep_days" and item.id == "scalar":
-                item.value = item.value.removesuffix("d")
-            found[name] = self.value(item, fields[name].type)
+                given = msgspec.structs.replace(item, value=item.value.removesuffix("d"))
+            found[name] = self.value(given, fields[name].type)
             if name == "rules" and found[name]:
                 self._check_rules(item)
         for name, field in fields.items():
@@ -386,4 +390,4 @@ def _truth(node: Any, kind: object) -> bool:
 
 
 def _wrong(node: Any, said: str) -> Malformed:
-    return Malformed(f"line {node.start_mark.line + 1}: {said}")
+    return Malformed(f"line {node.line}: {said}")

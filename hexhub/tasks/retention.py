@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable
-from datetime import datetime
+from collections.abc import AsyncIterator, Callable, Iterator
+from datetime import datetime, timedelta
+from itertools import count
 from typing import TYPE_CHECKING, TypeAlias
 
 import structlog
@@ -50,7 +51,7 @@ async def purge(store: Store, now: datetime) -> int:
 
 
 async def _expire(
-    store: Store, row: Retention, package: str, versions: list[str], now: datetime
+    store: Store, row: Retention, package: str, versions: list[str], moments: Iterator[datetime]
 ) -> AsyncIterator[list[str]]:
     """Expire versions of one package, and yield those of each committed batch."""
     start, size = 0, BATCH
@@ -58,7 +59,7 @@ async def _expire(
     while batch := versions[start : start + size]:
         try:
             expired, selection = await store.transact_aside(
-                retention.expire, row, package, batch, selection, now
+                retention.expire, row, package, batch, selection, next(moments)
             )
         except TooLarge:
             if len(batch) == 1:
@@ -76,10 +77,12 @@ async def apply(store: Store, row: Retention, now: datetime) -> Gone:
     A failing package does not hold up the others; its ClusterError is raised at the end.
     """
     gone: Gone = {}
+    # Each batch gets its own range of audit timestamps.
+    moments = (now + timedelta(microseconds=offset) for offset in count(step=BATCH))
     failure: ClusterError | None = None
     for package, versions in (await preview(store, row, now)).items():
         try:
-            async for expired in _expire(store, row, package, versions, now):
+            async for expired in _expire(store, row, package, versions, moments):
                 gone.setdefault(package, []).extend(expired)
         except ClusterError as error:
             failure = error

@@ -57,8 +57,9 @@ REFUSED = {
     "line 3: a second YAML document": "rules: []\n---\nrules: []",
     "nested deeper": "rules: " + "[" * 100,
     "line 1: .*nest": "rules: " + "[" * 1_000_000,  # Some libyaml builds have their own limit.
-    "refer to themselves": "quota: &a {<<: *a}",
-    "nested too deep": "organizations: {a: {policies: {p: &a {b: *a}}}}",
+    "refers to itself": "quota: &a {<<: *a}",
+    "nested too deep": "organizations: {a: {policies: {p: {b: " + "[" * 20 + "]" * 20 + "}}}}",
+    "a value is required": "hooks: {a: {url: }}",
     "too often": f"reserved_names: [&a {'x' * 100_000}{', *a' * 1000}]",
     "repeats its aliases": "groups: {<<: [&a {"
     + ", ".join(f"g{n}: a" for n in range(1000))
