@@ -354,7 +354,7 @@ def _has_tables(store: Store) -> bool:
         return settings.get(view, settings.HASHING_KEY) is not None
 
 
-async def end(task: asyncio.Task[None]) -> None:
+async def end(task: asyncio.Task[object]) -> None:
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)
 

@@ -118,7 +118,7 @@ async def test_numbers_move_as_events(root: Browser) -> None:
     stream = (await root.get("/admin/live")).text
     values = [json.loads(line) for line in re.findall(r"^data: (.*)$", stream, re.M)]
     moving = {"requests", "rate", "errors", "latency", "applied", "stored", "disk", "behind"}
-    moving |= {"light:cluster", "light:backup", "light:upstream"}
+    moving |= {"light:cluster", "light:backup", "light:upstream", "light:tasks"}
     moving |= {"rate:line", "errors:line", "latency:line", "hits:line"}
     assert moving | {"hex_hub1:state", "hex_hub1:lag", "hex_hub1:role"} == values[0].keys() - {
         "hex_hub1:applied",
