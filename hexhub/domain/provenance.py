@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from urllib.parse import quote
 
 from hexhub.domain.actors import Actor
 from hexhub.formats import attestation
-from hexhub.schema import PUBLIC, Provenance, Release
+from hexhub.formats.bill_of_materials import Component
+from hexhub.schema import Provenance, Release
 
 CI = "ci"
 
@@ -59,10 +59,7 @@ def statement(release: Release, hub: str) -> bytes | None:
     if made is None or made.kind != CI:
         return None
     sources = repository_url(made) or made.issuer
-    where = "" if release.repository == PUBLIC else f"{release.repository}/"
-    name = f"pkg:hex/{where}{release.package}@{release.version}"
-    if release.repository != PUBLIC:
-        name += f"?repository_url={quote(hub, safe='')}"
+    name = Component(release.repository, release.package, release.version, hub=hub).purl
     workflow = {"repository": sources, "path": made.workflow, "ref": made.ref}
     built_from = {"uri": f"git+{sources}" + (f"@{made.ref}" if made.ref else "")}
     return attestation.statement(
