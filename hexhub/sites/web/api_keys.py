@@ -64,6 +64,8 @@ async def _page(
 async def create(call: Call) -> StreamResponse:
     """Create a key; only this page shows its secret."""
     hub, days = call.hub, LIFETIMES.get(text(call, "days"))
+    if text(call, "days") not in ("", *LIFETIMES):
+        return pages.error(422, "Choose an expiry from the list.")
     try:
         secret, key = key_facts.secret_of_form(call)
         if key is None:

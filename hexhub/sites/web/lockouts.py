@@ -80,7 +80,9 @@ def check_approvals(call: Call, repository: str, package: str, required: object)
             _warn_of_few_approvers(call, required, approvals.approvers(view, repository, package))
 
 
-def check_member_role(call: Call, organization: str, username: str, role: str) -> None:
+def check_member_role(
+    call: Call, organization: str, username: str, role: str, *, can_undo: bool = False
+) -> None:
     """Warn before an administrator is demoted, or removed (empty `role`). Authorize first."""
     with call.hub.store.view() as view:
         if role == "admin" or organizations.role_of(view, organization, username) != "admin":
@@ -89,7 +91,7 @@ def check_member_role(call: Call, organization: str, username: str, role: str) -
         required = publishing_rules.of(view, organization).approvals
     if remaining:  # The domain refuses to remove the last administrator.
         _warn_of_few_approvers(call, required, remaining)
-        if role and username == call.actor.name:
+        if role and username == call.actor.name and not can_undo:
             _warn(
                 call,
                 f"You will no longer administer {organization}. "

@@ -12,7 +12,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization, Package, User
 from hexhub.sites.shared import account_mails
-from hexhub.sites.web import form_errors, key_facts, pages
+from hexhub.sites.web import form_errors, key_facts, lockouts, pages
 from hexhub.sites.web.account import text
 from hexhub.sites.web.admin import gate
 
@@ -177,6 +177,7 @@ async def create_organization(call: Call) -> StreamResponse:
 async def put_member(call: Call) -> StreamResponse:
     """Add a member, change a role, or remove a member (`role` is empty)."""
     name, who, role = call.path["name"], text(call, "who"), text(call, "role")
+    lockouts.check_member_role(call, name, who, role, can_undo=True)
     store, origin, now = call.hub.store, call.origin, call.now
     with store.view() as view:
         there = who in organizations.members(view, name)

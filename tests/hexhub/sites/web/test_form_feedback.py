@@ -54,6 +54,7 @@ async def test_nothing_is_confirmed_without_a_change(browser):
     for path, fields, status in (
         (PUBLISHING, {"approvals": "9"}, 422),
         ("/orgs/acme/keys", {"key": "ci", "days": "7"}, 422),
+        ("/dashboard/keys", {"name": "ci", "api": "read", "days": "-1"}, 422),
         ("/admin/users/tomas/unknown", {}, 404),
         ("/login/confirm", {"password": PASSWORD}, 303),
     ):
@@ -84,6 +85,10 @@ async def test_demotions_that_lock_out_are_confirmed_first(hub, browser):
     await post(browser, f"{members}/tomas", role="admin")
     assert "no longer administer" in (await post(browser, f"{members}/mara", role="read")).text
     assert (await post(browser, PUBLISHING, approvals="1")).status == 303
+    as_hub_admin = await post(
+        browser, "/admin/organizations/acme/members", who="tomas", role="read"
+    )
+    assert "Eligible approvers: mara." in as_hub_admin.text
     warning = await post(browser, f"{members}/tomas", role="")
     assert "Eligible approvers: mara." in warning.text
     await browser.submit(warning, f"{members}/tomas")

@@ -85,7 +85,9 @@ async def upload(browser, lock, **changed):
     form.add_field("lock", lock, filename="mix.lock")
     body, cookies = form(), "; ".join(map("=".join, browser.cookies.items()))
     headers = {"Cookie": cookies, "Content-Type": body.content_type, "Accept": "text/html"}
-    return await browser.hub.nobody.post(BASE, data=await body.as_bytes(), headers=headers)
+    response = await browser.hub.nobody.post(BASE, data=await body.as_bytes(), headers=headers)
+    browser._keep(response)
+    return response
 
 
 async def test_an_upload_creates_a_project_and_lists_its_dependencies(browser):

@@ -1,0 +1,20 @@
+"""Tabs on a phone, and the audit log's filter and download."""
+
+import csv
+
+
+def test_every_package_tab_is_on_screen_on_a_phone(mara_page):
+    mara_page.set_viewport_size({"width": 375, "height": 800})
+    mara_page.goto("/packages/lantern")
+    boxes = [tab.bounding_box() for tab in mara_page.locator(".tabs a").all()]
+    assert len(boxes) == 9
+    assert all(0 <= box["x"] <= 375 - box["width"] for box in boxes)
+
+
+def test_audit_export_uses_the_filter_form(mara_page):
+    mara_page.goto("/orgs/acme?show=audit")
+    mara_page.select_option("select[name=action]", "organization.create")
+    with mara_page.expect_download() as download:
+        mara_page.click("text=Export CSV")
+    rows = csv.DictReader(download.value.path().read_text("utf-8-sig").splitlines())
+    assert [(row["action"], row["target"]) for row in rows] == [("organization.create", "acme")]
