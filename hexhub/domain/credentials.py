@@ -45,6 +45,6 @@ def forget_organization(
 
 def _about(permission: Permission, organization: str) -> bool:
     resource = permission.resource or ""
-    if permission.domain in ("package", "feed", "badge"):
+    if permission.domain in ("package", "project", "feed", "badge"):
         return resource.startswith(f"{organization}/")
     return permission.domain in ("repository", "docs") and resource == organization

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from cluster import View
 from hexhub.domain import organizations, permissions, users, validation
@@ -16,6 +16,10 @@ PERMISSIONS_MAX = 100
 NO_ACCESS = "you do not have access to this repository"
 RESOURCE_INVALID = "invalid resource for given domain"
 NOT_BY_KEY = "this key cannot make one for the set-up of the hub: use hexhub key create"
+NOT_HELD = (
+    "This credential does not have the permission {}, so it cannot grant it. "
+    "Use a credential that has it, or create the key on the website."
+)
 ONLY_ADMINISTRATORS = (
     "only administrators of the organization make keys that reach beyond its repository; "
     "ask for the permission repository:{}"
@@ -33,25 +37,25 @@ def wanted(view: View, owner: str, asked: object) -> tuple[Permission, ...]:
     return tuple(_permission(view, owner, item) for item in asked)
 
 
-def require_giver(view: View, origin: Origin, owner: str, given: Iterable[Permission]) -> None:
-    """Raise Forbidden for a key that its maker may not give so much.
+def require_giver(view: View, origin: Origin, owner: str, given: Sequence[Permission]) -> None:
+    """Raise Forbidden for permissions that exceed the caller's credential or role.
 
-    Members who write make keys of an organization that fetch or publish in its repository, and
-    nothing else: such a key stays when they go.
+    An organization key outlives its creator, so `write` members may only create keys that fetch or
+    publish in the organization's repository.
     """
-    for_set_up = any(each.domain == permissions.SET_UP for each in given)
+    if origin.operator:
+        return
+    kind, _, name = owner.partition(":")
+    organization = name if kind == "org" else None
+    for each in given:
+        if not permissions.may_delegate(origin.actor, each, organization):
+            text = ":".join(filter(None, (each.domain, each.resource)))
+            raise Forbidden(NOT_BY_KEY if text == permissions.SET_UP else NOT_HELD.format(text))
     if (
-        for_set_up
-        and not origin.operator
-        and not permissions.allows(origin.actor, permissions.SET_UP)
+        organization is not None
+        and role_to_grant(organization, given) == "admin"
+        and not permissions.has_role(view, origin.actor, organization, "admin")
     ):
-        raise Forbidden(NOT_BY_KEY)
-    kind, _, organization = owner.partition(":")
-    if kind != "org" or origin.operator:
-        return
-    if permissions.has_role(view, origin.actor, organization, "admin"):
-        return
-    if role_to_grant(organization, given) == "admin":
         raise Forbidden(ONLY_ADMINISTRATORS.format(organization))
 
 

@@ -8,10 +8,12 @@ from cluster import Transaction, View
 from hexhub.domain import (
     audit,
     audit_params,
+    grants,
     lifecycle,
     organizations,
     owners,
     packages,
+    publishers,
     publishing_rules,
     quotas,
 )
@@ -21,6 +23,7 @@ from hexhub.schema import (
     PUBLIC,
     Owner,
     Package,
+    Publisher,
     Release,
     Removed,
 )
@@ -33,7 +36,7 @@ def move(
 
     No other package may depend on it, since it would not be found any more, and it may not depend
     on packages that its new readers cannot see. Owners who are not members there lose their
-    ownership.
+    ownership and their trusted publishers.
     """
     package = tx.get(Package, repository, name)
     if package is None:
@@ -42,6 +45,9 @@ def move(
         organizations.find(tx, target)
     lifecycle.clear_unowned_name(tx, target, name, now)
     _check(tx, repository, name, target)
+    for publisher in publishers.of_package(tx, repository, name):
+        if not _may_follow(tx, publisher, target):
+            publishers.remove(tx, origin, repository, name, publisher.id, now)
     moved = packages.touched(package, now, repository=target)
     size = sum(row.size for row in tx.scan(Release, repository, name))
     quotas.charge(tx, repository, size=-size, packages=-1)
@@ -57,6 +63,18 @@ def move(
     audit.record(tx, origin, "package.move", params, now, package=package)
     audit.record(tx, origin, "package.move", params, now, package=moved)
     return moved
+
+
+def _may_follow(view: View, row: Publisher, target: str) -> bool:
+    """Whether a publisher moves with its package. Its jobs could read the target's other packages."""
+    creator = grants.creator(view, row.created_by, row.created_at)
+    return (
+        target == PUBLIC
+        or row.acts_for == f"org:{target}"
+        or row.privileged
+        or creator == "operator"
+        or organizations.role_of(view, target, creator.partition(":")[2]) is not None
+    )
 
 
 def _check(view: View, repository: str, name: str, target: str) -> None:

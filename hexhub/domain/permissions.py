@@ -76,14 +76,43 @@ def is_publishing_job(actor: Actor) -> bool:
     return actor.token is None and any(given.domain == PUBLISH for given in of_job(actor))
 
 
-def may_delegate_fetch(actor: Actor, repository: str) -> bool:
-    """Whether the credential fetches from a repository, or can create a key that does."""
-    return (
-        allows(actor, "repository", repository)
-        or allows(actor, "api", "write")
-        or allows(actor, ADMINISTERS, repository)
-        or allows(actor, SET_UP)
-    )
+def may_delegate(actor: Actor, given: Permission, organization: str | None) -> bool:
+    """Whether the credential covers a permission of a new key, which `organization` may own.
+
+    The caller checks the roles of the credential's owner.
+    """
+    writes = allows(actor, "api", "write")
+    if given.domain == "api" and given.resource != "read":
+        return writes
+    if allows(actor, given.domain, given.resource):
+        return True
+    match given.domain:
+        case "package" | "project":
+            return writes
+        case "organization":  # A user administers through `api:write`.
+            return writes and actor.user is not None
+        case "repository" | "docs":
+            return may_delegate_fetch(actor, given.resource)
+        case "repositories" | "mcp":
+            return may_delegate_fetch(actor, organization)
+    return False
+
+
+def may_delegate_fetch(actor: Actor, repository: str | None) -> bool:
+    """Whether the credential may grant fetch access to a repository, or (None) to all its owner's."""
+    if actor.user is not None and actor.key is not None and allows(actor, "api", "write"):
+        # The one exception to the subset rule: `mix hex.organization auth` and
+        # `rebar3 hex user auth` create their repository keys with a personal `api` key.
+        return True
+    if actor.token is not None and "repositories" in actor.token.granted:
+        return True  # Its scopes list only the organizations that the user had when it was issued.
+    return allows(actor, "repository" if repository else "repositories", repository)
+
+
+def could_delegate_fetch(key: Key, repository: str) -> bool:
+    """Whether a key could fetch from a repository or, in release 0.1, create a key that does."""
+    sufficient = (("repository", repository), ("api", "write"), (ADMINISTERS, repository))
+    return any(_carries(key, *each) for each in (*sufficient, (SET_UP, None)))
 
 
 def in_address(key: Key) -> bool:

@@ -81,6 +81,16 @@ def test_keys_of_an_organization_are_made_listed_and_revoked(
     assert node.request("GET", "/repos/forest/names", key=secret).status == 404
 
 
+def test_organization_auth_creates_a_repository_key_with_an_api_key(node, mara, tmp_path):
+    node.create_organization("copse", admin="mara")
+    key = node.create_key("mara", "api")
+    mix = Mix(tmp_path / "home", {"HEX_API_URL": node.url + "/api", "HEX_API_KEY": key})
+    mix.run(tmp_path, "hex.repo", "set", "hexpm", "--url", node.url)
+    mix.run(tmp_path, "hex.organization", "auth", "copse")
+    created = [each["permissions"] for each in node.request("GET", "/api/keys", key=key).json()]
+    assert [{"domain": "repository", "resource": "copse"}] in created
+
+
 def test_a_package_is_published_for_an_organization_that_becomes_its_owner(
     node: RunningNode, mara: str
 ) -> None:

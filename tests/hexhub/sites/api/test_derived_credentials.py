@@ -5,10 +5,18 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from hexhub.domain import access_review, issuers, job_keys, permissions, principals, suspension
+from hexhub.domain import (
+    access_review,
+    issuers,
+    job_keys,
+    package_moves,
+    permissions,
+    principals,
+    suspension,
+)
 from hexhub.errors import Forbidden, Unauthenticated
 from hexhub.schema import Key, Publisher, Token
-from tests.hexhub.grants import bearer, exchange
+from tests.hexhub.grants import bearer, code, exchange, let_in, second_factor
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
 from tests.hexhub.sites.api.test_trusted_publishing import PUBLISHERS, TOKEN, ci, operate
@@ -192,3 +200,63 @@ async def test_access_lost_during_an_upload_is_noticed_before_the_commit(hub, ma
     await operate(hub, suspension.suspend, "vera")
     with pytest.raises(Unauthenticated):
         await commit(vera)
+
+
+async def grantable(credential, path, headers=None):
+    """The permissions with which a credential can create a key."""
+    granted = set()
+    for text in (
+        *("api", "api:read", "package:acme/core", "project:acme/shop"),
+        *("repository:acme", "repositories", "docs:acme", "mcp"),
+    ):
+        domain, _, resource = text.partition(":")
+        body = {"name": "k", "permissions": [{"domain": domain, "resource": resource}]}
+        answer = await credential.post(path, body, headers=headers)
+        if answer.status == 201:
+            granted.add(text)
+        else:
+            assert (answer.status, f"permission {text}," in answer.value["message"]) == (403, True)
+    return granted
+
+
+async def test_only_a_personal_api_key_grants_fetch_access_that_it_lacks(hub, mara, published):
+    write = {"api", "api:read", "package:acme/core", "project:acme/shop"}
+    fetch = {"repository:acme", "repositories", "docs:acme", "mcp"}
+    otp = {"x-hex-otp": code(hub, await second_factor(hub, "mara"))}
+    for credential, expected in (
+        (await hub.key("mara", "api"), write | fetch),
+        (bearer(hub, "mara", await let_in(hub, "mara", "api repositories")), write | fetch),
+        (bearer(hub, "mara", await let_in(hub, "mara", "api")), write),
+        (bearer(hub, "mara", await exchange(hub, mara, "api")), write),
+    ):
+        for path in ("/api/keys", "/api/orgs/acme/keys"):
+            assert await grantable(credential, path, otp) == expected
+    for held, expected in (("api:read", set()), ("api", write), ("repository:acme", fetch)):
+        key = await hub.key("acme", "organization", held, organization=True)
+        assert await grantable(key, "/api/orgs/acme/keys") == {"api:read", *expected}
+        status = 201 if expected == fetch else 403
+        await add_publisher(key, "acme/core", status=status, repositories=["acme"])
+
+
+@pytest.mark.parametrize("member", [False, True])
+async def test_a_moved_publisher_needs_a_creator_in_the_target(hub, mara, ci, published, member):
+    vera = await hub.user("vera")
+    await hub.organization("abc", vera)
+    await vera.publish(package("tool"), repository="abc")
+    await add_publisher(vera, "abc/tool", "abc/tool")
+    if member:
+        await mara.post("/api/orgs/acme/members", {"name": "vera", "role": "write"})
+    await operate(hub, package_moves.move, "abc", "tool", "acme")
+    assert (await ci.exchange(repository="abc/tool")).status == (200 if member else 403)
+    assert (b"publisher.remove" in (await vera.get("/api/orgs/abc/audit-logs")).body) != member
+
+
+async def test_rejoining_does_not_restore_a_project_key(hub, mara, ci):
+    member, lock = {"name": "vera", "role": "write"}, "/api/orgs/acme/projects/shop/lock"
+    await hub.user("vera")
+    await mara.post("/api/orgs/acme/members", member)
+    key = await hub.key("vera", "project:acme/shop")
+    assert (await key.put(lock, data=b"%{}")).status == 200
+    await mara.delete("/api/orgs/acme/members/vera")
+    await mara.post("/api/orgs/acme/members", member)
+    assert (await key.put(lock, data=b"%{}")).status == 401

@@ -162,7 +162,7 @@ async def test_keys_of_the_first_release_get_their_makers_and_lose_the_administr
     mara, vera = await hub.key("mara", "api"), await hub.key("vera", "api")
     await _made(vera, "fetches", permissions=FETCHING)
     await _made(mara, "publishes")
-    chief = await _made(mara, "my chief")
+    chief = await _made(mara, "my chief", permissions=[{"domain": "api"}, *FETCHING])
     await node("key", "grant", "my chief", "--org", "forest", "organization")
     assert (await chief.post("/api/orgs/forest/members/vera", {"role": "read"})).status == 200
     await _made(chief, "by chief", permissions=FETCHING)
