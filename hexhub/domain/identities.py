@@ -13,7 +13,7 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain import audit, group_roles, rechecks, sessions, users
+from hexhub.domain import audit, cluster_version, group_roles, rechecks, sessions, users
 from hexhub.domain.audit import Origin
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import Identity, PendingSignUp, ScimAccount, ScimUser, User
@@ -102,6 +102,8 @@ def unlink(tx: Transaction, origin: Origin, username: str, now: datetime) -> Ide
     uses_scim = next(tx.scan(ScimUser), None) is not None
     for account in list(tx.find(ScimAccount, "user", username)):
         if uses_scim or account.suspended_at is not None:
+            # An older member ignores `unlinked`, and links the account again at the next sign-in.
+            cluster_version.require(tx, "0.2.0", "unlinking of accounts that SCIM manages")
             tx.put(msgspec.structs.replace(account, unlinked=True))
         else:
             tx.delete(account)

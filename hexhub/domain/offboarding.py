@@ -9,7 +9,7 @@ from cluster import Transaction
 from hexhub.domain import approvals, audit, grants, mails
 from hexhub.domain.audit import Origin
 from hexhub.domain.grants import Grant
-from hexhub.schema import Invitation, Membership
+from hexhub.schema import Invitation, Membership, User
 
 LISTED_MAX = 50
 """Grants listed in one email or audit record, so that the transaction stays small."""
@@ -82,11 +82,19 @@ def _offboard_from(
 
 
 def _cancel_invitations(tx: Transaction, username: str, organization: str) -> tuple[str, ...]:
+    """Cancel sent and received invitations. A received link would readmit the user as a new account."""
+    user = tx.get(User, username)
+    addresses = user.verified_addresses if user else ()
     rows = tx.scan(Invitation, organization) if organization else tx.scan(Invitation)
-    sent = [row for row in rows if grants.from_invitation(tx, row).created_by == f"user:{username}"]
-    for row in sent:
+    canceled = [
+        row
+        for row in rows
+        if row.address in addresses
+        or grants.from_invitation(tx, row).created_by == f"user:{username}"
+    ]
+    for row in canceled:
         tx.delete(row)
-    return tuple(row.address for row in sent)
+    return tuple(row.address for row in canceled)
 
 
 def _cancel_approvals(tx: Transaction, username: str, organization: str) -> tuple[str, ...]:

@@ -154,8 +154,9 @@ def _deprovision(
     """Suspend the account of a SCIM user and remove its SCIM groups."""
     account = account_of(tx, issuer, row)
     if account is not None:
-        _set_active(tx, origin, account, False, now)
+        # Groups first, so that the suspension does not offboard from their organizations again.
         group_roles.apply(tx, account.username, (), group_roles.SCIM, now)
+        _set_active(tx, origin, account, False, now)
 
 
 def _create_account(

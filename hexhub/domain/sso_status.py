@@ -33,7 +33,7 @@ def status(view: View, issuer: str, root: bytes, *, rechecks: bool) -> Status:
     found = (
         _unchecked(view, issuer, root) if rechecks else (),
         _unmatched(view, issuer),
-        _detached(view),
+        (*_detached(view), *_overridden(view, issuer)),
     )
     return Status(*(sorted(entries, key=lambda entry: entry.name) for entries in found))
 
@@ -68,6 +68,16 @@ def _unmatched(view: View, issuer: str) -> Iterator[Entry]:
         if provisioning.account_of(view, issuer, row) is None:
             reason = "no account has its externalId" if row.external_id else "no externalId"
             yield Entry(row.user_name, reason if row.is_active else f"deactivated, {reason}")
+
+
+def _overridden(view: View, issuer: str) -> Iterator[Entry]:
+    """Active accounts that SCIM deprovisioned. Release 0.1 ignored SCIM after `user resume`."""
+    inactive = (row.id for row in view.scan(ScimUser) if not row.is_active)
+    names = set(provisioning.accounts(view, issuer, inactive))
+    names.update(row.username for row in view.scan(ScimAccount) if row.suspended_at)
+    for name in names:
+        if _is_active(view, name):
+            yield Entry(name, "deprovisioned by SCIM, but resumed by an administrator")
 
 
 def _detached(view: View) -> Iterator[Entry]:

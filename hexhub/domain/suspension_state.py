@@ -20,11 +20,15 @@ def sources(view: View, user: User) -> frozenset[str]:
     # Release 0.1 drops `suspended_by` from rows that it writes. It marks a source with a timestamp
     # equal to the user's `updated_at`. A suspension of unknown origin needs an administrator.
     found, name, at = set(user.suspended_by), user.username, user.updated_at
-    if any(row.suspended_at == at for row in view.find(ScimAccount, "user", name)):
+    by_scim = [row.suspended_at for row in view.find(ScimAccount, "user", name)]
+    if at in by_scim:
         found.add(SCIM)
     if any(row.suspended_at == at for row in view.find(Identity, "user", name)):
         found.add(PROVIDER)
-    return frozenset(found or {ADMINISTRATOR})
+    if found:
+        return frozenset(found)
+    # An earlier SCIM timestamp means that the directory has not reactivated the user since.
+    return frozenset({ADMINISTRATOR, SCIM} if any(by_scim) else {ADMINISTRATOR})
 
 
 def after_resume(current: frozenset[str]) -> frozenset[str]:

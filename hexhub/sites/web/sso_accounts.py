@@ -8,7 +8,7 @@ from aiohttp.web import Response, StreamResponse
 
 from cluster import Transaction
 from hexhub.domain import encryption, identities, provisioning, sessions
-from hexhub.errors import Errors, Invalid, NotFound
+from hexhub.errors import Errors, Invalid, MemberTooOld, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.provider import Person, ProviderSettings
@@ -244,6 +244,8 @@ async def unlink(call: Call) -> StreamResponse:
         await call.hub.store.revoke(identities.unlink_own, call.origin, user.username, call.now)
     except Invalid as error:
         return _shown(call, str(error.errors["identity"]), 422)
+    except MemberTooOld:
+        return _shown(call, "The hub is being upgraded. Unlink your account afterward.", 409)
     response = pages.redirect("/login")
     browser_sessions.forget(call, response)
     return response

@@ -44,7 +44,6 @@ async def test_sources_are_recovered_from_a_row_that_an_older_member_wrote(hub):
         provisioning.note_claim(tx, "issuer", "1", "mara", hub.clock())
         for stored in ({SCIM}, {PROVIDER}, {SCIM, PROVIDER}, {ADMINISTRATOR, SCIM}, set()):
             user = suspension_state.store(tx, users.find(tx, "mara"), stored, hub.clock())
-            expected = {ADMINISTRATOR} if ADMINISTRATOR in stored else stored
-            assert suspension_state.sources(tx, replace(user, suspended_by=())) == expected
+            assert suspension_state.sources(tx, replace(user, suspended_by=())) == stored
 
     await hub.hub.store.transact(check)

@@ -1,0 +1,102 @@
+"""Access control in a cluster where one member still runs the previous release."""
+
+import json
+import socket
+
+import pytest
+
+from tests.hexhub.packages import docs, package
+from tests.hexhub.sites.scim.directory import PATCH, USER
+from tests.support.members import start, until
+from tests.upgrade import releases
+from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+from tests.upgrade.write import fill
+
+pytestmark = pytest.mark.release
+
+
+@pytest.fixture
+def sso():
+    """Settings for a provider that refuses connections. SCIM must work during its outage."""
+    with socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        yield {
+            "HEXHUB_OIDC_ISSUER": f"http://127.0.0.1:{reserved.getsockname()[1]}",
+            "HEXHUB_OIDC_CLIENT_ID": "hexhub",
+            "HEXHUB_OIDC_CLIENT_SECRET": "secret",
+        }
+
+
+def send(node, key, method, path, value=None):
+    body = None if value is None else json.dumps(value).encode()
+    headers = {"content-type": "application/json", "accept": "application/json"}
+    answer = node.request(method, path, key=key, body=body, headers=headers)
+    assert answer.status < 300, answer.body
+    return json.loads(answer.body or "null")
+
+
+def check_suspensions(new, old):
+    token = "Bearer " + old.operator("POST", "/sso/scim-token")["token"]
+    user = {"schemas": [USER], "userName": "vera@example.org", "externalId": "1", "active": True}
+    path = "/scim/v2/Users/" + send(old, token, "POST", "/scim/v2/Users", user)["id"]
+    old.operator("POST", "/orgs/acme/members", name="vera", role="admin")
+    key = old.create_key("vera", "api", "repositories")
+
+    def set_active(node, active):
+        operations = [{"op": "replace", "value": {"active": active}}]
+        send(node, token, "PATCH", path, {"schemas": [PATCH], "Operations": operations})
+
+    def fetches():
+        tarball = "/repos/acme/tarballs/inner-1.0.0.tar"
+        return {node.request("GET", tarball, key=key).status for node in (new, old) * 3}
+
+    for suspending, resuming in ((old, new), (new, old)):
+        until(lambda: fetches() == {200}, "both members accept the key")
+        invited = {"email": "home@example.net", "role": "admin"}
+        link = send(old, key, "POST", "/api/orgs/acme/invitations", invited)["link"]
+        link = "/" + link.split("/", 3)[3]
+        assert old.request("GET", link).status == 200
+        set_active(suspending, False)
+        assert fetches() == {404}
+        assert new.request("GET", link).status == 404
+        set_active(resuming, True)
+    until(lambda: fetches() == {200}, "both members accept the key")
+
+    new.command("user", "suspend", "vera")
+    send(new, token, "DELETE", path)
+    # The older member drops the list of sources when it rewrites the user.
+    old.operator("POST", "/users/vera/password", password="another good password")
+    new.operator("POST", "/users/vera/resume")
+    assert fetches() == {404}
+    new.operator("POST", "/users/vera/resume")
+    until(lambda: fetches() == {200}, "a second resume overrides SCIM")
+
+
+def test_suspensions_and_approvals_hold_with_an_older_member(tmp_path, sso):
+    root = releases.check_out(releases.PREVIOUS, tmp_path / "old")
+    members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", WORKERS="2", **sso)
+    try:
+        members.wait_until_healthy()
+        new, old = members
+        fill(old)
+        key = old.create_key("mara", "api")
+        upgrade(new, members)
+        check_suspensions(new, old)
+
+        new.command("package", "publishing", "hexpm/decimal", "--approvals", "1")
+        for staging, approving, version in ((new, old, "2.0.0"), (old, new, "3.0.0")):
+            assert staging.publish(package("decimal", version), key).status < 300
+            tarball = f"/tarballs/decimal-{version}.tar"
+            assert approving.request("GET", tarball).status == 404
+            approving.command("package", "approve", "hexpm/decimal", version)
+            assert approving.request("GET", tarball).status == 200
+
+        path = "/api/packages/decimal/releases/1.1.0/docs"
+        refused = new.request("POST", path, key=key, body=docs())
+        assert (refused.status, b"hub2 runs 0.1.0" in refused.body) == (409, True)
+        upgrade(old, members)
+        wait_for_migration(members)
+        assert new.request("POST", path, key=key, body=docs()).status < 300
+        assert new.request("GET", "/docs/decimal-1.1.0.tar.gz").status == 404
+    finally:
+        members.stop()
