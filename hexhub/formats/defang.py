@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 
-_URL = re.compile(r"[a-z][a-z0-9+.-]*://\S+|(?<![^\s\"])[\w-]+(?:\.[\w-]+)+/\S*", re.IGNORECASE)
+_URL = re.compile(r"[a-z0-9+.-]{1,64}+://\S+|(?<![^\s\"])[\w-]+(?:\.[\w-]+)+/\S*", re.IGNORECASE)
 
 
 def defang(text: str) -> str:

@@ -21,7 +21,7 @@ EXTENDED_HEADERS_MAX = 3  # before one entry: PAX records, a long name, a long t
 Kind: TypeAlias = Literal["regular", "directory", "symlink"]
 
 _ZEROS = bytes(BLOCK)
-_OCTAL = re.compile(rb" *([0-7]*)[ \0]*")
+_OCTAL = re.compile(rb" *+([0-7]*)[ \0]*")
 _KINDS: dict[bytes, Kind] = {b"0": "regular", b"\0": "regular", b"5": "directory", b"2": "symlink"}
 _REFUSED = {
     b"1": "a hard link",

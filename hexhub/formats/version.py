@@ -21,7 +21,7 @@ _NUMBER = "(0|[1-9][0-9]*)"
 _IDS = r"([0-9A-Za-z-]+(?:\.[0-9A-Za-z-]+)*)"
 _VERSION = re.compile(rf"{_NUMBER}\.{_NUMBER}\.{_NUMBER}(?:-{_IDS})?(?:\+{_IDS})?")
 _PESSIMISTIC = re.compile(rf"{_NUMBER}\.{_NUMBER}(?:\.{_NUMBER})?(?:-{_IDS})?(?:\+{_IDS})?")
-_CONDITION = re.compile(r" *(==|!=|!|>=|<=|>|<|~>)? *([0-9A-Za-z.+-]+)")
+_CONDITION = re.compile(r" *+(==|!=|!|>=|<=|>|<|~>)? *([0-9A-Za-z.+-]+)")
 _JOINER = re.compile(" +(and|or)(?= )")
 
 

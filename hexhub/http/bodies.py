@@ -5,7 +5,10 @@ from __future__ import annotations
 import asyncio
 import re
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, contextmanager
+from functools import partial
+from typing import TypeVar
 from urllib.parse import parse_qsl
 
 import msgspec
@@ -21,11 +24,16 @@ from hexhub.errors import (
     TooLarge,
     Unavailable,
 )
-from hexhub.formats import erlang_external, multipart
+from hexhub.formats import bounded_json, erlang_external, multipart
 from hexhub.http.call import Call
 from hexhub.storage import Spooled
 
+T = TypeVar("T")
+
 PARSED_SIZE_MAX = 8_000_000
+JSON_VALUES_MAX = 100_000
+INLINE_SIZE_MAX = 16 * 1024
+"""Larger bodies are decoded off the event loop."""
 FORM_SIZE_MAX = 1_000_000
 UPLOAD_SIZE_MORE = 4 * 1024 * 1024
 """What is read beyond the limit: many clients see no answer before they have sent everything."""
@@ -50,6 +58,8 @@ NO_FORM = (
 FILE_FORMS = re.compile(r"/orgs/[^/]+/projects")
 """The pages whose form uploads a file."""
 CONTINUED = RequestKey("continued", bool)
+
+_decoder = ThreadPoolExecutor(1, thread_name_prefix="body-decoder")
 
 
 def kind(request: BaseRequest) -> str | None:
@@ -85,7 +95,7 @@ async def whole(call: Call, size_max: int) -> bytes:
     return await _read(call.request, size_max)
 
 
-async def parse(request: BaseRequest) -> Mapping[str, object]:
+async def parse(request: BaseRequest, json_values_max: int) -> Mapping[str, object]:
     """The fields of a parsed body; empty for any other body, which is not read.
 
     Raises BadRequest, TooLarge, TimedOut.
@@ -96,7 +106,7 @@ async def parse(request: BaseRequest) -> Mapping[str, object]:
     await send_continue(request)
     if of == "form":
         try:
-            return _form(await _read(request, FORM_SIZE_MAX))
+            return await _decoded(_form, await _read(request, FORM_SIZE_MAX))
         except (BadRequest, TooLarge) as error:
             raise (type(error)(NO_FORM) if _takes_archives(request) else error) from None
     data = await _read(request, PARSED_SIZE_MAX)
@@ -107,7 +117,7 @@ async def parse(request: BaseRequest) -> Mapping[str, object]:
             return multipart.parse(request.headers["Content-Type"], data)
         except Malformed as error:
             raise BadRequest(str(error)) from None
-    value = _decode(data, of)
+    value = await _decoded(partial(_decode, of, json_values_max), data)
     return value if isinstance(value, dict) else {}
 
 
@@ -129,11 +139,19 @@ def _takes_archives(request: BaseRequest) -> bool:
     return path.endswith(("/publish", "/releases", "/docs"))
 
 
-def _decode(data: bytes, of: str) -> object:
+async def _decoded(decode: Callable[[bytes], T], data: bytes) -> T:
+    if len(data) <= INLINE_SIZE_MAX:
+        return decode(data)
+    with held.body() as grown:  # queued bodies count toward the memory limit
+        grown(len(data))
+        return await asyncio.wrap_future(_decoder.submit(decode, data))
+
+
+def _decode(of: str, json_values_max: int, data: bytes) -> object:
     try:
         if of == "erlang":
             return erlang_external.decode(data)
-        return msgspec.json.decode(data)
+        return bounded_json.decode(data, json_values_max)
     except (Malformed, msgspec.DecodeError, RecursionError, ValueError):
         raise BadRequest("Bad request") from None
 

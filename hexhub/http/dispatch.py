@@ -67,7 +67,11 @@ class Dispatcher:
         metrics: Metrics,
         log: Log,
         cache: CacheLookup | None = None,
+        *,
+        trusted: bool = False,
     ) -> None:
+        """`trusted`: only the operator can connect, so JSON bodies are limited by size alone."""
+        self._json_values_max = bodies.PARSED_SIZE_MAX if trusted else bodies.JSON_VALUES_MAX
         self.closing = False
         """Whether each answer is the last one on its connection."""
         self.on_cached: OnCached | None = None
@@ -115,7 +119,7 @@ class Dispatcher:
         if "?" in request.raw_path:
             call.query = _query(request)
         if request.body_exists:
-            call.body = await bodies.parse(request)
+            call.body = await bodies.parse(request, self._json_values_max)
         found = self._router.find(request, _method(call), parts)
         if found is None:
             raise errors.NotFound

@@ -197,7 +197,7 @@ async def _live(frontend: Frontend, stop: asyncio.Event) -> None:
         stack.push_async_callback(frontend.metrics.node.end)
         public = public_site(config, hub, frontend.metrics, log)
         routes = Router(operator_site.routes())
-        operator = HttpServer(Dispatcher(hub, routes, frontend.metrics, log))
+        operator = HttpServer(Dispatcher(hub, routes, frontend.metrics, log, trusted=True))
         readers = readers_of(frontend, hub, public)
         await stack.enter_async_context(_listening(frontend, public, operator, readers))
         greet(config, hub)

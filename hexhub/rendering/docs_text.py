@@ -46,7 +46,7 @@ def markdown(page: str) -> str:
     text = markdownify(
         str(found or soup.body or soup), heading_style="ATX", code_language_callback=_language
     )
-    return re.sub(r"[ \t]+\n", "\n", re.sub(r"\n{3,}", "\n\n", text)).strip() + "\n"
+    return re.sub(r"(?<![ \t])[ \t]+\n", "\n", re.sub(r"\n{3,}", "\n\n", text)).strip() + "\n"
 
 
 def _language(block: object) -> str:

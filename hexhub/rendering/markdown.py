@@ -19,7 +19,7 @@ from hexhub.rendering import brackets
 NESTING_MAX = 30
 """Markdown nested deeper is shown as plain text: the time for each bracket grows with the depth."""
 EMOJI = re.compile(r":([a-z0-9_+-]{1,60}):")
-ATTRIBUTES = re.compile(r"[ \t]*\{:([^{}\n]{1,200})\}[ \t]*$")
+ATTRIBUTES = re.compile(r"(?<![ \t])[ \t]*\{:([^{}\n]{1,200})\}[ \t]*$")
 """What ExDoc reads behind a heading, such as `{: .info}`. Elixir's `{:ok}` looks like it."""
 ATTRIBUTE = re.compile(r"[.#][\w-]+|[\w-]+=.*")
 BOXES = {

@@ -9,16 +9,18 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass
-from html.parser import HTMLParser
 
 import msgspec
 
+from hexhub.errors import TooLarge
+from hexhub.formats import bounded_json, html_text
 from hexhub.unpacked import Pack
 
 ITEMS_MAX = 20_000
 TEXT_MAX = 4_000
 TITLE_MAX = 200
 DATA_MAX = 32_000_000
+DATA_VALUES_MAX = 500_000
 PAGE_MAX = 2_000_000
 
 SEARCH_DATA = re.compile(
@@ -29,7 +31,6 @@ MARKS = re.compile(
     r"```[\w-]*|~~~[\w-]*|`|\*\*|^\s{0,3}(?:#{1,6}|>|[-*+])\s|<!--.{0,200}?-->|\{: \.[\w .]*\}",
     re.M,
 )
-QUIET = frozenset({"script", "style", "nav", "head", "svg", "template"})
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,8 +58,8 @@ def _search_data(pack: Pack) -> Iterator[Item]:
         if not text.lstrip().startswith((b"searchData", b"{", b"[", b"window.")) or start < 0:
             continue
         try:
-            value = msgspec.json.decode(text[start:].rstrip().rstrip(b";"))
-        except (msgspec.DecodeError, RecursionError):
+            value = bounded_json.decode(text[start:].rstrip().rstrip(b";"), DATA_VALUES_MAX)
+        except (msgspec.DecodeError, RecursionError, TooLarge, UnicodeDecodeError):
             continue
         rows = value.get("items") or value.get("data") if isinstance(value, dict) else None
         for row in rows[:ITEMS_MAX] if isinstance(rows, list) else ():
@@ -104,46 +105,5 @@ def _pages(pack: Pack) -> Iterator[Item]:
             continue
         if path in ("404.html", "search.html"):
             continue
-        reader = _Text()
-        try:
-            reader.feed(pack.read(entry).decode("utf-8", "replace"))
-            reader.close()
-        except AssertionError:
-            continue
-        title = " ".join("".join(reader.title).split()) or path
-        yield Item(
-            "page", path, title[:TITLE_MAX], " ".join("".join(reader.text).split())[:TEXT_MAX]
-        )
-
-
-class _Text(HTMLParser):
-    """The title and the visible text of a page."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.title: list[str] = []
-        self.text: list[str] = []
-        self._length = 0
-        self._quiet = 0
-        self._in_title = False
-
-    def handle_starttag(self, tag: str, attrs: list[tuple[str, str | None]]) -> None:
-        if tag == "title":
-            self._in_title = True
-        elif tag in QUIET:
-            self._quiet += 1
-        elif tag == "body":
-            self._quiet = 0
-
-    def handle_endtag(self, tag: str) -> None:
-        if tag == "title":
-            self._in_title = False
-        elif tag in QUIET:
-            self._quiet = max(0, self._quiet - 1)
-
-    def handle_data(self, data: str) -> None:
-        if self._in_title:
-            self.title.append(data[:TITLE_MAX])
-        elif not self._quiet and self._length < 2 * TEXT_MAX:
-            self._length += len(data)
-            self.text.append(data + " ")
+        title, text = html_text.extract(pack.read(entry).decode("utf-8", "replace"), TEXT_MAX)
+        yield Item("page", path, (title or path)[:TITLE_MAX], text)
