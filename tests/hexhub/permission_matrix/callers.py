@@ -293,7 +293,7 @@ class World:
                 ("acme", "project:x", "project:acme/x", "repository:acme"),
                 ("acme", "sec", "publish:acme/sec", "repository:acme"),
             ):
-                claims = {"repository": f"source/{name}"}
+                claims = {"repository": f"source/{name.replace(':', '-')}"}
                 path = f"/api/repos/{repository}/packages/{name}/publishers"
                 await self.boss("POST", path, {"issuer": "ci", "claims": claims})
                 audience = json.loads((await ask("GET", f"{base}/audience", {})).body)["audience"]
