@@ -7,9 +7,11 @@ import pytest
 from msgspec.structs import replace
 
 from cluster import Conflict
+from hexhub.config import load
 from hexhub.domain import mails, release_rules, resolver, retention
 from hexhub.domain.audit import OPERATOR
 from hexhub.formats.version import Version, latest
+from hexhub.node import background_tasks
 from hexhub.schema import ExpiredRelease, Package, Release, Requirement, Retirement, StagedRelease
 from hexhub.tasks import retention as job
 from tests.hexhub.browser import Browser
@@ -197,3 +199,15 @@ async def test_keeping_all_and_inheriting_are_separate_choices(hub, acme):
     shown = (await acme.admin.get("/api/repos/acme/packages/core/retention")).value
     assert (shown["rules"], shown["effective"]["origin"]) == (None, "organization")
     assert await acme.run() == {"core": ["1.0.0"]}
+
+
+async def test_the_node_runs_a_policy_once_it_is_due(hub, acme, tmp_path):
+    await acme.add("core", ["1.0.0", "2.0.0"])
+    await rules(hub, keep=1, only="all")
+    tasks = background_tasks.configured(hub.hub, load({}, checkout=tmp_path))
+    (task,) = (each for each in tasks if each.name == "retention")
+    await hub.hub.tasks.run_once(task)
+    assert acme.versions("core") == {"1.0.0", "2.0.0"}
+    hub.clock.ahead = timedelta(days=2)
+    await hub.hub.tasks.run_once(task)
+    assert acme.versions("core") == {"2.0.0"}
