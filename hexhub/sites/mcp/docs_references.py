@@ -14,7 +14,7 @@ REFERENCE_LENGTH_MAX = 1000
 REDIRECT_SIZE_MAX = 4096
 SUGGESTIONS_MAX = 15
 
-_EXTENSION = re.compile(r"\.(?:html|md)(?:\?[^/].*)?$")
+_EXTENSION = re.compile(r"\.(?:html|md)(?:\?[^/].*)?$", re.DOTALL)
 _REDIRECT = re.compile(r'http-equiv="refresh" content="0; url=([^"]+)\.html"')
 
 

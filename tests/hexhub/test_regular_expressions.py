@@ -1,0 +1,104 @@
+"""Every regular expression in the source runs in linear time, or has a stated bound.
+
+`re` holds the interpreter lock, so a slow match blocks the node even from a thread.
+"""
+
+import ast
+import importlib
+import re
+from pathlib import Path
+
+import pytest
+
+import hexhub
+from tests.support.regex_growth import superlinear_input
+
+ROOT = Path(hexhub.__file__).parent
+METHODS = {"match", "fullmatch", "search", "sub", "subn", "split", "findall", "finditer"}
+
+METHOD_OF = {
+    "elixir_terms.py:_TOKEN": "match",
+    "hooks.py:HOSTS": "fullmatch",
+    "lockfile.py:_ERLANG_TOKEN": "match",
+    "pictures.py:SIGNATURES": "match",
+    "version.py:_PESSIMISTIC": "fullmatch",
+}
+"""How patterns are applied that are used under another name. The default is `search`."""
+REVIEWED = {
+    "clients.py:_matches": "an escaped host with one wildcard label",
+    "docs_entries.py:_element": "a tag name, without repetition",
+    "form_errors.py:SENTENCES": "applied to the hub's own validation messages",
+    "importing.py:ARCHIVE_NAME": "file names, in the operator's CLI process",
+    "keys.py:_free_name": "an escaped name and at most nine digits",
+    "mirror.py:_names": "an escaped name",
+    "projects.py:_SHORT": "the caller collapses whitespace first",
+    "readme.py:_Diagrams": "runs in the rendering process, under its CPU limit",
+    "readme.py:_accessible": "runs in the rendering process, under its CPU limit",
+    "release_rules.py:RuleSet": "fnmatch.translate, which uses atomic groups",
+    "request_matcher.py:_request_pattern": "anchored, and each line matches in one way",
+    "rules.py:FILES": "one pass per segment of a path, in the secret scan's process",
+    "sources.py:_FROM_KUBERNETES": "names of environment variables, at startup",
+    "upstream_names.py:withheld_among": "fnmatch.translate, which uses atomic groups",
+    "validation.py:ADDRESS": "the length is checked first: at most 254 characters",
+}
+"""Patterns that are superlinear or built at run time, by file and name, and why each is safe."""
+
+
+def patterns(path):
+    """The name, compiled pattern (None if built at run time) and methods of each use of `re`."""
+    source = path.read_text()
+    if not re.search(r"\bimport re\b", source):
+        return
+    parts = path.relative_to(ROOT.parent).with_suffix("").parts
+    namespace = vars(importlib.import_module(".".join(parts).removesuffix(".__init__")))
+    for statement in ast.parse(source).body:
+        for call in ast.walk(statement):
+            match call:
+                case ast.Call(func=ast.Attribute(ast.Name("re"), method)):
+                    if method not in METHODS | {"compile"}:
+                        continue
+                case _:
+                    continue
+            name = getattr(statement, "name", None) or re.match(r"\w*", ast.unparse(statement))[0]
+            methods = {method}
+            arguments = call.args[:1]
+            if method == "compile":
+                methods = set(re.findall(rf"\b{name}\.(\w+)", source)) & METHODS
+                methods = methods or {METHOD_OF.get(f"{path.name}:{name}", "search")}
+                arguments = call.args
+            arguments = arguments + [each.value for each in call.keywords if each.arg == "flags"]
+            try:
+                pattern = re.compile(*(eval(ast.unparse(each), namespace) for each in arguments))
+            except NameError:
+                pattern = None
+            yield name, pattern, sorted(methods)
+
+
+def test_source_has_no_unreviewed_superlinear_pattern():
+    findings = {}
+    for path in sorted(ROOT.rglob("*.py")):
+        for name, pattern, methods in patterns(path):
+            for method in methods:
+                if found := superlinear_input(pattern, method) if pattern else "built at run time":
+                    findings[f"{path.name}:{name}"] = f"{method}: {found}"
+    new = [f"{key} {found}" for key, found in findings.items() if key not in REVIEWED]
+    assert not new, "Rewrite these patterns, or add their bound to REVIEWED:\n" + "\n".join(new)
+    outdated = sorted(REVIEWED.keys() - findings.keys())
+    assert not outdated, f"Remove these entries from REVIEWED: {outdated}"
+
+
+@pytest.mark.parametrize(
+    ("method", "superlinear", "linear"),
+    [
+        ("fullmatch", r"(a+)+b", r"(a++)+b"),
+        ("fullmatch", r"\d+\.?\d*", r"\d+(\.\d*)?"),
+        ("match", r"x\s*,?\s*y", r"x\s*+,?\s*y"),
+        ("search", r"[ \t]+$", r"(?<![ \t])[ \t]+$"),
+        ("search", r"(?m)^\s*key", r"(?m)^ *key"),
+        ("sub", r"<a[^>]*+>", r"<a[^<>]*>"),
+        ("sub", r"\w+://", r"\w{1,30}://"),
+    ],
+)
+def test_detector_separates_superlinear_from_linear(method, superlinear, linear):
+    assert superlinear_input(re.compile(superlinear), method)
+    assert not superlinear_input(re.compile(linear), method)
