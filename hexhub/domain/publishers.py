@@ -19,6 +19,7 @@ from hexhub.domain import (
     audit,
     audit_params,
     ci_claims,
+    cluster_version,
     issuers,
     job_keys,
     owners,
@@ -274,6 +275,8 @@ def restrict(
     if only and not of_package(tx, repository, package):
         raise Invalid({"only": "add a publisher first, or nobody could publish"})
     if current != only:
+        if only and row is None:
+            cluster_version.require(tx, "0.2.0", "trusted_only for an unpublished package")
         publishing_rules.set_trusted_only(tx, repository, package, only, now)
         subject = audit_params.package(row) if row else {"name": package, "repository": repository}
         organization = None if repository == PUBLIC else repository

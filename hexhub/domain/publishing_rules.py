@@ -150,6 +150,8 @@ def change(
         cluster_version.require_after_first_release(tx, "release approvals")
     if changed.secret_scan == "block" != rules.secret_scan:
         cluster_version.require_after_first_release(tx, "secret blocking")
+    if not set(changed.secret_scan_ignore) <= set(rules.secret_scan_ignore):
+        cluster_version.require(tx, "0.2.0", "secret scan exemptions")
     if changed != rules:
         _store(tx, changed)
         params = {"repository": repository, "package": package or None, **shown(changed)}

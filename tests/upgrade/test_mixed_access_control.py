@@ -94,8 +94,14 @@ def test_suspensions_and_approvals_hold_with_an_older_member(tmp_path, sso):
         path = "/api/packages/decimal/releases/1.1.0/docs"
         refused = new.request("POST", path, key=key, body=docs())
         assert (refused.status, b"hub2 runs 0.1.0" in refused.body) == (409, True)
+        new.command("publisher", "add", "acme/later", "--issuer=github", "--claim=repository=a/b")
+        controls = ("publisher only acme/later", "org publishing acme --secret-scan-ignore test/*")
+        for control in controls:
+            assert "hub2 runs 0.1.0" in new.try_command(*control.split()).stderr
         upgrade(old, members)
         wait_for_migration(members)
+        for control in controls:
+            new.command(*control.split())
         assert new.request("POST", path, key=key, body=docs()).status < 300
         assert new.request("GET", "/docs/decimal-1.1.0.tar.gz").status == 404
     finally:
