@@ -125,7 +125,7 @@ async def change_user(call: Call) -> StreamResponse:
                 },
             )
         case _:
-            raise NotFound
+            return _users(call, status=422, wrong="Unknown action. Reload the page and try again.")
     return pages.redirect("/admin/users")
 
 

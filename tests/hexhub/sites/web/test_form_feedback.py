@@ -55,7 +55,7 @@ async def test_nothing_is_confirmed_without_a_change(browser):
         (PUBLISHING, {"approvals": "9"}, 422),
         ("/orgs/acme/keys", {"key": "ci", "days": "7"}, 422),
         ("/dashboard/keys", {"name": "ci", "api": "read", "days": "-1"}, 422),
-        ("/admin/users/tomas/unknown", {}, 404),
+        ("/admin/users/tomas/unknown", {}, 422),
         ("/login/confirm", {"password": PASSWORD}, 303),
     ):
         assert (await post(browser, path, **fields)).status == status
