@@ -396,8 +396,10 @@ _also(
 )
 
 API_AGAIN = {
-    # A key of the organization that reaches beyond its repository.
-    "POST /orgs/{organization}/keys": ask(administers, {"name": "made"}, again=_unmade),
+    # A key of the organization that reaches beyond its repository. Its creator needs `api` too.
+    "POST /orgs/{organization}/keys": ask(
+        lambda caller: administers(caller) and writes(caller), {"name": "made"}, again=_unmade
+    ),
 }
 """Further requests to some of these, where it depends on what is asked for."""
 
@@ -679,7 +681,7 @@ ADMINISTRATION = {
     "GET /users": ask(OPERATOR),
     "GET /users/{who}/access": ask(OPERATOR),
     "POST /users/new": ask(OPERATOR),
-    "POST /users/{name}/{act}": ask(OPERATOR, path={"act": "nothing"}),
+    "POST /users/{name}/{act}": ask(OPERATOR, path={"name": "keeper", "act": "enable"}),
     "GET /organizations": ask(OPERATOR),
     "POST /organizations": ask(OPERATOR),
     "POST /organizations/{name}/members": ask(
