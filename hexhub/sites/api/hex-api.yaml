@@ -1794,6 +1794,11 @@ paths:
         description: A branch or tag; the main one where there is none.
         schema:
           type: string
+      - name: third_party
+        in: query
+        description: Comma-separated repositories outside this hub. Any other unreadable repository makes the check incomplete, which is a 403 with `fail`.
+        schema:
+          type: string
       - name: allow_incomplete
         in: query
         description: Return 200 instead of 503 for an incomplete check.
@@ -2211,6 +2216,11 @@ paths:
       - name: project
         in: query
         description: ORGANIZATION/PROJECT or ORGANIZATION, whose accepted advisories apply.
+        schema:
+          type: string
+      - name: third_party
+        in: query
+        description: Comma-separated repositories outside this hub. Any other unreadable repository makes the check incomplete, which is a 403 with `fail`.
         schema:
           type: string
       - name: allow_incomplete
