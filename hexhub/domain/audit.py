@@ -22,7 +22,7 @@ from typing import Any
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain import events
+from hexhub.domain import events, numbering
 from hexhub.domain.actors import NOBODY, Actor
 from hexhub.errors import Malformed
 from hexhub.schema import PUBLIC, AuditRecord, Organization, Package
@@ -92,11 +92,10 @@ def record(
     if package is not None and package.repository != PUBLIC:
         organization = package.repository
     moment = events.moment(now)
-    n = tx.count(AuditRecord, moment, origin.by)
     made = AuditRecord(
         moment=moment,
         by=origin.by,
-        n=f"{n:06d}",
+        n=numbering.next_free(tx, AuditRecord, moment, origin.by),
         action=action,
         params=_bounded(params),
         user=origin.actor.user.username if origin.actor.user else user,

@@ -8,7 +8,6 @@ runs the same code as an apply, in a transaction that is discarded.
 from __future__ import annotations
 
 import hashlib
-import itertools
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -322,8 +321,6 @@ def _pruned(
     managed: dict[str, list[AppliedPart]] = defaultdict(list)
     for row in sorted(tx.scan(AppliedPart), key=lambda row: row.name):
         managed[row.kind].append(row)
-    # Audit records that share a timestamp take quadratic time to number.
-    moments = (now + timedelta(microseconds=n) for n in itertools.count())
     with_members = {name[0] for name in wanted["member"]}
     for kind in reversed(KINDS):
         if kind.remove is None or not managed[kind.word]:
@@ -341,7 +338,7 @@ def _pruned(
                 yield Change("~", kind.word, name, there.pop(name), LAST_ADMIN)
             else:
                 with _named(kind.word, name):
-                    kind.remove(tx, origin, name, next(moments))
+                    kind.remove(tx, origin, name, now)
                 yield Change("-", kind.word, name, there.pop(name))
 
 

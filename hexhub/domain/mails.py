@@ -15,7 +15,7 @@ from itertools import islice
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain import audit
+from hexhub.domain import audit, numbering
 from hexhub.domain.audit import Origin
 from hexhub.errors import NotFound
 from hexhub.formats import sealed
@@ -73,7 +73,7 @@ def queue(
         Mail(
             moment=moment,
             to=to,
-            n=f"{tx.count(Mail, moment, to):06d}",
+            n=numbering.next_free(tx, Mail, moment, to),
             template=template,
             values=dict(values),
             due=moment,

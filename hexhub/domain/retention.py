@@ -286,7 +286,7 @@ def expire(
         and (release := tx.get(Release, row.repository, package, version))
     ]
     gone = _unused(tx, row.repository, package, unneeded, now)
-    for number, release in enumerate(gone):
+    for release in gone:
         tx.delete(release)
         quotas.charge(tx, row.repository, size=-release.size)
         tx.put(
@@ -299,9 +299,7 @@ def expire(
             )
         )
         params = audit_params.release(there, release)
-        # Audit records with the same timestamp are numbered by counting them, which is quadratic.
-        moment = now + timedelta(microseconds=number)
-        audit.record(tx, OPERATOR, "release.expire", params, moment, package=there)
+        audit.record(tx, OPERATOR, "release.expire", params, now, package=there)
     if gone:
         there = packages.touched(there, now)
         tx.put(there)

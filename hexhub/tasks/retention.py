@@ -77,8 +77,8 @@ async def apply(store: Store, row: Retention, now: datetime) -> Gone:
     A failing package does not hold up the others; its ClusterError is raised at the end.
     """
     gone: Gone = {}
-    # Each batch gets its own range of audit timestamps.
-    moments = (now + timedelta(microseconds=offset) for offset in count(step=BATCH))
+    # Each batch gets its own timestamp, so that the package's `updated_at` changes with it.
+    moments = (now + timedelta(microseconds=offset) for offset in count())
     failure: ClusterError | None = None
     for package, versions in (await preview(store, row, now)).items():
         try:
