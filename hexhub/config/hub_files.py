@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import stat
+from collections.abc import Iterator
 from pathlib import Path
 
 import msgspec
@@ -41,17 +43,25 @@ def stamp(path: Path) -> list[tuple[str, int, int]]:
 def _inside(path: Path) -> list[Path]:
     if not path.is_dir():
         return [path]
-    # Kubernetes keeps the files of a ConfigMap in hidden folders, and links to them.
-    found = sorted(
-        each
-        for each in path.rglob("*")
-        if each.suffix in ENDINGS
-        and each.is_file()
-        and not any(part.startswith(".") for part in each.relative_to(path).parts)
-    )
+    try:
+        found = sorted(_walk(path))
+    except OSError as error:
+        raise Malformed(f"{error.filename}: {error.strerror}") from None
     if not found:
         raise Malformed(f"{path} has no files that end with {', '.join(ENDINGS)}")
     return found
+
+
+def _walk(directory: Path) -> Iterator[Path]:
+    """Raises OSError for an unreadable entry: skipping it would prune the items that it names."""
+    for each in directory.iterdir():
+        # Kubernetes keeps the files of a ConfigMap in hidden folders, and links to them.
+        if each.name.startswith("."):
+            continue
+        if each.is_dir() and not each.is_symlink():
+            yield from _walk(each)
+        elif each.suffix in ENDINGS and stat.S_ISREG(each.stat().st_mode):
+            yield each
 
 
 def _read(path: Path) -> tuple[HubFile, str]:

@@ -5,6 +5,7 @@ import random
 
 import pytest
 
+from hexhub.config import hub_files
 from hexhub.errors import Malformed
 from hexhub.formats import hub_file
 from tests.hexhub.cli.test_hub_setup import WHOLE
@@ -118,3 +119,13 @@ async def test_mutated_values_are_refused_or_applied_idempotently(hub, examples)
             if again != {"changes": []}:
                 failures.append(f"{seed} {key}: {again}"[:250])
     assert not failures, "\n".join(failures)
+
+
+def test_a_broken_link_in_a_directory_is_not_skipped(tmp_path):
+    (tmp_path / "names.yaml").write_text("reserved_names: [acme_*]")
+    (tmp_path / "teams").mkdir()
+    (tmp_path / "teams/rules.yaml").symlink_to(tmp_path / ".mounted")
+    with pytest.raises(Malformed, match=r"rules\.yaml: No such file"):
+        hub_files.read(tmp_path)
+    (tmp_path / ".mounted").write_text("rules: [cooldown 7d]")
+    assert len(hub_files.read(tmp_path)) == 2
