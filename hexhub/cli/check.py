@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import re
 import sys
 from pathlib import Path
 
@@ -21,6 +22,12 @@ ANSWER_MAX = 32 * 1024 * 1024
 ASK_S = 60.0
 FOUND = 5
 UNAVAILABLE = 6
+ADVICE = {
+    403: "set HEX_API_KEY to a key that can read the private packages, or use --third-party",
+    503: "retry later, or use --allow-incomplete",
+}
+REPORT = re.compile(r'\A[0-9 of]{2,20}releases in |"not_judged":|"runs":')
+"""Distinguishes the report of a 0.1 hub, which has no outcome header, from a proxy's sign-in page."""
 
 
 @click.command("check")
@@ -37,6 +44,12 @@ UNAVAILABLE = 6
     "--allow-incomplete",
     is_flag=True,
     help="Pass even if an upstream outage leaves packages unchecked.",
+)
+@click.option(
+    "--third-party",
+    metavar="REPOSITORY",
+    multiple=True,
+    help="A repository outside this hub; repeatable. All others must then be readable with the key.",
 )
 @click.option(
     "--project",
@@ -57,6 +70,7 @@ def check(
     hub: str | None,
     fail: str | None,
     allow_incomplete: bool,
+    third_party: tuple[str, ...],
     project: str | None,
     format: str,
     as_json: bool,
@@ -75,15 +89,18 @@ def check(
     query |= {"fail": fail} if fail else {}
     query |= {"project": project} if project else {}
     query |= {"allow_incomplete": "true"} if allow_incomplete else {}
+    query |= {"third_party": ",".join(third_party)} if third_party else {}
     try:
         status, outcome, body = asyncio.run(_request(url, data, query))
     except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
         raise Failed(f"{url} does not answer: {str(error) or type(error).__name__}", 6) from None
     text = body.decode("utf-8", "replace")
-    incomplete = status == 503 and outcome == "incomplete"
+    incomplete = status in ADVICE and outcome == "incomplete"
     if not (status == 200 or (status == 422 and fail) or incomplete):
         code = UNAVAILABLE if status in (502, 503, 504) else 1
         raise Failed(f"{lock}: {_message(body) or f'{url} returned {status}'}", code)
+    if status == 200 and outcome is None and not REPORT.search(text):
+        raise Failed(f"{url} did not return a check report. Verify the hub's URL.", UNAVAILABLE)
     terminal = sys.stdout.isatty()
     if terminal:
         text = for_terminal(text, lines=True) if format == "text" else json_for_terminal(text)
@@ -91,7 +108,7 @@ def check(
     if status == 422:
         raise SystemExit(FOUND)
     if incomplete:
-        raise Failed("the check is incomplete: retry later, or use --allow-incomplete", UNAVAILABLE)
+        raise Failed(f"the check is incomplete: {ADVICE[status]}", UNAVAILABLE)
 
 
 def _source_path(lock: Path) -> str:

@@ -29,8 +29,9 @@ HELD_BY_MAX = 20
 PREFERRED_IDS = ("EEF-", "GHSA-", "CVE-", "")
 """Which of several aliased advisories names the finding."""
 
-# Why a release was not checked. Only an outage makes the check incomplete.
+# Why a release was not checked. The first two make the check incomplete.
 OUTAGE = "upstream_unavailable"
+NO_ACCESS = "no_access"
 NO_UPSTREAM = "no_upstream"
 OTHER_REPOSITORY = "other_repository"
 

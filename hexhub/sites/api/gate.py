@@ -29,11 +29,12 @@ class GateOptions:
     threshold: str | None
     allow_incomplete: bool
     path: str
+    third_party: frozenset[str] | None
 
 
 def parse_options(call: Call) -> GateOptions:
     """Raises BadRequest or Invalid, also for a mistake that would switch the gate off."""
-    parameters.reject_near_misses(call, "fail", "allow_incomplete", known=("file",))
+    parameters.reject_near_misses(call, "fail", "allow_incomplete", "third_party", known=("file",))
     format, threshold = call.query.get("format") or "json", call.query.get("fail")
     if format not in FORMATS:
         raise Invalid({"format": f"must be one of {', '.join(FORMATS)}"})
@@ -48,17 +49,23 @@ def parse_options(call: Call) -> GateOptions:
     if not path.isprintable() or len(path.encode()) > PATH_SIZE_MAX:
         raise BadRequest(f"file must be a path of at most {PATH_SIZE_MAX} bytes.")
     allow_incomplete = parameters.flag(call, "allow_incomplete")
-    return GateOptions(format, threshold, allow_incomplete, path and str(PurePosixPath(path)))
+    lists = call.request.query.getall("third_party", ())
+    third_party = frozenset(",".join(lists).replace(",", " ").split()) if lists else None
+    path = path and str(PurePosixPath(path))
+    return GateOptions(format, threshold, allow_incomplete, path, third_party)
 
 
 async def respond(
     call: Call, options: GateOptions, report: Report, extra: dict[str, Any] | None = None
 ) -> Response:
-    """With a threshold, a failed check is a 422 and an incomplete one a 503."""
+    """With a threshold, a failed check is a 422 and an incomplete one a 403 or 503."""
     outcome = report.outcome(options.threshold)
     status, message = 200, ""
     if options.threshold and outcome == "failed":
         status, message = 422, lock_reports.failure_message(report)
+    elif options.threshold and report.inaccessible:
+        # Retrying cannot help, and a job that tolerates outages must still notice a missing key.
+        status, message = 403, lock_reports.incomplete_message(report)
     elif options.threshold and outcome == "incomplete" and not options.allow_incomplete:
         advice = "Retry later, or set allow_incomplete=true."
         status, message = 503, f"{lock_reports.incomplete_message(report)} {advice}"

@@ -85,7 +85,13 @@ async def put_lock(call: Call) -> StreamResponse:
     organization, project, ref = _asked(call)
     data = await project_locks.receive(call)
     lock, report = await project_locks.upload(
-        call, data, options.path, organization, project, ref or projects.ref_name(None)
+        call,
+        data,
+        options.path,
+        organization,
+        project,
+        ref or projects.ref_name(None),
+        options.third_party,
     )
     return await gate.respond(call, options, report, project_values.named(call.hub, lock))
 
@@ -122,7 +128,9 @@ async def check(call: Call) -> StreamResponse:
         with call.hub.store.view() as view:
             permissions.require_access(view, call.actor, organization)
     data = await project_locks.receive(call)
-    report = await project_locks.check(call, data, options.path, organization, project)
+    report = await project_locks.check(
+        call, data, options.path, organization, project, options.third_party
+    )
     return await gate.respond(call, options, report)
 
 

@@ -11,6 +11,7 @@ from typing import Any
 from hexhub.derived import turns
 from hexhub.domain import accepted_advisories, lock_findings
 from hexhub.domain.lock_findings import (
+    NO_ACCESS,
     NO_UPSTREAM,
     OTHER_REPOSITORY,
     OUTAGE,
@@ -23,6 +24,7 @@ from hexhub.schema import PUBLIC, AcceptedAdvisory
 
 NOT_CHECKED = {
     OUTAGE: "the upstream is unavailable",
+    NO_ACCESS: "possibly private, and not readable with these credentials",
     NO_UPSTREAM: "this hub has no upstream",
     OTHER_REPOSITORY: "third-party repository, or no permission to read it",
 }
@@ -48,6 +50,15 @@ class Report:
         """How many releases an upstream outage left unchecked."""
         return sum(each.not_checked == OUTAGE for each in self.releases)
 
+    @cached_property
+    def inaccessible(self) -> int:
+        """How many possibly private releases the caller's credentials left unchecked."""
+        return sum(each.not_checked == NO_ACCESS for each in self.releases)
+
+    @property
+    def incomplete(self) -> bool:
+        return bool(self.unavailable or self.inaccessible)
+
     @property
     def worst(self) -> str | None:
         return self.found[0].worst if self.found else None
@@ -56,7 +67,7 @@ class Report:
         """`failed`, `incomplete` or `passed`. Without a threshold every finding counts."""
         if self.found and lock_findings.rank(self.worst) >= lock_findings.rank(threshold):
             return "failed"
-        return "incomplete" if self.unavailable else "passed"
+        return "incomplete" if self.incomplete else "passed"
 
     def not_checked(self) -> Iterator[str]:
         """The dependencies that were not checked, as `name (reason)`."""
@@ -170,6 +181,12 @@ def failure_message(report: Report) -> str:
 
 def incomplete_message(report: Report) -> str:
     """Why the check is incomplete."""
+    if report.inaccessible:
+        return (
+            f"The check is incomplete: {report.inaccessible} of {len(report.releases)} releases "
+            "may be private and were not checked. Use an API key that can read them, or list "
+            "repositories outside this hub in third_party (--third-party)."
+        )
     return (
         f"The check is incomplete: {report.unavailable} of {len(report.releases)} releases were "
         "not checked because the upstream is unavailable."
@@ -180,7 +197,7 @@ def as_text(report: Report) -> str:
     """The report for a terminal or a CI log."""
     found, count = report.found, len(report.releases)
     skipped = sum(bool(each.not_checked) for each in report.releases)
-    lines = [incomplete_message(report)] if report.unavailable else []
+    lines = [incomplete_message(report)] if report.incomplete else []
     if found:
         lines.append(f"{len(found)} of {count} releases in {report.file} have findings")
     elif skipped:

@@ -17,7 +17,7 @@ from aiohttp.web import Response
 from cluster import View
 from hexhub.derived import table_scans, turns
 from hexhub.domain import lock_repositories, packages, permissions, project_alerts, projects
-from hexhub.domain.lock_findings import OTHER_REPOSITORY
+from hexhub.domain.lock_findings import NO_ACCESS, NO_UPSTREAM, OTHER_REPOSITORY, CheckedRelease
 from hexhub.errors import BadRequest, Malformed, TooLarge, Unavailable
 from hexhub.formats import lockfile
 from hexhub.formats.lockfile import External, Lock, Locked
@@ -80,7 +80,12 @@ async def receive(call: Call) -> bytes:
 
 
 async def check(
-    call: Call, data: bytes, path: str = "", organization: str | None = None, project: str = ""
+    call: Call,
+    data: bytes,
+    path: str = "",
+    organization: str | None = None,
+    project: str = "",
+    third_party: frozenset[str] | None = None,
 ) -> Report:
     """Check a lock file without storing it. Raises BadRequest, TooLarge, Unavailable."""
     if len(data) > SIZE_MAX:
@@ -94,7 +99,40 @@ async def check(
         raise BadRequest(str(error)) from None
     releases = await _with_repositories(call, lock, organization)
     checked = await call.hub.lock_check.check(releases, visibility(call), organization, project)
+    checked = await _mark_inaccessible(call, lock.kind, checked, third_party)
     return Report(lock.kind, checked, lock.external)
+
+
+async def _mark_inaccessible(
+    call: Call, kind: str, checked: list[CheckedRelease], third_party: frozenset[str] | None
+) -> list[CheckedRelease]:
+    """Mark the releases that may belong to an organization that the caller cannot read.
+
+    The result must not reveal whether an organization exists, so no name is looked up.
+    """
+    with call.hub.store.view() as view:
+        has_organizations = any(row.name != PUBLIC for row in view.scan(Organization))
+        own = set(packages.repositories(view, call.actor)) - {PUBLIC}
+    is_outsider = has_organizations and not any(map(visibility(call), own))
+
+    def may_be_private(each: CheckedRelease) -> bool:
+        repository = each.release.repository
+        if third_party and repository in third_party:
+            return False
+        if each.not_checked == OTHER_REPOSITORY:
+            names_organization = repository.startswith((f"{PUBLIC}:", f"{WHOLE_HUB}:"))
+            return (
+                is_outsider or third_party is not None or (has_organizations and names_organization)
+            )
+        # rebar.lock names no repositories, so a private package looks like a missing public one.
+        is_missing = each.not_checked == NO_UPSTREAM or any(
+            finding.kind == "unknown" for finding in each.findings
+        )
+        return kind == "rebar.lock" and is_outsider and is_missing
+
+    return await turns.gather(
+        replace(each, not_checked=NO_ACCESS) if may_be_private(each) else each for each in checked
+    )
 
 
 async def _with_repositories(call: Call, lock: Lock, organization: str | None) -> list[Locked]:
@@ -127,10 +165,16 @@ def visibility(call: Call) -> Callable[[str], bool]:
 
 
 async def upload(
-    call: Call, data: bytes, path: str, organization: str, project: str, ref: str
+    call: Call,
+    data: bytes,
+    path: str,
+    organization: str,
+    project: str,
+    ref: str,
+    third_party: frozenset[str] | None = None,
 ) -> tuple[ProjectLock, Report]:
     """Check a lock file and store it for a branch, whatever the outcome."""
-    report = await check(call, data, path, organization, project)
+    report = await check(call, data, path, organization, project, third_party)
     releases = [each.release for each in report.releases]
     hub, checksum = call.hub, hashlib.sha256(data).digest()
     with hub.store.view() as view:
@@ -142,7 +186,7 @@ async def upload(
     visible = {
         each.release.organization
         for each in report.releases
-        if each.not_checked != OTHER_REPOSITORY
+        if each.not_checked not in (OTHER_REPOSITORY, NO_ACCESS)
     }
     sees = tuple(sorted(visible - {PUBLIC, organization}))
     # The same rebar.lock can resolve to other repositories than it did before.

@@ -46,10 +46,10 @@ def render(report: Report, path: str, hub_url: str) -> bytes:
             }
             result = _result(each, one, uri, f"accepted until {row.expires_on}", rules)
             results.append(result | {"suppressions": [suppression]})
-    notes = [("error", lock_reports.incomplete_message(report))] if report.unavailable else []
+    notes = [("error", lock_reports.incomplete_message(report))] if report.incomplete else []
     notes += [("note", f"Not checked: {each}") for each in report.not_checked()]
     invocation = {
-        "executionSuccessful": not report.unavailable,
+        "executionSuccessful": not report.incomplete,
         "toolExecutionNotifications": [
             {"level": level, "message": {"text": without_controls(text)}} for level, text in notes
         ],

@@ -7,6 +7,7 @@ from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
+from aiohttp import test_utils, web
 
 from hexhub.domain import advisories
 from hexhub.domain.audit import OPERATOR
@@ -102,3 +103,14 @@ async def test_an_import_continues_after_bad_records_and_exits_with_10(node, tmp
     assert (output.code, output.out) == (10, "2 read, 2 new or changed\n")
     assert "line 2 skipped" in output.err
     assert "line 3 skipped: A-2" in output.err
+
+
+async def test_a_sign_in_page_of_a_proxy_does_not_pass(node, tmp_path):
+    async def sign_in(request):
+        return web.Response(text="<h1>Sign in</h1>", content_type="text/html")
+
+    lock = tmp_path / "mix.lock"
+    lock.write_text("%{}")
+    async with test_utils.RawTestServer(sign_in) as proxy:
+        output = await node("check", str(lock), "--fail", "low", "--hub", str(proxy.make_url("/")))
+    assert (output.code, "did not return a check report" in output.err) == (AWAY, True)

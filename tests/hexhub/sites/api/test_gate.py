@@ -166,3 +166,36 @@ async def test_the_longest_names_can_be_stored(hub, mara):
     name = "a" * 128
     lock = mix_lock({f"{name}/{name}": ("1" * 128, ["b" * 20_000] * 50)})
     assert (await mara.put(f"{PROJECTS}/{name}/lock?ref={name}", data=lock)).status == 200
+
+
+def lock_from(repository):
+    return mix_lock({}, f'"core": {{:hex, :core, "3.0.0", "", [:mix], [], "{repository}"}}')
+
+
+async def test_private_packages_never_pass_without_access(hub, mara):
+    rebar = b'[{<<"core">>,{pkg,<<"core">>,<<"3.0.0">>},0}].'
+    path = "/api/check?fail=high&allow_incomplete=true"
+    for caller in (hub.nobody, await hub.user("sam")):
+        for lock in (lock_from("acme"), lock_from("hub:acme"), rebar):
+            assert (await mara.post(path, data=lock)).status == 200
+            hidden = await caller.post(path, data=lock)
+            assert (hidden.status, hidden.value["outcome"]) == (403, "incomplete")
+            for name in (b"acme", b"core"):
+                absent = await caller.post(path, data=lock.replace(name, b"nope"))
+                assert absent.body == hidden.body.replace(name, b"nope")
+    (run,) = json.loads((await hub.nobody.post(f"{path}&format=sarif", data=rebar)).body)["runs"]
+    assert not run["invocations"][0]["executionSuccessful"]
+
+
+async def test_third_party_lists_the_only_repositories_that_are_skipped(hub, mara):
+    for caller, repository, query, expected in (
+        (mara, "oban", "", 200),
+        (mara, "oban", "third_party=", 403),
+        (mara, "oban", "thirdparty=", 400),
+        (mara, "hexpm:beta", "", 403),
+        (mara, "hexpm:beta", "third_party=hexpm:beta", 200),
+        (hub.nobody, "oban", "third_party=other,oban", 200),
+        (hub.nobody, "acme", "third_party=oban", 403),
+    ):
+        answer = await caller.post(f"/api/check?fail=low&{query}", data=lock_from(repository))
+        assert answer.status == expected, (repository, query)

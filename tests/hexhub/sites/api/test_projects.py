@@ -174,7 +174,7 @@ async def test_members_read_and_strangers_see_nothing(hub: TestHub, mara: Person
         assert (await stranger.get(path)).status == 404
     theirs = await stranger.put("/api/orgs/other/projects/copy/lock", data=AFFECTED)
     assert [each["package"] for each in theirs.value["findings"]] == ["acorn"]
-    assert [each["reason"] for each in theirs.value["not_checked"]] == ["other_repository"]
+    assert [each["reason"] for each in theirs.value["not_checked"]] == ["no_access"]
     hidden = await stranger.post("/api/check", data=AFFECTED)
     absent = await stranger.post("/api/check", data=AFFECTED.replace(b"acme", b"nope"))
     assert hidden.body.replace(b"acme", b"nope") == absent.body
