@@ -9,12 +9,15 @@ from pathlib import Path
 
 from aiohttp.web import BaseRequest, Response, StreamResponse
 
+from hexhub.errors import Unavailable
 from hexhub.http import conditional, sendfile
 from hexhub.storage import Blob, Storage, open_referenced
 from hexhub.storage.memory import SmallBlobs
 
 SMALL = 256 * 1024
 """Objects up to this size are sent from memory."""
+
+REDIRECT_CHECK_S = 3.0
 
 ONE_RANGE = re.compile(r"bytes=(\d{0,18})-(\d{0,18})")
 
@@ -78,7 +81,7 @@ async def answer(
         return _from_memory(request, body, etag, headers)
     if elsewhere and request.method == "GET" and "Authorization" not in request.headers:
         address = await storage.redirect(checksum)
-        if address is not None:
+        if address is not None and await _bucket_serves(storage, checksum):
             found = {"Location": address, "Cache-Control": "no-store"}
             return Response(status=302, headers=found)
     blob = await open_referenced(storage, checksum)
@@ -87,6 +90,17 @@ async def answer(
         small.put(checksum, body)
         return _from_memory(request, body, etag, headers)
     return _from_disk(request, blob, etag, headers)
+
+
+async def _bucket_serves(storage: Storage, checksum: bytes) -> bool:
+    """Whether a redirect would succeed. The bucket's 404 for a lost object must not reach a client,
+    and during an outage the cache may still have the object.
+    """
+    try:
+        async with asyncio.timeout(REDIRECT_CHECK_S):
+            return await storage.writable() and not await storage.missing([checksum])
+    except (Unavailable, TimeoutError):
+        return False
 
 
 def _from_memory(

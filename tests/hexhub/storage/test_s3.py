@@ -17,6 +17,7 @@ from aiohttp import ClientSession
 
 from hexhub.errors import CannotStart, Unavailable
 from hexhub.storage import s3, s3_client
+from hexhub.storage.backends import backend_of
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.local import Damaged, LocalStorage
 from hexhub.storage.s3 import PART, S3Storage
@@ -370,6 +371,17 @@ async def test_a_hub_on_a_bucket_publishes_nothing_by_half(
         assert (await mara.post(docs_path, data=docs())).status == 201
         assert (await hub.nobody.get("/docs/decimal-1.0.0.tar.gz")).body == docs()
         assert hub.faults == []
+
+
+@pytest.mark.parametrize(("kind", "status"), [("s3", 503), ("hybrid", 200)])
+async def test_lost_object_is_not_redirected_to_the_bucket(s3_server, tmp_path, kind, status):
+    bucket = await buckets.make_bucket(s3_server)
+    given = settings(s3_server, bucket.name, kind) | {"s3_redirect": "true"}
+    async with hubs.running(tmp_path, **given) as hub:
+        body = package("decimal")
+        assert (await (await hub.user("mara")).publish(body)).status == 201
+        await backend_of(hub.hub.storage).erase(hashlib.sha256(body).digest())
+        assert (await hub.nobody.get("/tarballs/decimal-1.0.0.tar")).status == status
 
 
 async def test_redirects_are_for_public_objects_without_credentials(
