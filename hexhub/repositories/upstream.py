@@ -51,6 +51,7 @@ STALL_S = 15.0
 BUILD_S = 600.0
 """Least bound of a request for a build: OTP is some 100 MB. Silence ends it sooner."""
 PROBE_TIMEOUT_S = 4.0
+PROBE_PATHS: dict[Site, str] = {"repo": "public_key", "api": "", "builds": "installs/hex.csv"}
 DELAY_MAX_S = 30.0
 PIECE = 256 * 1024
 SMALL = 256 * 1024
@@ -192,21 +193,24 @@ class Upstream:
             await asyncio.sleep(pause)
 
     async def probe(self) -> None:
-        """Close the circuit breaker if the upstream responds again, without waiting for a client."""
-        if self.settings.offline or not self.circuit.needs_probe:
+        """Close the circuit breaker of each site that responds again, without waiting for a client."""
+        await asyncio.gather(*(self._probe(*each) for each in self.circuits.items()))
+
+    async def _probe(self, site: Site, circuit: Circuit) -> None:
+        if self.settings.offline or not circuit.needs_probe:
             return
         try:
             async with asyncio.timeout(PROBE_TIMEOUT_S), AsyncExitStack() as stack:
-                await self._request("repo", "public_key", stack, SMALL, {})
+                await self._request(site, PROBE_PATHS[site], stack, SMALL, {})
         except TimeoutError:
             return
         except _Failed as failed:
             if failed.after_s is not None:
-                self.circuit.open(str(failed), failed.after_s)
+                circuit.open(str(failed), failed.after_s)
             return
         except (NotFound, BadUpstreamResponse):
             pass  # the upstream responded
-        self.circuit.succeeded()
+        circuit.succeeded()
 
     def _pause(self, attempt: int, failed: _Failed, elapsed_s: float) -> float | None:
         """The wait before the next attempt; None to give up."""

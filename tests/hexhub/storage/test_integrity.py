@@ -189,8 +189,9 @@ async def test_scrub_repairs_from_the_upstream(pair):
     assert (report.checked, report.damaged) == (4, [])
 
 
-async def test_upstream_probe_closes_the_circuit_but_respects_retry_after(pair):
-    circuit = pair.hub.hub.mirror.upstream.circuit
+@pytest.mark.parametrize("site", ["repo", "api", "builds"])
+async def test_upstream_probe_closes_the_circuit_but_respects_retry_after(pair, site):
+    circuit = pair.hub.hub.mirror.upstream.circuits[site]
     await run_task(pair.hub, "upstream_probe")
     circuit.open("status 429", 200)
     await run_task(pair.hub, "upstream_probe")
