@@ -286,6 +286,18 @@ class Node:
         self._left = True
         self._mark_removed()
 
+    @property
+    def departure_unrecorded(self) -> bool:
+        """Whether it left a cluster under a release that did not record former members."""
+        return markers.read(self.settings.directory, recovery.ALONE) == ""
+
+    def record_departure(self, *, former_member: bool) -> None:
+        """Resolve `departure_unrecorded`: it is a former member, or a new cluster. Raises OSError."""
+        if former_member and not self.former_member:
+            self.former_member = True
+            markers.write(self.settings.directory, markers.FORMER_MEMBER)
+        markers.write(self.settings.directory, recovery.ALONE, recovery.DEPARTURE_RECORDED)
+
     def start_new_cluster(self) -> None:
         """Make a former member a separate cluster of one when it is next opened.
 

@@ -30,6 +30,8 @@ log = logging.getLogger(__name__)
 
 STATE, RAFT, SNAPSHOTS, CLOSED = "state", "raft", "snapshots", "closed"
 JOINING, LEFT, PROMISE, ALONE = "joining", "left", "promise", "alone"
+DEPARTURE_RECORDED = "recorded"
+"""The content of ALONE. Releases without the former-member marker left the file empty."""
 FIRST = ((NO_OP, 0, 0), (NO_OP, 1, 0))
 """Every journal begins after these two empty entries, which count as applied."""
 
@@ -84,7 +86,7 @@ def abandon(directory: Path) -> None:
     if left.exists():
         shutil.rmtree(left)
     left.mkdir()
-    replace_file(directory / ALONE, b"")
+    markers.write(directory, ALONE, DEPARTURE_RECORDED)
     markers.clear(directory, markers.DRAINED)
     for part in (RAFT, STATE, SNAPSHOTS):
         if (directory / part).is_dir():

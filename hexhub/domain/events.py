@@ -128,6 +128,7 @@ CHANGES: Mapping[str, str] = {
     "backup.create": "began a backup",
     "backup.verify": "began to verify a backup",
     "backup.download": "downloaded a backup",
+    "storage.claim": "claimed the storage",
     "storage.count": "began to count stored objects",
     "job.stop": "stopped a job",
     "mail.retry": "sent a mail again",

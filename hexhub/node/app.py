@@ -40,7 +40,7 @@ from hexhub.limits.rate_limits import Limits
 from hexhub.limits.retry_after import RetryAfter
 from hexhub.mail import Sender
 from hexhub.metrics.page import Metrics
-from hexhub.node import branding, keyring, storage_ownership
+from hexhub.node import branding, earlier_departure, keyring, storage_ownership
 from hexhub.node.components import (
     catch_up,
     open_issuers,
@@ -157,6 +157,7 @@ async def open_hub(
         stack.callback(own.close)
         passwords = Passwords()
         stack.callback(passwords.close)
+        earlier_departure.record(node)
         await copied_tables.replicate(node)
         files = await _open_files(stack, config, node)
         ownership = storage_ownership.enforce(config, node, files.storage, now)
@@ -315,6 +316,8 @@ async def _begin(stack: AsyncExitStack, config: Config, hub: Hub) -> None:
     if isinstance(hub.storage, PeerStorage):
         tasks.append(catch_up(hub.storage, hub.store).task())
     await stack.enter_async_context(hub.tasks.running(tasks))
+    if hub.node.former_member:
+        return  # its tables stay blank, so that it can join a cluster without --force
     await _first_administrator(config, hub)
     if hub.node.leading:
         await hub_setup.finish(hub, at_start=True)

@@ -55,7 +55,7 @@ class _Watcher:
 
     async def poll(self) -> None:
         path, reloads = self._hub.set_up_file.path, self._hub.set_up_file.reloads
-        if path is None:
+        if path is None or self._hub.node.former_member:
             return
         stamp = await asyncio.to_thread(hub_files.stamp, path)
         # A changed file is read once it is the same in two polls: a writer may still be active.

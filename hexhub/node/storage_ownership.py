@@ -6,7 +6,7 @@ from collections.abc import Callable
 from datetime import datetime
 from itertools import islice
 
-from cluster import Node
+from cluster import Node, markers
 from hexhub.backup.copied_tables import is_copy
 from hexhub.config import Config
 from hexhub.domain import objects
@@ -16,6 +16,7 @@ from hexhub.storage.backends import backend_of
 from hexhub.storage.ownership import Ownership
 
 SAMPLE_SIZE = 10
+PREDECESSOR = "predecessor"
 
 
 class _Tenant:
@@ -23,6 +24,8 @@ class _Tenant:
         self._node = node
         self.cluster = node.status().cluster
         self.node = node.settings.name
+        if self.predecessor() == self.cluster:  # a file-level copy joined its original
+            self.set_predecessor(None)
 
     def is_member(self) -> bool:
         return not (self._node.removed or self._node.former_member)
@@ -32,6 +35,15 @@ class _Tenant:
             return []
         with self._node.store.view() as view:
             return list(islice(objects.pointed_to(view), SAMPLE_SIZE))
+
+    def predecessor(self) -> str | None:
+        return markers.read(self._node.settings.directory, PREDECESSOR)
+
+    def set_predecessor(self, cluster: str | None) -> None:
+        if cluster is None:
+            markers.clear(self._node.settings.directory, PREDECESSOR)
+        else:
+            markers.write(self._node.settings.directory, PREDECESSOR, cluster)
 
 
 def enforce(config: Config, node: Node, storage: Storage, now: Callable[[], datetime]) -> Ownership:

@@ -79,6 +79,12 @@ class Tenant(Protocol):
         """A sample of the referenced objects; empty if the tables were copied from another cluster."""
         ...
 
+    def predecessor(self) -> str | None:
+        """The single-node cluster that this node dissolved by joining, until `set_predecessor(None)`."""
+        ...
+
+    def set_predecessor(self, cluster: str | None) -> None: ...
+
 
 class Ownership:
     """`private`: the storage is part of this node's data directory, so it needs no marker until
@@ -110,7 +116,7 @@ class Ownership:
 
     async def require_exclusive(self) -> None:
         """Raise DeletionRefused unless this cluster is the owner and the only writer."""
-        self._require_member()
+        self.require_member()
         if problem := (await self.refresh()).problem:
             raise DeletionRefused(
                 f"objects cannot be deleted: {problem}. If no other cluster uses this storage, "
@@ -120,6 +126,7 @@ class Ownership:
     async def refresh(self, *, writing: bool = False) -> Status:
         """Read the markers, and claim the storage automatically where that is safe."""
         async with self._lock:
+            await self._succeed_predecessor()
             names = await self._backend.list_markers()
             if self._private and not names:
                 return self._update(Status("owned"))
@@ -128,6 +135,23 @@ class Ownership:
             elif self._tenant.is_member() and await self._register(names, writing=writing):
                 names = await self._backend.list_markers()
             return self._update(await self._evaluate(names))
+
+    async def dissolve(self) -> None:
+        """Record that this cluster ends, because its only member joins another one.
+
+        It may still store objects until it closes, so its markers are replaced after the restart.
+        """
+        await asyncio.to_thread(self._tenant.set_predecessor, self.cluster)
+
+    async def _succeed_predecessor(self) -> None:
+        """Replace the markers of a dissolved cluster, which would block deletion indefinitely."""
+        predecessor = self._tenant.predecessor()
+        if predecessor in (None, self.cluster) or not self._tenant.is_member():
+            return
+        if (await self._read(OWNER)).cluster == predecessor:
+            await write_claim(self._backend, self._marker())
+        await self._backend.delete_marker(f"{WRITER}{predecessor}")
+        await asyncio.to_thread(self._tenant.set_predecessor, None)
 
     async def _register(self, names: list[str], *, writing: bool) -> bool:
         """Write this cluster's markers if it uses the storage. Returns whether it does.
@@ -162,7 +186,7 @@ class Ownership:
 
     async def claim(self) -> Status:
         """Take ownership and unregister all other writers. A running writer registers again."""
-        self._require_member()
+        self.require_member()
         async with self._lock:
             names = await self._backend.list_markers()
             if names or not self._private:
@@ -172,7 +196,7 @@ class Ownership:
         structlog.get_logger().warning("storage claimed", cluster=self.cluster)
         return await self.refresh()
 
-    def _require_member(self) -> None:
+    def require_member(self) -> None:
         if not self._tenant.is_member():
             raise DeletionRefused(
                 "this node is no longer a cluster member: run the command on a member"

@@ -10,6 +10,7 @@ from aiohttp.web import StreamResponse
 
 from cluster import ClusterError
 from hexhub.derived import table_scans
+from hexhub.domain import audit
 from hexhub.errors import BadRequest, HubError, Unavailable
 from hexhub.http import parameters
 from hexhub.http.blobs import Streamed
@@ -102,6 +103,10 @@ async def claim(call: Call) -> StreamResponse:
     markers = (before.owner, *before.other_writers)
     displaced = {m.cluster: m for m in markers if m and m.cluster != ownership.cluster}
     if not dry_run:
+        ownership.require_member()
+        # Recorded first: a claim allows deletion, so it must never take effect without a record.
+        details = {"node": hub.node.settings.name, "displaced": ", ".join(sorted(displaced))}
+        await hub.store.transact(audit.record, audit.OPERATOR, "storage.claim", details, call.now)
         await ownership.claim()
     return answer(_status(hub) | {"claimed": not dry_run, "displaced": list(displaced.values())})
 

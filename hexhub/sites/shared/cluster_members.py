@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 import structlog
 
 from cluster import ClusterError, Member, Node, Status
@@ -101,6 +103,9 @@ async def join(hub: Hub, target: object, discard: object) -> dict[str, object]:
         raise Unavailable(f"{peer} does not answer: {error or 'timed out'}") from error
     except ClusterError as error:
         raise StateConflict(str(error)) from error
+    if not hub.node.removed:  # a removed node's cluster continues without it
+        with suppress(OSError):  # garbage collection then stays disabled until a claim
+            await hub.collector.ownership.dissolve()
     structlog.get_logger().warning("joined a cluster", target=str(peer), was_blank=is_blank)
     hub.reopen.set()
     return {"joined": str(peer)}

@@ -8,6 +8,7 @@ import pytest
 
 from hexhub.domain import removals
 from hexhub.domain.audit import OPERATOR
+from hexhub.schema import AuditRecord
 from hexhub.storage.ownership import DeletionRefused
 from hexhub.storage.probe import probe
 from tests.hexhub.cli.commands import operated, run
@@ -98,6 +99,8 @@ async def test_second_writer_blocks_both_clusters_until_a_claim(start, shared):
 
         assert (await owner("storage", "claim")).code == 0
         await assert_collects(owner, shared)
+        with owner.hub.hub.store.view() as view:
+            assert [row.action for row in view.scan(AuditRecord)].count("storage.claim") == 1
         await publish(other.hub, "cedar")
         await assert_deletes_nothing(owner, shared)
 
@@ -143,6 +146,30 @@ async def test_upgraded_cluster_claims_unmarked_storage_but_its_copy_does_not(
     await offline(tmp_path / "moved", empty, "backup", "restore", backup)
     async with start("moved", storage_path=str(empty)) as moved:
         await assert_collects(moved, empty)
+
+
+async def test_node_that_left_before_the_upgrade_is_a_former_member(start):
+    async with start("left") as node:
+        pass
+    (node.data_dir / "cluster/alone").write_bytes(b"")  # as 0.1.0 wrote it
+    for _ in range(2):
+        async with start("left") as node:
+            assert (await node.hub.nobody.get("/health/read")).status == 503
+    async with start("left") as node:
+        node.hub.hub.node.start_new_cluster()
+    async with start("left") as node:
+        assert (await node.hub.nobody.get("/health/read")).status == 200
+
+
+async def test_used_hub_that_left_before_the_upgrade_serves_but_claims_nothing(start, shared):
+    async with start("left") as node:
+        await publish(node.hub, "acorn")
+    plant(shared, b"from its former cluster")
+    shutil.rmtree(shared / ".hexhub")
+    (node.data_dir / "cluster/alone").write_bytes(b"")
+    async with start("left") as node:
+        assert (await node.hub.nobody.get("/health/read")).status == 200
+        await assert_deletes_nothing(node, shared)
 
 
 async def test_recovered_cluster_needs_a_claim(start, shared, tmp_path, monkeypatch):
