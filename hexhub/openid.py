@@ -15,6 +15,7 @@ from typing import Any
 
 import msgspec
 from aiohttp import ClientError
+from cachetools import LRUCache
 from joserfc import jws
 from joserfc.errors import JoseError
 from joserfc.jwk import ECKey, OKPKey, RSAKey
@@ -290,13 +291,11 @@ class Issuers:
     def __init__(self, client: Client, now: Callable[[], datetime]) -> None:
         self.now = now
         self._client = client
-        self._known: dict[str, Issuer] = {}
+        self._known: LRUCache[str, Issuer] = LRUCache(self.KNOWN_MAX)
 
     def get(self, name: str) -> Issuer:
         """The issuer of this name, with what is known of it."""
         if name not in self._known:
-            while len(self._known) >= self.KNOWN_MAX:
-                self._known.pop(next(iter(self._known)))
             self._known[name] = Issuer(name, self._client, self.now)
         return self._known[name]
 

@@ -12,6 +12,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING, Generic, TypeAlias, TypeVar
 
+from cachetools import LRUCache
+
 from cluster import Change, Record
 from hexhub.derived.change_counters import EVERYTHING, NETWORKS, ChangeCounters, Stamp, place
 from hexhub.schema import (
@@ -118,7 +120,7 @@ class Memo(Generic[T]):
 
     def __init__(self, topics: TopicCounters) -> None:
         self._topics = topics
-        self._kept: dict[tuple[Topic, str], tuple[Stamp, T]] = {}
+        self._kept: LRUCache[tuple[Topic, str], tuple[Stamp, T]] = LRUCache(KEPT_MAX)
 
     def get(self, topic: Topic, variant: str, make: Callable[[], T]) -> T:
         """The kept value, else a new one from `make`, which reads a view and does not wait."""
@@ -127,7 +129,5 @@ class Memo(Generic[T]):
             return kept[1]
         stamp = self._topics.stamp(topic)
         value = make()
-        if len(self._kept) >= KEPT_MAX:
-            self._kept.clear()
         self._kept[topic, variant] = (stamp, value)
         return value

@@ -5,9 +5,11 @@ Counted per node and not replicated: a guess must not cost a write.
 
 from __future__ import annotations
 
-from collections import OrderedDict, deque
+from collections import deque
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+
+from cachetools import LRUCache
 
 from hexhub.formats import addresses
 
@@ -37,7 +39,7 @@ class FailedAttempts:
 
     def __init__(self, *, enabled: bool = True) -> None:
         self._enabled = enabled
-        self._failures: OrderedDict[tuple[Limit, str], deque[datetime]] = OrderedDict()
+        self._failures: LRUCache[tuple[Limit, str], deque[datetime]] = LRUCache(GUESSERS_MAX)
 
     def exhausted(self, limit: Limit, who: str, now: datetime) -> bool:
         """Whether this guesser has reached the limit and must wait."""
@@ -55,6 +57,3 @@ class FailedAttempts:
         guesser = (limit, addresses.subscriber(who))
         failures = self._failures.setdefault(guesser, deque(maxlen=limit.failures))
         failures.append(now)
-        self._failures.move_to_end(guesser)
-        if len(self._failures) > GUESSERS_MAX:
-            self._failures.popitem(last=False)

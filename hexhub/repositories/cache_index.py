@@ -13,6 +13,7 @@ from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 import structlog
+from cachetools import LRUCache
 
 from cluster import Change, ClusterError
 from hexhub.derived import table_scans
@@ -39,7 +40,7 @@ class CacheIndex:
         self._arriving: dict[str, tuple[CachedFile, asyncio.Event]] = {}
         """Rows whose bytes are verified and in memory, but not in storage yet."""
         self._uses: dict[str, CachedFileUse] = {}
-        self._noted: dict[str, datetime] = {}
+        self._noted: LRUCache[str, datetime] = LRUCache(WAITING_MAX)
         self._flushing: asyncio.Task[None] | None = None
         self.removed: set[str] = set()
         """Paths of cached tarballs that the upstream removed, once `survey` has read them."""
@@ -141,8 +142,6 @@ class CacheIndex:
         noted = self._noted.get(path)
         if noted is not None and now - noted < USE_EVERY:
             return
-        if len(self._noted) >= WAITING_MAX:
-            self._noted.clear()
         self._noted[path] = now
         self._uses[path] = CachedFileUse(path=path, used_at=now)
 

@@ -15,6 +15,7 @@ from datetime import datetime, timedelta
 from typing import Literal, TypeAlias, TypeVar
 
 import structlog
+from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable, Unreachable
 from hexhub.repositories.cache_index import CacheIndex
@@ -97,10 +98,10 @@ class FileCache:
         self._fetches: dict[str, tuple[asyncio.Future[CachedFile], float]] = {}
         """The running fetches by path, and when they began."""
         self._tasks: set[asyncio.Task[None]] = set()
-        self._checked: dict[str, datetime] = {}
-        self._absent: dict[str, datetime] = {}
-        self._failed: dict[str, tuple[datetime, HubError]] = {}
-        self._unreadable: dict[str, None] = {}
+        self._checked: LRUCache[str, datetime] = LRUCache(REMEMBERED_MAX)
+        self._absent: LRUCache[str, datetime] = LRUCache(REMEMBERED_MAX)
+        self._failed: LRUCache[str, tuple[datetime, HubError]] = LRUCache(REMEMBERED_MAX)
+        self._unreadable: LRUCache[str, None] = LRUCache(REMEMBERED_MAX)
         """Paths whose next fetch must download and store the file again."""
         self._storing = asyncio.Semaphore(STORED_AT_ONCE)
         self.landing = 0
@@ -141,7 +142,7 @@ class FileCache:
         try:
             return copy, await use(copy)
         except (Unavailable, BadUpstreamResponse):
-            _remember(self._unreadable, copy.row.path, None)
+            self._unreadable[copy.row.path] = None
         try:
             again = await find()
         finally:
@@ -246,7 +247,7 @@ class FileCache:
                 return
             self._absent.pop(path, None)
             self._failed.pop(path, None)
-            _remember(self._checked, path, checked_at or self.now())
+            self._checked[path] = checked_at or self.now()
             self._fetches.pop(path, None)
             outcome.set_result(row)
 
@@ -325,7 +326,7 @@ class FileCache:
                 accept=kind.accept,
             )
         except NotFound:
-            _remember(self._absent, path, self.now() + kind.absent)
+            self._absent[path] = self.now() + kind.absent
             raise
         except HubError as error:
             self._note_failure(path, error)
@@ -438,7 +439,7 @@ class FileCache:
         return max(self._checked.get(row.path, row.fetched_at), row.fetched_at)
 
     def _note_failure(self, path: str, error: HubError) -> None:
-        _remember(self._failed, path, (self.now() + FAILED_FOR, error))
+        self._failed[path] = (self.now() + FAILED_FOR, error)
         if isinstance(error, BadUpstreamResponse):
             self.answers["refused"] += 1
             structlog.get_logger().warning("upstream refused", path=path, reason=str(error))
@@ -459,9 +460,3 @@ class FileCache:
 
 async def _whole(body: bytes) -> AsyncIterator[bytes]:
     yield body
-
-
-def _remember(memory: dict[str, T], path: str, value: T) -> None:
-    while len(memory) >= REMEMBERED_MAX:
-        memory.pop(next(iter(memory)))
-    memory[path] = value

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 import structlog
+from cachetools import LRUCache
 
 from cluster import Change, Record
 from hexhub.domain import cached_files, upstream_names
@@ -76,7 +77,9 @@ class Mirror:
         self.active_rules = active_rules
         self.quota = quota
         self._store = store
-        self._searches: dict[str, tuple[datetime, list[dict[str, object]]]] = {}
+        self._searches: LRUCache[str, tuple[datetime, list[dict[str, object]]]] = LRUCache(
+            SEARCHES_MAX
+        )
         self._own_names: set[str] | None = None
         self._preferred: tuple[int, frozenset[str]] | None = None
         self.names_changes = 0
@@ -243,8 +246,6 @@ class Mirror:
         if known is None or known[0] <= self.now():
             async with asyncio.timeout(self.upstream.settings.wait_s):
                 known = (self.now() + SEARCH_FRESH, await self._search(query))
-            while len(self._searches) >= SEARCHES_MAX:
-                self._searches.pop(next(iter(self._searches)))
             self._searches[query] = known
         names = [str(package.get("name")) for package in known[1]]
         with self._store.view() as view:

@@ -12,6 +12,8 @@ import hashlib
 from concurrent.futures import ThreadPoolExecutor
 from typing import TYPE_CHECKING
 
+from cachetools import LRUCache
+
 from cluster import Change
 from hexhub.domain import policies, registry
 from hexhub.errors import NotFound
@@ -39,7 +41,7 @@ class Own:
         self._store = store
         self._key = key
         self._executor = ThreadPoolExecutor(1, "registry")
-        self._memo: dict[tuple[str, str], SignedResource] = {}
+        self._memo: LRUCache[tuple[str, str], SignedResource] = LRUCache(MEMO_MAX)
         self._chunks: dict[str, Chunks] = {}
         self._changes: dict[str, int] = {}
         self._restores = 0
@@ -90,8 +92,6 @@ class Own:
         if package is None:
             raise NotFound
         signed = self._sign(wire.encode_package(package))
-        while len(self._memo) >= MEMO_MAX:
-            self._memo.pop(next(iter(self._memo)))
         self._memo[repository, f"packages/{name}"] = signed
         return signed
 

@@ -10,13 +10,13 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import re
-from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
 
 from aiohttp import ClientError, ClientResponse
+from cachetools import LRUCache
 from yarl import URL
 
 from hexhub.errors import NotFound
@@ -88,8 +88,7 @@ class Pictures:
             allowed=allowed,
             ports=ports,
         )
-        self._kept: OrderedDict[str, _Kept] = OrderedDict()
-        self._size = 0
+        self._kept: LRUCache[str, _Kept] = LRUCache(MEMORY_MAX, _weight)
         self._fetching: dict[str, asyncio.Task[Picture | None]] = {}
         self._slots = asyncio.Semaphore(AT_ONCE)
 
@@ -99,7 +98,6 @@ class Pictures:
         if kept is None or kept.until <= self._now():
             picture = await self._fetched(address, kept.picture if kept else None)
         else:
-            self._kept.move_to_end(address)
             picture = kept.picture
         if picture is None:
             raise NotFound("This picture cannot be fetched.")
@@ -123,12 +121,8 @@ class Pictures:
         return found
 
     def _keep(self, address: str, kept: _Kept) -> None:
-        before = self._kept.pop(address, None)
-        self._size += _weight(kept) - (_weight(before) if before else 0)
-        self._kept[address] = kept
-        while self._size > MEMORY_MAX:
-            _, oldest = self._kept.popitem(last=False)
-            self._size -= _weight(oldest)
+        if _weight(kept) <= self._kept.maxsize:
+            self._kept[address] = kept
 
     async def _fetch(self, address: str) -> Picture | None:
         try:

@@ -6,9 +6,10 @@ Package metadata, here and in the upstream's API, has only those of the newest r
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING
+
+from cachetools import LRUCache
 
 from hexhub.errors import HubError, Malformed
 from hexhub.formats import tarball
@@ -21,7 +22,7 @@ if TYPE_CHECKING:
 
 CACHED_MAX = 20_000
 
-_by_checksum: OrderedDict[bytes, tuple[str, ...]] = OrderedDict()
+_by_checksum: LRUCache[bytes, tuple[str, ...]] = LRUCache(CACHED_MAX)
 
 
 async def of_tarball(storage: Storage, checksum: bytes) -> tuple[str, ...]:
@@ -37,8 +38,6 @@ async def _cached(checksum: bytes, read: Callable[[], Awaitable[bytes]]) -> tupl
     if (licenses := _by_checksum.get(checksum)) is None:
         data = await read()
         licenses = _by_checksum[checksum] = await asyncio.to_thread(_declared, data)
-        if len(_by_checksum) > CACHED_MAX:
-            _by_checksum.popitem(last=False)
     return licenses
 
 

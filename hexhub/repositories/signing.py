@@ -8,6 +8,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Generic, TypeVar
 
+from cachetools import LRUCache
+
 from hexhub.domain.release_rules import RuleSet
 from hexhub.errors import RefusedByRule
 from hexhub.formats import registry as wire
@@ -32,8 +34,7 @@ class SignedMemo(Generic[K]):
     """Signed resources by key, until their source changes or their time is over."""
 
     def __init__(self, size_max: int) -> None:
-        self._size_max = size_max
-        self._signed: dict[K, Signed] = {}
+        self._signed: LRUCache[K, Signed] = LRUCache(size_max)
 
     def get(self, key: K, source: tuple[object, ...], now: datetime) -> Signed | None:
         """The resource made from this very source, while it is valid."""
@@ -44,8 +45,6 @@ class SignedMemo(Generic[K]):
 
     def put(self, key: K, signed: Signed) -> Signed:
         """Keep a resource; beyond the limit the oldest ones go."""
-        while len(self._signed) >= self._size_max:
-            self._signed.pop(next(iter(self._signed)))
         self._signed[key] = signed
         return signed
 

@@ -6,13 +6,13 @@ read from the newest stable release's tarball, which is verified and not rate-li
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import msgspec
+from cachetools import LRUCache
 
 from hexhub.domain import license_rules
 from hexhub.errors import BadUpstreamResponse, HubError, Malformed, NotFound
@@ -37,7 +37,7 @@ class _Document(msgspec.Struct):
 class UpstreamLicenses:
     def __init__(self, mirror: Mirror) -> None:
         self._mirror = mirror
-        self._known: OrderedDict[bytes, tuple[str, ...] | None] = OrderedDict()
+        self._known: LRUCache[bytes, tuple[str, ...] | None] = LRUCache(REMEMBERED_MAX)
 
     async def attach(
         self, package: wire.RegistryPackage, version: str | None = None
@@ -113,8 +113,6 @@ class UpstreamLicenses:
         if row.checksum not in self._known:
             body = await self._mirror.verified.read(row)
             self._known[row.checksum] = await self._mirror.verified.on_thread(lambda: parse(body))
-            while len(self._known) > REMEMBERED_MAX:
-                self._known.popitem(last=False)
         return self._known[row.checksum]
 
 

@@ -6,13 +6,13 @@ A file is valid by its signature, or by a checksum in a file that is.
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
+from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, HubError
 from hexhub.formats import registry as wire, registry_chunks
@@ -56,7 +56,7 @@ class VerifiedFiles:
         self._small = small
         self.public_key = public_key
         self._executor = ThreadPoolExecutor(1, "mirror")
-        self._decoded: OrderedDict[bytes, wire.RegistryPackage] = OrderedDict()
+        self._decoded: LRUCache[bytes, wire.RegistryPackage] = LRUCache(DECODED_MAX)
         self._lists: dict[str, tuple[bytes, dict[str, bytes]]] = {}
         self._removals = UpstreamRemovals(copies, mirrored, self)
         self.package = Kind(
@@ -185,7 +185,6 @@ class VerifiedFiles:
     async def package_of(self, row: CachedFile) -> wire.RegistryPackage:
         known = self._decoded.get(row.checksum)
         if known is not None:
-            self._decoded.move_to_end(row.checksum)
             return known
         payload = await self.payload(row)
         name = row.path.removeprefix("packages/")
@@ -195,8 +194,6 @@ class VerifiedFiles:
 
     def _remember(self, checksum: bytes, package: wire.RegistryPackage) -> None:
         self._decoded[checksum] = package
-        while len(self._decoded) > DECODED_MAX:
-            self._decoded.popitem(last=False)
 
     async def list_of(self, row: CachedFile) -> dict[str, bytes]:
         known = self._lists.get(row.path)

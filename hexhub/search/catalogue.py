@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import msgspec
+from cachetools import LRUCache
 from msgspec.structs import replace
 
 from cluster import Change
@@ -93,7 +94,7 @@ class Catalogue:
         self._requiring = Holders()
         self._orders: dict[str, Order[Listed]] = {}
         self._recent: Recent[Published] | None = None
-        self._found: dict[Asked, list[Listed]] = {}
+        self._found: LRUCache[Asked, list[Listed]] = LRUCache(REMEMBERED_MAX)
         self._totals: dict[str, tuple[int, int, int]] = {}
         self.made: dict[str, Any] = {}
         """Values that others derived from all packages; dropped when one changes."""
@@ -184,8 +185,6 @@ class Catalogue:
             found = self._find(wanted, query, sort)
             if query.owner is not None:
                 return found  # who owns a package changes without the package
-            while len(self._found) >= REMEMBERED_MAX:
-                del self._found[next(iter(self._found))]
             self._found[asked] = found
         return found
 

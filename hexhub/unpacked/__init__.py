@@ -10,10 +10,11 @@ import asyncio
 import contextlib
 import os
 import shutil
-from collections import OrderedDict
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Literal, TypeAlias
+
+from cachetools import LRUCache
 
 from hexhub.errors import Malformed, NotFound, Unavailable
 from hexhub.storage import Storage, open_referenced
@@ -54,9 +55,9 @@ class Unpacked:
         self._folder = folder
         self._threads = threads
         self._size_max = size_max
-        self._open: OrderedDict[tuple[Kind, bytes], Pack] = OrderedDict()
+        self._open: LRUCache[tuple[Kind, bytes], Pack] = LRUCache(OPEN_MAX)
         self._making: dict[tuple[Kind, bytes], asyncio.Task[Pack]] = {}
-        self._refused: OrderedDict[tuple[Kind, bytes], str] = OrderedDict()
+        self._refused: LRUCache[tuple[Kind, bytes], str] = LRUCache(REFUSED_MAX)
         """Why archives cannot be read: their bytes will not change."""
 
     async def get(self, kind: Kind, checksum: bytes, *, patience_s: float = PATIENCE_S) -> Pack:
@@ -66,7 +67,6 @@ class Unpacked:
         """
         pack = self._open.get((kind, checksum))
         if pack is not None:
-            self._open.move_to_end((kind, checksum))
             return pack
         if problem := self._refused.get((kind, checksum)):
             raise NotFound(problem)
@@ -90,8 +90,6 @@ class Unpacked:
         if task.cancelled() or task.exception() is not None:
             return
         self._open[kind, checksum] = task.result()
-        while len(self._open) > OPEN_MAX:
-            self._open.popitem(last=False)
 
     async def _make(self, kind: Kind, checksum: bytes) -> Pack:
         loop = asyncio.get_running_loop()
@@ -108,8 +106,6 @@ class Unpacked:
             return await loop.run_in_executor(self._threads, self._unpack, kind, archive, path)
         except Malformed as error:
             problem = self._refused[kind, checksum] = f"This archive cannot be read: {error}"
-            while len(self._refused) > REFUSED_MAX:
-                self._refused.popitem(last=False)
             raise NotFound(problem) from error
 
     def _unpack(self, kind: Kind, archive: bytes, path: Path) -> Pack:

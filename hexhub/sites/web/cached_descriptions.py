@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Iterable
 from contextlib import suppress
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
+
+from cachetools import LRUCache
 
 from hexhub.errors import HubError
 from hexhub.formats import tarball
@@ -24,7 +25,7 @@ HEAD_SIZE = 16_384
 """Bytes at the front of a tarball in which clients write its metadata."""
 REMEMBERED_MAX = 5_000
 
-_known: WeakKeyDictionary[Store, OrderedDict[bytes, str]] = WeakKeyDictionary()
+_known: WeakKeyDictionary[Store, LRUCache[bytes, str]] = WeakKeyDictionary()
 
 
 async def of(hub: Hub, names: Iterable[str]) -> dict[str, str]:
@@ -38,17 +39,15 @@ async def of(hub: Hub, names: Iterable[str]) -> dict[str, str]:
         if name in fetched
         and (row := hub.mirror.copies.get(f"tarballs/{name}-{fetched[name]}.tar")) is not None
     }
-    known = _known.setdefault(hub.store, OrderedDict())
+    known = _known.setdefault(hub.store, LRUCache(REMEMBERED_MAX))
     missing = [row for row in rows.values() if row.checksum not in known]
     with suppress(TimeoutError):
         async with asyncio.timeout(PATIENCE_S):
             await asyncio.gather(*(_read(hub, row, known) for row in missing))
-    while len(known) > REMEMBERED_MAX:
-        known.popitem(last=False)
     return {name: known.get(row.checksum, "") for name, row in rows.items()}
 
 
-async def _read(hub: Hub, row: CachedFile, known: OrderedDict[bytes, str]) -> None:
+async def _read(hub: Hub, row: CachedFile, known: LRUCache[bytes, str]) -> None:
     head = hub.small_blobs.get(row.checksum)
     if head is None:
         try:
