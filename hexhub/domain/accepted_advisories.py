@@ -80,7 +80,7 @@ def accept(
         errors["advisory"] = "must be an advisory ID, such as CVE-2026-1234"
     text = " ".join(reason.split()) if isinstance(reason, str) else ""
     if not 0 < len(text) <= REASON_LENGTH_MAX or not text.isprintable():
-        errors["reason"] = f"must be a text of 1 to {REASON_LENGTH_MAX} characters"
+        errors["reason"] = f"must be 1 to {REASON_LENGTH_MAX} printable characters"
     day = None
     with suppress(ValueError):
         day = date.fromisoformat(str(expires_on).strip())

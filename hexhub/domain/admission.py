@@ -130,7 +130,7 @@ def _check_trusted_publisher(view: View, submission: Submission, package: Packag
         source is not None and source.kind == provenance.CI for source in submission.sources
     ):
         content = "documentation" if submission.action is Action.DOCS else "releases"
-        raise Forbidden(f"{release.package} takes {content} from its trusted publishers only")
+        raise Forbidden(f"{release.package} accepts {content} from its trusted publishers only")
 
 
 def _check_new_name(view: View, submission: Submission, package: Package | None) -> None:
@@ -171,7 +171,7 @@ def _dependency_problem(view: View, submission: Submission, requirement: Require
         return _version_problem(view, submission, requirement) if approving else None
     if view.count(StagedRelease, repository, name):
         if approving:
-            return f"{repository}/{name} waits for approval, too: approve it first"
+            return f"{repository}/{name} is also awaiting approval: approve it first"
         if publishing_rules.approvals(view, *own):
             return None  # This release will be staged too, and is checked again at approval.
     return f'package does not exist in repository "{repository}"' if must_exist else None
@@ -186,7 +186,7 @@ def _version_problem(view: View, submission: Submission, requirement: Requiremen
         return None
     for row in view.scan(StagedRelease, repository, name):
         if resolver.satisfies(wanted, row.version):
-            return f"{repository}/{name} {row.version} waits for approval, too: approve it first"
+            return f"{repository}/{name} {row.version} is also awaiting approval: approve it first"
     if not _must_be_hosted(view, submission, requirement):
         return None
     return f"no release of {repository}/{name} matches {wanted}: publish or restore one first"

@@ -242,6 +242,6 @@ def verify(lines: Iterator[Mapping[str, Any]]) -> int:
         if found != line.get("hash"):
             raise Malformed(f"record {line.get('place')} was changed")
         if previous is not None and line.get("previous") != previous:
-            raise Malformed(f"something is missing before record {line.get('place')}")
+            raise Malformed(f"records are missing before record {line.get('place')}")
         count, previous = count + 1, found
     return count

@@ -121,7 +121,7 @@ def problem(kind: str, expected: Expected, claims: Mapping[str, Any]) -> str | N
     """Why this job may not publish, for people who may know what is expected; None if it may."""
     event = text(claims, "event_name") or text(claims, "pipeline_source") or ""
     if event.startswith(("pull_request", "merge_request", "external_pull_request")):
-        return f"it runs for a {event}, and anybody may open one"
+        return f"the job was triggered by a {event}, which anyone can open"
     wanted = dict(expected.claims)
     if event == "workflow_run" and wanted.get("event_name") != event:
         return (
@@ -134,17 +134,17 @@ def problem(kind: str, expected: Expected, claims: Mapping[str, Any]) -> str | N
         found = text(claims, name)
         same = name == IDENTITY.get(kind) and found and found.casefold() == value.casefold()
         if not (same or found == value or (name == PROTECTED and value == ANY)):
-            return f"{name} must be {value}, and is {found or 'not said'}"
+            return f"{name} must be {value}, but is {found or 'missing'}"
     of = job(kind, claims)
     if expected.workflow and not _is_file(of.workflow, expected.workflow):
-        return f"the workflow must be {expected.workflow}, and is {of.workflow or 'not said'}"
+        return f"the workflow must be {expected.workflow}, but is {of.workflow or 'missing'}"
     if expected.environment and not _same_environment(kind, of.environment, expected.environment):
         return (
-            f"the environment must be {expected.environment}, and is {of.environment or 'not said'}"
+            f"the environment must be {expected.environment}, but is {of.environment or 'missing'}"
         )
     for name, value in (expected.pinned or {}).items():
         if text(claims, name) != value:
-            return f"{name} is another than at the first publish: the name was given to another"
+            return f"{name} has changed since the first publish: the repository name was reassigned"
     return None
 
 

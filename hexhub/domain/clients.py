@@ -175,10 +175,12 @@ def check(client: OauthClient) -> None:
     unknown = [scope for scope in client.scopes if scope not in SCOPES]
     validation.check(
         {
-            "scopes": f"must be of {' '.join(SCOPES)}" if unknown or not client.scopes else None,
+            "scopes": f"must be one or more of {' '.join(SCOPES)}"
+            if unknown or not client.scopes
+            else None,
             "redirect_uris": None
             if client.redirect_uris and all(map(_may_be_redirect, client.redirect_uris))
-            else "must be https, or http on this machine, without a fragment",
+            else "must be https, or http on localhost, without a fragment",
         }
     )
 

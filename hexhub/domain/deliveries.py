@@ -75,10 +75,10 @@ def settle(
             )
         )
         if outcome.status == GONE:
-            _end(tx, organization, hook, "the receiver says that it is gone (410)", now)
+            _end(tx, organization, hook, "the receiver returned 410 Gone", now)
         elif over and not outcome.good:
-            why = outcome.error or f"the last answer was {outcome.status}"
-            _end(tx, organization, hook, f"{TRIES_MAX} tries failed: {why}", now)
+            why = outcome.error or f"the last response status was {outcome.status}"
+            _end(tx, organization, hook, f"{TRIES_MAX} attempts failed: {why}", now)
 
 
 def pause(attempts: int, outcome: Outcome) -> timedelta:

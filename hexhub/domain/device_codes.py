@@ -21,7 +21,7 @@ USER_CODE_LENGTH = 8
 NAME_LENGTH_MAX = 128
 
 PENDING, APPROVED, DENIED = "pending", "approved", "denied"
-TWO_FACTOR_NEEDED = "turn on two-factor authentication before you let a client write"
+TWO_FACTOR_NEEDED = "enable two-factor authentication before you grant write access"
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +76,7 @@ def waiting(view: View, user_code: object, now: datetime) -> DeviceCode:
     for row in view.find(DeviceCode, "user_code", normal(user_code)):
         if row.state == PENDING and row.expires_at > now:
             return row
-    raise NotFound("This code is not known or has expired")
+    raise NotFound("This code is invalid or has expired")
 
 
 def approve(
@@ -98,7 +98,7 @@ def approve(
     row = waiting(tx, user_code, now)
     granted = tuple(scope for scope in row.scopes if scope in chosen)
     if not granted or len(granted) != len(set(chosen)):
-        raise Invalid({"scopes": "choose at least one of what the client asks for"})
+        raise Invalid({"scopes": "select at least one of the requested scopes"})
     if scopes.writes(granted) and not two_factor:
         raise Invalid({"scopes": TWO_FACTOR_NEEDED})
     sessions.create(tx, origin, session, now)

@@ -40,7 +40,7 @@ def add(
         proven = (address,) if origin.operator else ()
         expected_members.require_free(tx, address, "email", proven)
     if len(user.emails) >= ADDRESSES_MAX:
-        raise Invalid({"email": f"you have {ADDRESSES_MAX} addresses already"})
+        raise Invalid({"email": f"an account can have at most {ADDRESSES_MAX} email addresses"})
     mails.queue_for_users(tx, [user.username], "email_added", {"address": address}, now)
     changed = _put(tx, user, (*user.emails, Email(address=address, verified=verified)), now)
     audit.record(tx, origin, "email.add", audit_params.email(address), now, user=user.username)

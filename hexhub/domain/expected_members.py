@@ -15,7 +15,7 @@ from hexhub.domain.audit import Origin
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import ExpectedMember, Membership, Organization, User
 
-KEPT = "is kept for somebody who is expected here: ask an administrator"
+KEPT = "is reserved for a pending member: contact an administrator"
 
 
 def all_of(view: View, organization: str) -> list[ExpectedMember]:

@@ -101,13 +101,13 @@ def put(
     if role not in ROLES:
         raise Invalid({"role": "is invalid"})
     if organization == HUB and role != "admin":
-        raise Invalid({"role": "on the hub itself there is only admin"})
+        raise Invalid({"role": "must be admin for a mapping without an organization"})
     row = GroupMapping(group=group, organization=organization, role=role, created_at=now)
     before = tx.get(GroupMapping, group, organization)
     if before is not None and before.role == role:
         return before
     if before is None and tx.count(GroupMapping) >= MAPPINGS_MAX:
-        raise Invalid({"group": f"there are {MAPPINGS_MAX} mappings already"})
+        raise Invalid({"group": f"exceeds the limit of {MAPPINGS_MAX} mappings"})
     tx.put(row)
     _record(tx, origin, "group.map", row, now)
     return row
@@ -123,7 +123,7 @@ def remove(
         if given in (None, (row.organization, row.role))
     ]
     if not rows:
-        raise NotFound(f"the group {group} does not give that")
+        raise NotFound(f"the group {group} has no such mapping")
     for row in rows:
         tx.delete(row)
         _record(tx, origin, "group.unmap", row, now)

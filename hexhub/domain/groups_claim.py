@@ -33,9 +33,9 @@ def read(claims: Claims, claim: str) -> Groups | None:
         return None
     names = [value] if isinstance(value, str) else value
     if not isinstance(names, list) or not all(isinstance(each, str) for each in names):
-        return Groups(None, f"the claim {claim} is no list of names")
+        return Groups(None, f"the claim {claim} is not a list of names")
     if len(names) > GROUPS_MAX:
-        return Groups(None, f"the claim {claim} names more than {GROUPS_MAX:,} groups")
+        return Groups(None, f"the claim {claim} lists more than {GROUPS_MAX:,} groups")
     return Groups(tuple(name.strip() for name in names if name.strip()))
 
 
@@ -58,19 +58,19 @@ def missing(claims: Claims, claim: str, *, answered: bool, means_none: bool) -> 
     ):
         return Groups(
             None,
-            f"the provider leaves out the claim {claim}, since the person is in too many groups: "
-            "let it send only the groups that are assigned to the application",
+            f"the provider omitted the claim {claim} because the user is in too many groups: "
+            "configure it to send only the groups that are assigned to the application",
         )
     if not answered:
         return Groups(
             None,
-            f"the token has no claim {claim}, and the provider's userinfo endpoint does not answer",
+            f"the token has no claim {claim}, and the provider's userinfo endpoint is unavailable",
         )
     if means_none:
         return Groups(())
     return Groups(
         None,
-        f"the provider sends no claim {claim}: add it to what it tells this hub, or name the right one "
-        "in HEXHUB_OIDC_GROUPS_CLAIM; if it lacks for people in no group, set "
+        f"the provider sends no claim {claim}: add it at the provider, or set the correct name "
+        "in HEXHUB_OIDC_GROUPS_CLAIM; if it is omitted for users without groups, set "
         "HEXHUB_OIDC_MISSING_GROUPS=none",
     )

@@ -102,7 +102,7 @@ def _mark_changed(said: dict[str, Any], before: Hook, after: Hook) -> None:
 
 def _settled(before: Hook | None, name: Name, value: Any, box: Box, now: datetime) -> Hook:
     if not NAME.fullmatch(name[1]):
-        raise Invalid({"name": "may have letters, digits, dots and dashes, at most 64"})
+        raise Invalid({"name": "must be at most 64 letters, digits, dots, dashes or underscores"})
     given = value["url"] if isinstance(value["url"], dict) else {PLAIN: value["url"]}
     url_from = _place(given, _variable(name))
     secret = value.get("secret")
@@ -112,7 +112,7 @@ def _settled(before: Hook | None, name: Name, value: Any, box: Box, now: datetim
         row = _with_secret(row, _key(secret["value"]), box, now)
     elif secret_from and (before is None or before.secret_from != secret_from):
         raise Invalid({"secret": _missing(secret_from)})
-    off = None if value.get("active") is not False else row.off or "switched off by a file"
+    off = None if value.get("active") is not False else row.off or "disabled in hub.yaml"
     return msgspec.structs.replace(
         row,
         name=name[1],
@@ -140,7 +140,7 @@ def _with_address(
     if problem := hooks.url_problem(url):
         raise Invalid({"url": problem})
     if PLAIN in url_from and hooks.usual_format(url) != hooks.JSON:
-        raise Invalid({"url": "lets anybody write there: keep it out of the file, as {env: NAME}"})
+        raise Invalid({"url": "is a secret: keep it out of the file and use {env: NAME}"})
     if row is not None and box.open(row.url) == url.encode():
         return row
     address, sealed = hooks.shown_address(url), box.seal(url.encode())
@@ -178,7 +178,7 @@ def _key(text: str) -> bytes:
 def _missing(place: dict[str, str]) -> str:
     """Not everybody who shows a plan has the secrets, but whoever makes a webhook."""
     if "file" in place:
-        return f"the file {place['file']} is not there, or empty"
+        return f"the file {place['file']} is missing or empty"
     return f"the variable {place.get('env')} is not set where the file is applied"
 
 

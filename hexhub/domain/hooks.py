@@ -88,7 +88,7 @@ def keep(tx: Transaction, origin: Origin, row: Hook, now: datetime) -> Hook:
     new = not row.id
     if new:
         if len(all_of(tx, row.organization)) >= HOOKS_MAX:
-            raise Invalid({"url": f"there are {HOOKS_MAX} webhooks already: remove one first"})
+            raise Invalid({"url": f"exceeds the limit of {HOOKS_MAX} webhooks: remove one first"})
         row = msgspec.structs.replace(
             row, id=now.strftime("%Y%m%d%H%M%S%f"), made_by=origin.creator
         )
@@ -122,7 +122,7 @@ def change(
     if kinds is not None:
         row = msgspec.structs.replace(row, events=_events(kinds))
     if active is not None:
-        row = msgspec.structs.replace(row, off=None if active else "switched off by hand")
+        row = msgspec.structs.replace(row, off=None if active else "disabled manually")
     if secret is not None:
         secrets = (secret, row.secrets[0])
         row = msgspec.structs.replace(row, secrets=secrets, old_until=now + ROTATION)
@@ -145,7 +145,7 @@ def test(tx: Transaction, origin: Origin, organization: str, id: str, now: datet
     _require(tx, origin, organization)
     row = find(tx, organization, id)
     if row.off is not None:
-        raise Invalid({"hook": "is switched off: switch it on first"})
+        raise Invalid({"hook": "is disabled: enable it first"})
     tx.put(msgspec.structs.replace(row, updated_at=now))  # has the sender try at once
     record = _audit(tx, origin, events.TEST, row, now)
     found = events.delivery(row, record)
@@ -160,9 +160,9 @@ def redeliver(
     _require(tx, origin, organization)
     row, found = find(tx, organization, id), tx.get(Delivery, organization, id, delivery)
     if found is None:
-        raise NotFound(f"no delivery {delivery}: they are kept for a week")
+        raise NotFound(f"no delivery {delivery}: deliveries are retained for 7 days")
     if row.off is not None:
-        raise Invalid({"hook": "is switched off: switch it on first"})
+        raise Invalid({"hook": "is disabled: enable it first"})
     found = msgspec.structs.replace(found, due=events.moment(now), attempts=0)
     tx.put(found)
     tx.put(msgspec.structs.replace(row, updated_at=now))  # has the sender try at once
@@ -201,7 +201,7 @@ def signing(hook: Hook, now: datetime) -> Iterator[bytes]:
 def url_problem(url: object) -> str | None:
     """What is wrong with an address; whether it may be dialled is seen when it is."""
     if not isinstance(url, str) or len(url) > URL_LENGTH_MAX or not url.isprintable():
-        return f"must be an address of at most {URL_LENGTH_MAX} characters"
+        return f"must be a URL of at most {URL_LENGTH_MAX} characters"
     try:
         parts = urlsplit(url)
         fine = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
@@ -209,7 +209,7 @@ def url_problem(url: object) -> str | None:
         fine = False
     if not fine or " " in url:
         return "must begin with https:// and a host"
-    return "must not have a name or password" if "@" in parts.netloc else None
+    return "must not contain a username or password" if "@" in parts.netloc else None
 
 
 def usual_format(url: object) -> str:
@@ -250,10 +250,10 @@ def _problem(kinds: object) -> str | None:
     if not isinstance(kinds, list) or not all(isinstance(each, str) for each in kinds):
         return "must be a list, such as release.*"
     if not 1 <= len(kinds) <= EVENTS_MAX:
-        return f"must be 1 to {EVENTS_MAX}"
+        return f"must have 1 to {EVENTS_MAX} entries"
     for each in kinds:
         if not PATTERN.fullmatch(each) or not events.matching(each):
-            return f"no event is called {each[:64]}: docs/webhooks.md lists them"
+            return f"unknown event type {each[:64]}: see docs/webhooks.md"
     return None
 
 

@@ -135,7 +135,7 @@ def known_members(view: View, wanted: Parts) -> Parts:
         if role not in memberships.ROLES:
             raise Invalid({f"member {' '.join(given)}": {"role": one_of(memberships.ROLES)}})
         if found.setdefault(member_name(view, given), role) != role:
-            raise Invalid({f"member {' '.join(given)}": "is there twice, with different roles"})
+            raise Invalid({f"member {' '.join(given)}": "is listed twice, with different roles"})
     return found
 
 

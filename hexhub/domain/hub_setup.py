@@ -216,7 +216,7 @@ def apply(
         if change is not BOOKKEEPING:
             found.append(change)
         if (len(found) if plan else writes) > most:
-            raise TooMany({"files": f"ask for more than {most} changes: apply some of them first"})
+            raise TooMany({"files": f"contain more than {most} changes: apply some of them first"})
     if plan:
         raise Planned(found)
     return found

@@ -59,10 +59,10 @@ def link(
     """
     other = find(tx, issuer, subject)
     if other is not None and other.username != username:
-        raise Invalid({"identity": f"belongs to {other.username} already"})
+        raise Invalid({"identity": f"is already linked to {other.username}"})
     former = of_user(tx, username)
     if former is not None and former.issuer == issuer and former.subject != subject:
-        raise Invalid({"identity": f"{username} is linked to somebody else there: unlink first"})
+        raise Invalid({"identity": f"{username} is linked to another SSO identity: unlink first"})
     if former is not None:
         tx.delete(former)
     row = Identity(

@@ -28,7 +28,7 @@ def check_release(
     release = releases.new_release(publisher, repository, candidate, None, now)
     admission.check(view, Submission(Action.IMPORT, release, now, upstream=UpstreamLookup(clash)))
     if view.get(StagedRelease, repository, candidate.name, candidate.version) is not None:
-        raise Invalid({"version": "waits for approval: approve or reject it first"})
+        raise Invalid({"version": "is awaiting approval: approve or reject it first"})
     return release
 
 

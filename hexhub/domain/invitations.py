@@ -24,8 +24,8 @@ from hexhub.schema import Invitation, Key, Membership, User
 GOOD_FOR = timedelta(days=7)
 INVITATIONS_MAX = 500
 """For one organization."""
-ALREADY = "You are a member already. The link stays valid for the person whom it is for."
-OVER = "This invitation is no longer good. Ask for another one."
+ALREADY = "You are already a member. The link remains valid for its recipient."
+OVER = "This invitation is no longer valid. Ask for a new one."
 
 
 def pending(view: View, organization: str, now: datetime) -> list[Invitation]:
@@ -83,13 +83,13 @@ def invite(
     assert isinstance(address, str)
     known = users.find_by_address(tx, address)
     if known is not None and memberships.by_hand(tx, found.name, known.username) is not None:
-        raise Invalid({"email": "belongs to a member already"})
+        raise Invalid({"email": "already belongs to a member"})
     there = list(tx.scan(Invitation, found.name))
     for row in there:
         if not is_valid(tx, row, now):
             tx.delete(row)
     if len(there) >= INVITATIONS_MAX and all(row.address != address for row in there):
-        raise Invalid({"email": f"there are {INVITATIONS_MAX} invitations already"})
+        raise Invalid({"email": f"exceeds the limit of {INVITATIONS_MAX} pending invitations"})
     row = Invitation(
         organization=found.name,
         address=address,

@@ -58,9 +58,9 @@ def add(
     errors = {field: problem for field, problem in problems.items() if problem}
     other = by_url(tx, url)
     if not errors and other is not None and other.name != name:
-        errors = {"url": f"is the issuer {other.name} already"}
+        errors = {"url": f"is already used by the issuer {other.name}"}
     if not errors and len(everyone(tx)) >= ISSUERS_MAX:
-        errors = {"name": f"there are {ISSUERS_MAX} issuers already"}
+        errors = {"name": f"exceeds the limit of {ISSUERS_MAX} issuers"}
     if errors:
         raise Invalid(errors)
     row = Issuer(name=str(name), url=str(url), kind=str(kind), created_at=now)
@@ -89,12 +89,12 @@ def params(row: Issuer) -> dict[str, object]:
 
 def _url_problem(url: object) -> str | None:
     if not isinstance(url, str) or len(url) > URL_LENGTH_MAX or any(ord(c) <= 32 for c in url):
-        return "must be an address such as https://gitlab.example.com"
+        return "must be a URL such as https://gitlab.example.com"
     try:
         parts = urlsplit(url)
         fine = parts.scheme in ("http", "https") and bool(parts.hostname)
     except ValueError:
         fine = False
     if not fine or parts.username or parts.query or parts.fragment:
-        return "must be an address such as https://gitlab.example.com"
+        return "must be a URL such as https://gitlab.example.com"
     return None

@@ -97,13 +97,13 @@ def owner_problem(view: View, row: Publisher) -> str | None:
         return None
     name = row.acts_for.partition(":")[2]
     if not name:
-        return "there is no such package yet: publish it once, then its jobs can"
+        return "the package does not exist yet: publish its first release manually"
     owner = view.get(Owner, row.repository, row.package, name)
     if owner is None or (owner.level != "full" and view.get(Organization, name) is None):
-        return f"{name}, who set this publisher up, is no full owner any more: set it up again"
+        return f"{name}, who added this publisher, is no longer a full owner: add it again"
     user = view.get(User, name)
     if user is not None and user.disabled:
-        return f"{name}, who set this publisher up, is suspended: another owner must add it again"
+        return f"{name}, who added this publisher, is suspended: another owner must add it again"
     return None
 
 

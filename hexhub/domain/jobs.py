@@ -36,7 +36,7 @@ def begin(tx: Transaction, origin: Origin, job: Job) -> Job:
     """Record the start of a job. Raises StateConflict while the same job is running."""
     for other in list(tx.scan(Job)):
         if (other.kind, other.about) == (job.kind, job.about) and alive(other, job.started_at):
-            raise StateConflict(f"{other.node} is doing that already")
+            raise StateConflict(f"this job is already running on {other.node}")
     for old in list(islice(tx.scan(Job, reverse=True), KEPT - 1, None)):
         if not alive(old, job.started_at):
             tx.delete(old)
@@ -73,7 +73,7 @@ def find(view: View, id: str) -> Job:
     """Raises NotFound."""
     job = view.get(Job, id)
     if job is None:
-        raise NotFound("There is no such job; only the newest ones are remembered.")
+        raise NotFound("Job not found. Only recent jobs are retained.")
     return job
 
 

@@ -15,14 +15,14 @@ from hexhub.schema import PUBLIC, Organization, Package, Permission
 PERMISSIONS_MAX = 100
 NO_ACCESS = "you do not have access to this repository"
 RESOURCE_INVALID = "invalid resource for given domain"
-NOT_BY_KEY = "this key cannot make one for the set-up of the hub: use hexhub key create"
+NOT_BY_KEY = "this key cannot grant the hub permission: use hexhub key create"
 NOT_HELD = (
     "This credential does not have the permission {}, so it cannot grant it. "
     "Use a credential that has it, or create the key on the website."
 )
 ONLY_ADMINISTRATORS = (
-    "only administrators of the organization make keys that reach beyond its repository; "
-    "ask for the permission repository:{}"
+    "only administrators of the organization can create keys with access beyond its repository; "
+    "request the permission repository:{}"
 )
 
 
@@ -118,7 +118,7 @@ def _access_problem(view: View, owner: str, domain: str, resource: str | None) -
         return None if own else "only a key of the organization itself can administer it"
     if domain == permissions.SET_UP:
         own = kind == "user" and users.find(view, name).admin
-        return None if own else "only somebody who administers the hub can have such a key"
+        return None if own else "only a hub administrator can have this permission"
     if domain in ("repository", "docs", "project"):
         organization, _, project = str(resource).partition("/")
         if (domain == "project") != bool(project):

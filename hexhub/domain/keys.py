@@ -143,7 +143,7 @@ def withdraw(
     if len(left) == len(key.permissions):
         raise Invalid({"permissions": "the key does not have this permission"})
     if not left:
-        raise Invalid({"permissions": "a key without any is of no use: revoke it"})
+        raise Invalid({"permissions": "cannot remove the last permission: revoke the key instead"})
     changed = msgspec.structs.replace(key, permissions=left, updated_at=now)
     tx.put(changed)
     for token in list(tx.find(Token, "owner", owner)):

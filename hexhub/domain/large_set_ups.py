@@ -61,7 +61,7 @@ def put_down(tx: Transaction, id: str, n: int, data: bytes, now: datetime) -> No
 def require_none(view: View) -> None:
     """Raise StateConflict while a large set-up is made."""
     if under_way(view) is not None:
-        raise StateConflict("another set-up is being applied: try again in a moment")
+        raise StateConflict("another configuration is being applied: try again in a moment")
 
 
 def under_way(view: View) -> SetUpChange | None:

@@ -34,7 +34,7 @@ def value(given: object) -> str:
     """
     action, _, licence = str(given or "").strip().partition(" ")
     if action not in ACTIONS or not licence.strip():
-        raise Invalid({KIND: "must be deny or allow, and a licence"})
+        raise Invalid({KIND: "must be deny or allow, followed by a license"})
     return f"{action} {_licence(licence.strip())}"
 
 
@@ -53,7 +53,7 @@ def _licence(text: str) -> str:
         found = text if good else None
     if found is None:
         near = suggestion(text, sorted(ids))
-        raise Invalid({KIND: f"there is no SPDX licence {quoted(text)}{near}"})
+        raise Invalid({KIND: f"there is no SPDX license {quoted(text)}{near}"})
     return found
 
 
@@ -65,18 +65,18 @@ def judge(said: Sequence[str] | None, rules: Sequence[Rule]) -> tuple[Rule | Non
     any_deny = next((rule for rule in rules if _parts(rule)[0] == "deny"), None)
     if said is None:
         blocking = _decisive(UNKNOWN, rules) or any_deny
-        return _unless_allowed(blocking), "its licence could not be found out"
+        return _unless_allowed(blocking), "its license could not be determined"
     if not said:
-        return _unless_allowed(_decisive(NONE, rules)), "it names no licence"
+        return _unless_allowed(_decisive(NONE, rules)), "it declares no license"
     if len(said) > LENGTH_MAX or sum(map(len, said)) > LENGTH_MAX:
         return any_deny, f"its license declaration is longer than {LENGTH_MAX:,} characters"
     terms = [(text, license_terms.read(text)) for text in dict.fromkeys(said)]
     for text, each in terms:
         if (found := _blocking(each, rules)) is not None:
             rule, name = found
-            why = "its licence is none that is known" if name == UNKNOWN else f"it is under {name}"
+            why = "its license is not recognized" if name == UNKNOWN else f"it is under {name}"
             return rule, why + _as_read([(text, each)])
-    return None, f"its licence is {' and '.join(str(each) for _, each in terms)}{_as_read(terms)}"
+    return None, f"its license is {' and '.join(str(each) for _, each in terms)}{_as_read(terms)}"
 
 
 def _as_read(terms: Iterable[tuple[str, Terms]]) -> str:

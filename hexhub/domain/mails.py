@@ -171,7 +171,7 @@ def try_again(tx: Transaction, origin: Origin, key: MailKey, now: datetime) -> N
     """Send a waiting or failed mail now. Raises NotFound for one that was sent."""
     mail = tx.get(Mail, *key)
     if mail is None or mail.sent_at is not None:
-        raise NotFound("This mail was sent already, or has been deleted.")
+        raise NotFound("This email has already been sent or deleted.")
     attempts = 0 if mail.due is None else mail.attempts
     tx.put(msgspec.structs.replace(mail, due=_moment(now), attempts=attempts))
     audit.record(tx, origin, "mail.retry", {"to": mail.to, "template": mail.template}, now)

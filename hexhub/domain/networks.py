@@ -50,7 +50,9 @@ def _canonical(address: object) -> str:
     try:
         return str(ipaddress.ip_network(str(address), strict=False))
     except ValueError:
-        raise Invalid({"network": "must be an address or a network such as 192.0.2.0/24"}) from None
+        raise Invalid(
+            {"network": "must be an IP address or a network such as 192.0.2.0/24"}
+        ) from None
 
 
 def _params(row: KnownNetwork) -> audit.Params:

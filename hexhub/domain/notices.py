@@ -39,7 +39,7 @@ def put(tx: Transaction, origin: Origin, text: object, level: object, now: datet
     if problem is None and (not str(text).isascii() or not str(text).isprintable()):
         problem = "must be one line of plain ASCII"
     if problem is None and any(char in str(text) for char in '"\\'):
-        problem = "must not hold quotes or backslashes"
+        problem = "must not contain quotes or backslashes"
     validation.check({"text": problem})
     if level not in LEVELS:
         raise Invalid({"level": "is invalid"})

@@ -21,7 +21,7 @@ from hexhub.schema import AuditRecord, Key, Organization
 ADMINISTERS = "organization"
 """The domain of the permission that lets a key of an organization administer it."""
 NO_ADMINISTRATOR = (
-    "this key does not administer the organization; an administrator can let it, by "
+    "this key does not administer the organization; an administrator can grant that with "
     "`hexhub key grant NAME --org ORGANIZATION organization` or on the page of the organization"
 )
 LATELY = timedelta(days=90)

@@ -31,7 +31,7 @@ from hexhub.schema import (
 
 ROLES = memberships.ROLES
 SEATS_MAX = 1_000_000
-BY_GROUP = "this membership comes from a group of the company's accounts, and ends there"
+BY_GROUP = "this membership comes from a group; change it at the identity provider"
 
 
 def find(view: View, name: str) -> Organization:

@@ -37,7 +37,7 @@ MISSING = "missing authentication information"
 REVOKED_KEY = "API key revoked"
 NOT_AUTHORIZED = "key not authorized for this action"
 READS_ONLY = (
-    "this client may only read: sign in again and let it write, "
+    "this client has read-only access: sign in again and grant write access, "
     "which needs two-factor authentication on the account"
 )
 PUBLISH = "publish"
@@ -193,9 +193,7 @@ def require_write(
 def require_set_up(actor: Actor) -> None:
     """Raise Forbidden unless somebody who administers the hub shows a credential for its set-up."""
     if not (actor.user and actor.user.admin and allows(actor, SET_UP)):
-        raise Forbidden(
-            f"this needs a key with the permission {SET_UP} of an administrator of the hub"
-        )
+        raise Forbidden(f"this requires a hub administrator's key with the permission {SET_UP}")
 
 
 def may_see(view: View, actor: Actor, repository: str) -> bool:

@@ -47,8 +47,7 @@ OVERRIDE_KEYS = (
 )
 LICENSES = ("licenses", "licences", "license", "licence")
 OF_RULES = (
-    "cannot stand in a policy, which Hex reads without licences: `hexhub rules licence` blocks them "
-    "for everybody"
+    "is not supported in a Hex policy: use `hexhub rules licence` to block licenses for all users"
 )
 SCOPES = {"advisory": "advisory_id", "retirement": "retirement_reason"}
 """What an exception must name to be one: Hex drops it silently otherwise."""
@@ -198,9 +197,9 @@ def _text(value: object) -> str | None:
 def _scope_problem(field: str, value: object, *, needed: bool) -> str | None:
     """Each of the two belongs to one action, and is needed there."""
     if value in (None, ""):
-        return f"is needed for this action, as in {_EXAMPLES[field]}" if needed else None
+        return f"is required for this action, such as {_EXAMPLES[field]}" if needed else None
     if not needed:
-        return "does not go with this action"
+        return "is not allowed with this action"
     if field == "retirement_reason":
         return None if value in REASONS else one_of(REASONS)
     return _label_problem(value, ADVISORY_LENGTH_MAX)
@@ -228,5 +227,5 @@ def _requirement_problem(value: object) -> str | None:
     try:
         VersionRequirement.parse(str(value))
     except Malformed:
-        return "is invalid; write it as in ~> 1.0"
+        return "is invalid; use a requirement such as ~> 1.0"
     return None

@@ -66,7 +66,7 @@ def ref_name(given: str | None) -> str:
     """A branch or tag; `refs/heads/` is left out. Raises Invalid."""
     name = re.sub(r"\Arefs/(heads|tags)/", "", (given or "").strip()) or MAIN[0]
     if len(name) > REF_LENGTH_MAX or not name.isprintable():
-        raise Invalid({"ref": f"must be a text of at most {REF_LENGTH_MAX} characters"})
+        raise Invalid({"ref": f"must be at most {REF_LENGTH_MAX} printable characters"})
     return name
 
 
@@ -80,7 +80,7 @@ def versions(given: str) -> Requirement:
     try:
         return Requirement.parse(_SHORT.sub(whole, " ".join(given.split())))
     except Malformed:
-        raise Invalid({"requirement": "write it as < 2.1 or ~> 1.4"}) from None
+        raise Invalid({"requirement": "must be a requirement such as < 2.1 or ~> 1.4"}) from None
 
 
 def of_organization(view: View, organization: str) -> dict[str, list[ProjectLock]]:
@@ -115,7 +115,7 @@ def find(view: View, organization: str, project: str, ref: str | None = None) ->
     for lock in locks:
         if lock.ref == ref:
             return lock
-    raise NotFound(f"{organization}/{project} has no lock file of {ref}")
+    raise NotFound(f"{organization}/{project} has no lock file for {ref}")
 
 
 def releases(view: View, lock: ProjectLock) -> list[Locked]:
@@ -181,7 +181,7 @@ def validate(lock: Lock) -> None:
         labels = (each.version, each.organization)
         if not PACKAGE_NAME.fullmatch(each.name) or not all(map(_is_label, labels)):
             shown = f"{each.name[:60]!r} {each.version[:60]!r}"
-            raise Malformed(f"line {each.line}: not a package of Hex: {shown}")
+            raise Malformed(f"line {each.line}: not a Hex package: {shown}")
         entries[each.organization, each.name] += 1
         if entries[each.organization, each.name] > ENTRIES_PER_PACKAGE_MAX:
             raise Malformed(f"{each.name} is locked more than {ENTRIES_PER_PACKAGE_MAX} times")
@@ -270,7 +270,7 @@ def remove(
     locks = branches(tx, organization, project)
     chosen = [lock for lock in locks if ref is None or lock.ref == ref]
     if not chosen:
-        raise NotFound(f"{organization}/{project} has no lock file of {ref}")
+        raise NotFound(f"{organization}/{project} has no lock file for {ref}")
     for lock in chosen:
         forget(tx, lock, now)
     if len(chosen) == len(locks):  # a later project of this name must not inherit them

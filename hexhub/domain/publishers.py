@@ -113,7 +113,7 @@ def add(
         permissions.require_owner(tx, origin.actor, repository, package, "full")
     if not exists:
         if repository == PUBLIC and not expected:
-            raise NotFound(f"no package {package}: publish it once, then its jobs can")
+            raise NotFound(f"no package {package}: publish its first release manually")
         if repository != PUBLIC and tx.get(Organization, repository) is None:
             raise NotFound(f"no organization {repository}")
         if package.startswith(PROJECT):
@@ -197,7 +197,7 @@ def exchange(
     `claims` come from a token that `issuer` signed for this hub. Raises AlreadyUsed.
     """
     if tx.get(SpentToken, token.id) is not None:
-        raise AlreadyUsed("this token was used before: a job asks for a new one each time")
+        raise AlreadyUsed("this token was already used: request a new one for each exchange")
     named = (row for row in _about(tx, issuer, claims) if repository in (None, row.repository))
     matches: list[Publisher] = []
     problems: list[str] = []
@@ -273,7 +273,7 @@ def restrict(
     if row is None and repository == PUBLIC and not origin.operator:
         raise NotFound
     if only and not of_package(tx, repository, package):
-        raise Invalid({"only": "add a publisher first, or nobody could publish"})
+        raise Invalid({"only": "add a publisher first, or no one could publish"})
     if current != only:
         if only and row is None:
             cluster_version.require(tx, "0.2.0", "trusted_only for an unpublished package")
@@ -351,14 +351,14 @@ def _claims(issuer: Issuer, given: object) -> dict[str, str]:
         isinstance(name, str) and isinstance(value, str) and value and len(value) <= TEXT_LENGTH_MAX
         for name, value in given.items()
     ):
-        raise Invalid({"claims": "must be names and texts, such as repository=acme/core"})
+        raise Invalid({"claims": "must be name and value pairs, such as repository=acme/core"})
     needed = ci_claims.IDENTITY.get(issuer.kind)
     if needed and needed not in given:
-        raise Invalid({"claims": f"must say which {needed}, such as {needed}=acme/core"})
+        raise Invalid({"claims": f"must include {needed}, such as {needed}=acme/core"})
     if useless := sorted(ci_claims.STANDARD & given.keys()):
-        raise Invalid({"claims": f"{useless[0]} does not say which job it is"})
+        raise Invalid({"claims": f"{useless[0]} does not identify a job"})
     if not given or len(given) > CLAIMS_MAX:
-        raise Invalid({"claims": f"must be 1 to {CLAIMS_MAX}"})
+        raise Invalid({"claims": f"must have 1 to {CLAIMS_MAX} entries"})
     return dict(given)
 
 
@@ -366,7 +366,7 @@ def _text(field: str, value: object) -> str | None:
     if value in (None, ""):
         return None
     if not isinstance(value, str) or len(value) > TEXT_LENGTH_MAX or not value.isprintable():
-        raise Invalid({field: f"must be a text of at most {TEXT_LENGTH_MAX} characters"})
+        raise Invalid({field: f"must be at most {TEXT_LENGTH_MAX} printable characters"})
     return value
 
 

@@ -134,7 +134,7 @@ def change(
         and not pending
         and possible_approvers(tx, repository, package) < wanted
     ):
-        wrong["approvals"] = "too few people could approve: add an administrator or a full owner"
+        wrong["approvals"] = "not enough approvers: add an administrator or a full owner"
     if wrong:
         raise Invalid(wrong)
     changed = msgspec.structs.replace(
@@ -189,7 +189,7 @@ def _with_approvals(
     if wanted < rules.approvals and not origin.operator:
         user = origin.actor.user
         if user is None:
-            raise Forbidden("only people lower the number of approvals")
+            raise Forbidden("only a user can lower the number of approvals")
         others = rules.agreed if rules.lower_to == wanted else ()
         others = still_valid(view, rules.repository, rules.package, others)
         agreed = tuple(dict.fromkeys((*others, user.username)))

@@ -99,7 +99,7 @@ class RuleSet:
             return FREE
         release = _find(package, version)
         if package is None or release is None:
-            return Verdict(True, rules[0], "nothing is known of this release")
+            return Verdict(True, rules[0], "registry data for this release is unavailable")
         of_licenses = [rule for rule in rules if rule.kind == license_rules.KIND]
         verdicts = [
             _automatic(rule, package, release, now) for rule in rules if rule not in of_licenses
@@ -197,12 +197,12 @@ def _automatic(
             return _retired(rule, release)
         case "advisory":
             return _advisory(rule, package, release)
-    return Verdict(True, rule, f"{rule.id} is a rule that this version does not know")
+    return Verdict(True, rule, f"{rule.id} is not supported by this version of HexHub")
 
 
 def _cooldown(rule: Rule, release: RegistryRelease, now: datetime) -> Verdict:
     if release.published_at is None:
-        return Verdict(True, rule, "its time of publication is not known")
+        return Verdict(True, rule, "its publication time is unknown")
     until = release.published_at + timedelta(seconds=int(rule.value or 0))
     if now >= until:
         return FREE
@@ -220,7 +220,7 @@ def _retired(rule: Rule, release: RegistryRelease) -> Verdict:
 def _advisory(rule: Rule, package: RegistryPackage, release: RegistryRelease) -> Verdict:
     for index in release.advisory_indexes:
         if index >= len(package.advisories):
-            return Verdict(True, rule, "it has an advisory that is not told")
+            return Verdict(True, rule, "it has an advisory that the registry does not name")
         advisory = package.advisories[index]
         if _severity(advisory) >= SEVERITIES.index(rule.value or "none"):
             return Verdict(True, rule, f"it has the advisory {advisory.id}")
@@ -331,7 +331,7 @@ def written(rule: Rule) -> str:
 def _age_s(value: object) -> int:
     match = AGE.fullmatch(str(value))
     if match is None:
-        raise Invalid({"age": "must be a time such as 12h, 7d, 2w or 1mo"})
+        raise Invalid({"age": "must be a duration such as 12h, 7d, 2w or 1mo"})
     return int(match[1]) * HOURS[match[2]] * 3600
 
 

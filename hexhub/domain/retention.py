@@ -358,7 +358,7 @@ def restore(
     row = tx.get(ExpiredRelease, repository, name, version)
     package = tx.get(Package, repository, name)
     if row is None or package is None:
-        raise NotFound(f"{name} {version} cannot be brought back")
+        raise NotFound(f"{name} {version} cannot be restored")
     scan = secret_scans.of(tx, row.release)
     admission.check(
         tx, admission.Submission(admission.Action.RESTORE, row.release, now, settings, scan=scan)
@@ -388,7 +388,7 @@ def forget_old(tx: Transaction, now: datetime) -> int:
                 repository=row.repository,
                 package=row.package,
                 version=row.version,
-                reason="an old build",
+                reason="expired by a retention policy",
                 objects=objects.of(row),
                 removed_at=now,
             )

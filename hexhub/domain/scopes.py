@@ -16,10 +16,10 @@ ASSISTANT = "mcp"
 EXCEEDED = "Requested scopes exceed API key permissions"
 WRITING = frozenset({"api", "api:write"})
 MEANINGS = {
-    "api": "Read and change everything you can by the API",
+    "api": "Read and write through the API with your permissions",
     "api:read": "See your account, organizations and packages",
     "api:write": "Publish packages, and change packages, keys and organizations",
-    "repositories": "Fetch packages from every organization of yours",
+    "repositories": "Fetch packages from all your organizations",
     ASSISTANT: "Let an assistant read the packages and documentation that you can read",
 }
 """What a person is asked to agree to."""

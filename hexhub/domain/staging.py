@@ -52,9 +52,9 @@ STAGED_MAX = 200
 """The maximum number of staged releases per repository."""
 BATCH_MAX = 50
 REASON_LENGTH_MAX = 1_000
-EXPIRED = "nobody approved it in 30 days"
-BY_OWNERS = "full owners and administrators of the organization approve releases"
-BY_A_PERSON = "only a person approves a release, not a key of an organization or a CI job"
+EXPIRED = "it was not approved within 30 days"
+BY_OWNERS = "only full owners and organization administrators can approve releases"
+BY_A_PERSON = "only a user can approve a release, not an organization key or a CI job"
 NO_DOCS = "none"
 """The docs checksum of a release without docs."""
 
@@ -134,7 +134,9 @@ def _stage(
     """Store changed content without approvals, and bar its authors from approving it."""
     replaced = tx.get(StagedRelease, row.repository, row.package, row.version) is not None
     if not replaced and tx.count(StagedRelease, row.repository) >= STAGED_MAX:
-        raise Invalid({"approval": f"{STAGED_MAX} releases of {row.repository} wait for approval"})
+        raise Invalid(
+            {"approval": f"{row.repository} has reached the limit of {STAGED_MAX} staged releases"}
+        )
     authors = (*row.closed_to, *origin.actor.accountable)
     source = provenance.of(origin.actor)
     row = msgspec.structs.replace(
@@ -173,7 +175,7 @@ def find(view: View, repository: str, name: str, version: str) -> StagedRelease:
     row = view.get(StagedRelease, repository, name, parsed)
     if row is None:
         if view.get(Release, repository, name, parsed) is not None:
-            raise StateConflict(f"{name} {parsed} does not wait for approval: it is published")
+            raise StateConflict(f"{name} {parsed} is not awaiting approval: it is published")
         raise NotFound
     return current(view, row)
 
@@ -252,7 +254,9 @@ def approve(
             raise Forbidden(problem)
         assert origin.actor.user is not None
         if origin.actor.user.username in row.approvals:
-            raise StateConflict("you approved it already, and another person has to")
+            raise StateConflict(
+                "you have already approved this release; another user must approve it"
+            )
         row = msgspec.structs.replace(row, approvals=(*row.approvals, origin.actor.user.username))
     _check_reviewed(row, reviewed)
     _check_admission(tx, row, settings, now)
@@ -339,7 +343,7 @@ def reject(
         if origin.actor.user is None:
             raise Forbidden(BY_A_PERSON)
         if not permissions.is_owner(tx, origin.actor, repository, name, "full"):
-            raise Forbidden("full owners and administrators of the organization reject releases")
+            raise Forbidden("only full owners and organization administrators can reject releases")
     problem = validation.text(reason)
     if problem is None and len(str(reason)) > REASON_LENGTH_MAX:
         problem = f"should be at most {REASON_LENGTH_MAX} character(s)"

@@ -222,7 +222,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
             revert_public=DELETE,
             revert_private=KEEP,
             remove=DELETE,
-            move=Refuse("a release waits for approval: approve or reject it first"),
+            move=Refuse("a release is awaiting approval: approve or reject it first"),
         ),
     ),
     s.ExpiredRelease: (
@@ -231,7 +231,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
             revert_public=_reserve_version,
             revert_private=KEEP,
             remove=DELETE,
-            move=Refuse("old releases of it can still be brought back: wait for a week"),
+            move=Refuse("has expired releases that can still be restored: wait up to 7 days"),
         ),
     ),
     s.Removed: (OfPackage(revert_public=KEEP, revert_private=KEEP, remove=KEEP, move=COPY),),

@@ -32,7 +32,7 @@ def begin(tx: Transaction, username: str, secret: bytes, now: datetime) -> TwoFa
     """Keep a wrapped secret that counts once a code of it was shown. Raises Invalid when it is on."""
     user = users.find(tx, username)
     if enabled(tx, user.username):
-        raise Invalid({"code": "two-factor authentication is on already"})
+        raise Invalid({"code": "two-factor authentication is already enabled"})
     row = TwoFactor(username=user.username, secret=secret, created_at=now)
     tx.put(row)
     return row

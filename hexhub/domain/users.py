@@ -147,7 +147,7 @@ def set_admin(tx: Transaction, origin: Origin, username: str, admin: bool, now: 
     before = find(tx, username)
     by_group = tx.get(GroupRole, HUB, before.username) is not None and before.admin
     if not admin and by_group and memberships.by_hand(tx, HUB, before.username) is None:
-        raise Invalid({"admin": "comes from a group of the company's accounts, and ends there"})
+        raise Invalid({"admin": "comes from a group; change it at the identity provider"})
     if not admin and before.admin and not by_group and len(administrators(tx)) == 1:
         raise Invalid({"admin": "cannot remove the last administrator"})
     memberships.set_by_hand(tx, HUB, before.username, "admin" if admin else None)
@@ -262,7 +262,7 @@ def confirm_by_link(
 ) -> None:
     """Let a session count as one whose password was just given. Raises NotFound for others' links."""
     if use_link(tx, token_hash, CONFIRM, now) != username:
-        raise NotFound("This link is for somebody else")
+        raise NotFound("This link belongs to another user")
     sessions.confirm(tx, session_id, now)
 
 

@@ -11,7 +11,7 @@ from hexhub.schema import PUBLIC
 
 BLANK = "can't be blank"
 RESERVED = "is reserved"
-CONTROLS = "must not hold control characters"
+CONTROLS = "must not contain control characters"
 USERNAME = re.compile(r"[a-z0-9_\-.]+")
 PACKAGE_NAME = re.compile(r"[a-z][a-z0-9_]*")
 ORGANIZATION_NAME = re.compile(r"[a-z0-9_]+")

@@ -132,7 +132,7 @@ async def test_an_account_is_suspended_and_resumed_with_its_keys(node: Node, nam
     assert (await browser.sign_in(name, PASSWORD)).status == 401
     again = await node("user", "suspend", name)
     assert again.code != DONE
-    assert "suspended already" in again.err
+    assert "already disabled or suspended" in again.err
     assert (await node("user", "resume", name)).code == DONE
     assert (await key.get("/api/users/me")).status == 200
     assert (await browser.get("/dashboard")).status == 303

@@ -26,7 +26,7 @@ async def test_a_hook_is_added_tested_and_removed(tmp_path: Path) -> None:
 
         assert (await node("hook", "secret", row["id"])).out.startswith("whsec_")
         assert (await node("hook", "switch", row["id"], "off")).code == 0
-        assert "switched off by hand" in (await node("hook", "list")).out
+        assert "disabled manually" in (await node("hook", "list")).out
         assert (await node("hook", "remove", row["id"], "--yes")).code == 0
         assert json.loads((await node("hook", "list", "--json")).out) == []
         assert (await node("hook", "add", "ftp://x")).code != 0

@@ -86,9 +86,9 @@ async def test_a_licence_is_denied_by_command_and_tried_before(
     assert (said.code, said.out) == (DONE, "the rule 'licence deny AGPL-*' is on for acme\n")
     assert (await node("rules", "licence", "allow", "MIT", "--package", "p*")).code == DONE
     wrong = await node("rules", "licence", "deny", "APGL-*")
-    assert "there is no SPDX licence" in wrong.err
+    assert "there is no SPDX license" in wrong.err
     explained = await node("rules", "explain", "pine", "1.0.0")
-    assert explained.out == "pine 1.0.0 passes (its licence is Apache-2.0)\n"
+    assert explained.out == "pine 1.0.0 passes (its license is Apache-2.0)\n"
 
 
 async def test_a_release_is_explained_by_the_rules_of_its_repository(place: Place) -> None:

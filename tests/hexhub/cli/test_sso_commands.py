@@ -60,7 +60,7 @@ async def test_what_is_wrong_is_said(tmp_path: Path) -> None:
             (("map", "dev", "acme"), 5, "expected ORGANIZATION:read"),
             (("map", "dev", "acme:write"), 5, "there is no organization acme"),
             (("map", " ", "--admin"), 5, "blank"),
-            (("remove", "dev"), 3, "the group dev does not give that"),
+            (("remove", "dev"), 3, "the group dev has no such mapping"),
         ):
             output = await node("sso", *words)
             assert (output.code, said in output.err) == (code, True), (words, output)

@@ -278,7 +278,7 @@ async def test_import_is_an_audited_operator_action(hub, mara):
     assert (release.publisher, release.provenance, record.by) == ("mara", None, "operator")
     assert record.params["import"]["bypassed"] == ["approvals", "trusted_only", "secret_scan"]
     await reserve(hub, "0.2.0")
-    for version, message in (("0.2.0", "is reserved"), ("1.1.0", "waits for approval")):
+    for version, message in (("0.2.0", "is reserved"), ("1.1.0", "is awaiting approval")):
         with pytest.raises(Invalid, match=message):
             await run(version)
     await fill_quota(hub)

@@ -60,7 +60,7 @@ def github(**changes):
         (
             Expected({"repository": "acme/core"}, pinned={"repository_id": "73"}),
             github(),
-            "given to another",
+            "name was reassigned",
         ),
         (Expected({"repository": "acme/core", "ref": "refs/heads/main"}), github(), "ref must be"),
     ],

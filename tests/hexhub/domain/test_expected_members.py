@@ -63,13 +63,13 @@ async def plan(hub: TestHub, text: str) -> list[str]:
 
 
 async def test_nobody_takes_the_name_or_address_of_another(expecting: TestHub) -> None:
-    with pytest.raises(Invalid, match="is kept for somebody"):
+    with pytest.raises(Invalid, match="is reserved for a pending member"):
         await make(expecting, "joan", "me@example.org")
-    with pytest.raises(Invalid, match="is kept for somebody"):
+    with pytest.raises(Invalid, match="is reserved for a pending member"):
         await make(expecting, "myself", "sam@example.org")
     await make(expecting, "myself", "me@example.org")
     store, now = expecting.hub.store, expecting.hub.now()
-    with pytest.raises(Invalid, match="is kept for somebody"):
+    with pytest.raises(Invalid, match="is reserved for a pending member"):
         await store.transact(emails.add, SOMEBODY, "myself", "sam@example.org", now, verified=True)
     assert members(expecting) == {}
 
@@ -96,7 +96,7 @@ async def test_an_invitation_gives_no_more_than_it_says(
     if joins:
         await store.transact(invitations.join, SOMEBODY, *person)
     else:
-        with pytest.raises(Invalid, match="is kept for somebody"):
+        with pytest.raises(Invalid, match="is reserved for a pending member"):
             await store.transact(invitations.join, SOMEBODY, *person)
     assert members(expecting) == ({"joan": "admin"} if joins else {})
 

@@ -158,7 +158,7 @@ async def test_what_is_explained_is_what_happens(acme: TestHub) -> None:
     assert tried.refused
     assert not (await rule_verdicts.verdict(hub, "acme", "ui", "1.0.0")).refused
     unknown = await rule_verdicts.verdict(hub, "acme", "ui", "9.0.0", [extra])
-    assert (unknown.refused, unknown.why) == (True, "nothing is known of this release")
+    assert (unknown.refused, unknown.why) == (True, "registry data for this release is unavailable")
     await rule(acme, "deny", "*", repository=PUBLIC)
     assert not (await rule_verdicts.verdict(hub, PUBLIC, "open", "1.0.0")).refused
     with pytest.raises(NotFound):

@@ -167,7 +167,7 @@ async def test_a_licence_is_asked_of_the_upstream_and_blocks_by_every_way(pair: 
     for path in ("/repo/packages/oak", "/tarballs/oak-1.0.0.tar"):
         assert (await pair.get(path)).status == 200
     found = await rule_verdicts.verdict(pair.hub.hub, "hexpm", "oak", "1.0.0")
-    assert (found.refused, found.why) == (False, "its licence is MIT")
+    assert (found.refused, found.why) == (False, "its license is MIT")
 
 
 async def test_license_rules_and_downloads_do_not_depend_on_the_api(pair):

@@ -157,7 +157,7 @@ async def test_eleven_failures_are_survived_and_twelve_end_the_hook(
             await settled(hub, attempt)
             hub.clock.ahead += timedelta(days=1.2)
 
-    assert "12 tries failed" in (hook_of(hub).off or "")
+    assert "12 attempts failed" in (hook_of(hub).off or "")
     with hub.hub.store.view() as view:
         assert [mail.to for mail in view.scan(Mail) if mail.template == "hook_off"] == [
             "mara@example.org"

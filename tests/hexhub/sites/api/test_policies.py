@@ -192,7 +192,7 @@ def rules(**changed: Any) -> dict[str, Any]:
                     "overrides": {
                         "action": "must be one of allow, deny, advisory, retirement, cooldown",
                         "package": "should be at least 2 character(s)",
-                        "requirement": "is invalid; write it as in ~> 1.0",
+                        "requirement": "is invalid; use a requirement such as ~> 1.0",
                     }
                 }
             },
@@ -202,7 +202,7 @@ def rules(**changed: Any) -> dict[str, Any]:
             {
                 "repositories": {
                     "overrides": {
-                        "advisory_id": "is needed for this action, as in GHSA-xxxx-xxxx-xxxx"
+                        "advisory_id": "is required for this action, such as GHSA-xxxx-xxxx-xxxx"
                     }
                 }
             },
@@ -211,7 +211,11 @@ def rules(**changed: Any) -> dict[str, Any]:
             rules(
                 overrides=[{"action": "allow", "package": "acorn", "retirement_reason": "renamed"}]
             ),
-            {"repositories": {"overrides": {"retirement_reason": "does not go with this action"}}},
+            {
+                "repositories": {
+                    "overrides": {"retirement_reason": "is not allowed with this action"}
+                }
+            },
         ),
     ],
 )

@@ -95,7 +95,7 @@ async def test_a_changed_lock_tells_what_changed(hub: TestHub, mara: Person) -> 
         (b"", "the body is empty"),
         (b"<html>no</html>", "not a complete mix.lock, rebar.lock or manifest.toml"),
         (AFFECTED.replace(b"%{\n", b"%{\n<<<<<<< HEAD\n"), "line 2: an unresolved merge conflict"),
-        (b'%{"a": {:hex, :"../a", "1", "x"}}', "not a package of Hex"),
+        (b'%{"a": {:hex, :"../a", "1", "x"}}', "not a Hex package"),
         (AFFECTED[:-3], "line 4"),
     ],
 )

@@ -154,7 +154,7 @@ async def test_a_token_is_good_once(hub, ci):
         assert (await ci.exchange(token)).status == 200
         again = await ci.exchange(token)
         assert again.status == 400
-        assert "used before" in again.value["message"]
+        assert "already used" in again.value["message"]
 
 
 @pytest.mark.parametrize(
@@ -195,7 +195,7 @@ async def test_a_name_that_was_given_to_another_gets_nothing(hub, ci):
     await ci.key()
     answer = await ci.exchange(repository_id="75", jti="2")
     assert answer.status == 403
-    assert "given to another" in answer.value["message"]
+    assert "name was reassigned" in answer.value["message"]
 
 
 async def test_a_publisher_that_is_removed_ends_the_keys_of_its_jobs(hub, mara, ci):
@@ -237,7 +237,7 @@ async def test_a_public_package_is_published_for_the_owner_who_said_so(hub, mara
     await mara.put("/api/packages/pub/owners/vera", {"level": "full", "transfer": True})
     answer = await ci.exchange(repository="mara/pub", repository_id="9", jti="2")
     assert answer.status == 403
-    assert "no full owner any more" in answer.value["message"]
+    assert "no longer a full owner" in answer.value["message"]
 
 
 async def test_the_same_by_oauths_token_exchange(hub, ci):

@@ -222,7 +222,7 @@ async def test_a_rule_keeps_what_was_typed_and_blocks_everything_only_when_confi
     await root.send("/admin/rules", "/admin/rules/remove")
     assert rules() == []
     wrong = await root.send("/admin/rules", new, kind="licence", licence="APGL-*")
-    assert (wrong.status, "There is no SPDX licence" in wrong.text) == (422, True)
+    assert (wrong.status, "There is no SPDX license" in wrong.text) == (422, True)
     await root.send("/admin/rules", new, kind="licence", licence="AGPL-*")
     assert rules() == ["licence deny AGPL-*"]
     await root.send("/admin/rules", "/admin/rules/remove")

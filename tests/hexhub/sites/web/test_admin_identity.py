@@ -77,7 +77,7 @@ async def test_a_group_is_mapped_and_removed(hub, acme, root):
     assert role() == "write"
     page = await root.send("/admin/identity", GROUPS, **(typed | {"organization": ""}))
     assert page.status == 422
-    assert "On the hub itself there is only admin." in page.text
+    assert "Must be admin for a mapping without an organization." in page.text
     page = await root.send("/admin/identity", GROUPS, **(typed | {"group": " "}))
     assert "Fill in this field." in page.text
     await root.send("/admin/identity", REMOVE)

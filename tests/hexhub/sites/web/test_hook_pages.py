@@ -41,7 +41,7 @@ async def test_a_room_is_connected(hub_with_people: TestHub, who: str, base: str
     assert (await browser.send(one, one, act="test")).location == one
     assert "hook.test" in (await browser.get(one)).text
     await browser.send(one, one, act="off")
-    assert "switched off by hand" in (await browser.get(one)).text
+    assert "disabled manually" in (await browser.get(one)).text
     await browser.send(one, one, act="on")
     assert (await browser.send(one, one, act="remove")).location == base
     assert (await browser.get(one)).status == 404

@@ -80,7 +80,7 @@ async def test_a_member_who_opens_the_link_leaves_it_to_whom_it_is_for(
     browser = Browser(hub)
     await browser.sign_in("mara", PASSWORD)
     page = await browser.get(link)
-    assert "You are a member already" in page.text
+    assert "You are already a member" in page.text
     assert "/invitation" not in [form.action for form in page.forms()]
     assert (len(pending(hub)), role(hub, "mara")) == (1, "admin")
 
