@@ -1,4 +1,7 @@
-"""Tables replicated through a log: declare records, read them anywhere, write them in transactions."""
+"""Typed tables with serializable transactions, replicated through Raft.
+
+The names in `__all__` are the public API. Submodules are internal.
+"""
 
 from cluster.errors import (
     ClusterError,

@@ -1,8 +1,8 @@
-"""Rebuilds the rows' file without the space that deleted rows left.
+"""Online compaction of the state file.
 
-LMDB reuses free pages and never returns them to the disk. A snapshot has none: it is copied in the
-background, brought up to date from the log a few entries at each tick, and replaces the rows in one
-step. If anything fails, the rows stay as they are.
+LMDB reuses free pages but never shrinks its file. A snapshot has no free pages, so it is copied in
+the background, catches up from the log a few entries per tick, and replaces the state atomically.
+A failure leaves the state unchanged.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ ENTRIES_A_STEP = 256
 BYTES_A_STEP = 1 << 20
 SPARE_BYTES = 64 << 20
 AHEAD = 2
-"""Number of the new generation: the next one belongs to a snapshot that another member sends."""
+"""Generation offset for compaction. Offset 1 is reserved for an incoming snapshot."""
 
 
 class Beside(Protocol):
@@ -33,7 +33,7 @@ class Beside(Protocol):
 
 
 def worth_it(used: int, needed: int) -> bool:
-    """Whether enough of the rows' file is free pages to make a rebuild worthwhile."""
+    """Whether the state file has enough free pages to justify compaction."""
     return used - needed > max(SPARE_BYTES, needed)
 
 
@@ -53,13 +53,11 @@ class Compaction:
         try:
             self._rows = self._state.prepare(self._snapshot, ahead=AHEAD)
         except (ClusterError, OSError) as error:
-            log.warning("the rows are not compacted: %s", error)
+            log.warning("compaction failed: %s", error)
             self._failed = True
 
     def step(self, *, may_end: bool) -> bool | None:
-        """Do the next step. True when it succeeded, False when
-        it was given up, None while it goes on.
-        """
+        """Advance the compaction. Returns True when done, False when aborted, otherwise None."""
         if self._failed:
             return False
         rows = self._rows
@@ -72,7 +70,7 @@ class Compaction:
         try:
             self._replay(rows, start)
         except ClusterError as error:
-            log.warning("the rows are not compacted: %s", error)
+            log.warning("compaction failed: %s", error)
             self.close()
             return False
         if rows.applied != self._state.applied or not may_end:
@@ -91,7 +89,7 @@ class Compaction:
             )
 
     def close(self) -> None:
-        """Delete the unfinished file; nothing writes to it any more."""
+        """Delete the unfinished copy. The background thread must have finished."""
         if self._rows is not None:
             self._rows.discard()
             self._rows = None

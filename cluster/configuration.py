@@ -1,4 +1,4 @@
-"""Who the members are: log entries that add or remove one, and the result of several of them."""
+"""Raft configuration changes: log entries that add or remove a member."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ ADD, REMOVE = "add", "rem"
 
 
 class MemberChange(msgspec.Struct, frozen=True, array_like=True):
-    """A member that was added or removed. The address is the one it had then."""
+    """The addition or removal of a member, with its address at that time."""
 
     kind: str
     member: str
@@ -27,22 +27,20 @@ _decode = msgspec.msgpack.Decoder(MemberChange).decode
 
 
 def encode(change: MemberChange) -> bytes:
-    """The whole entry."""
+    """Encode a membership change as a log entry."""
     return MEMBERSHIP + msgspec.msgpack.encode(change)
 
 
 def decode(entry: bytes) -> MemberChange | None:
-    """None for an entry of another kind; SchemaTooNew for a change this code does not know."""
+    """Decode a membership change; None for other entries. Raises SchemaTooNew if unsupported."""
     if entry[:1] != MEMBERSHIP:
         return None
     try:
         change = _decode(entry[1:])
     except msgspec.MsgspecError as error:
-        raise SchemaTooNew(
-            f"the log has a change of members that cannot be read: {error}"
-        ) from None
+        raise SchemaTooNew(f"the log contains an unreadable membership change: {error}") from None
     if change.kind not in (ADD, REMOVE):
-        raise SchemaTooNew(f"the log has an unknown change of members: {change.kind}")
+        raise SchemaTooNew(f"the log contains an unknown membership change: {change.kind}")
     return change
 
 

@@ -1,4 +1,4 @@
-"""Keeps one Raft connection to each other member, and remembers their addresses."""
+"""Maintains one Raft connection to each peer, and stores the peers' addresses."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ LAST_RETRY_SECONDS: Final = 0.5
 SECOND_SECONDS: Final = 1.0
 """The member with the smaller id waits this long for the other to connect."""
 ADDRESSES: Final = "addresses"
-"""The file of a data directory where the Book is."""
+"""The file name of the address book in the data directory."""
 ELSEWHERE_AFTER: Final = 4
-"""After this many failures discovery is asked whether a member has moved."""
+"""After this many failed connections, query discovery in case the member has moved."""
 
 
 class Book:
-    """The addresses of members by id; stored on disk, since no member can be asked at the start."""
+    """Member addresses by ID. Persisted, because a starting node needs them to reach any peer."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
@@ -60,7 +60,7 @@ class Book:
 
 
 class _Try:
-    """When to try the next connection to a member."""
+    """The reconnection state of one member."""
 
     __slots__ = ("at", "failures", "task")
 
@@ -89,7 +89,7 @@ class ConnectionManager:
         self._tries: dict[str, _Try] = {}
 
     async def run(self) -> None:
-        """Runs until it is cancelled."""
+        """Reconnect to disconnected members until canceled."""
         loop = asyncio.get_running_loop()
         try:
             while True:
@@ -103,7 +103,7 @@ class ConnectionManager:
             await asyncio.gather(*tasks, return_exceptions=True)
 
     def lost(self) -> frozenset[str]:
-        """Members that could not be reached and have not connected by themselves."""
+        """Disconnected members to which a connection attempt has failed."""
         return frozenset(member for member, one in self._tries.items() if one.failures)
 
     def _look(self, member: str, now: float) -> None:

@@ -1,7 +1,7 @@
-"""Whether this member is cut off from the others, and how long it may continue with what it knows.
+"""Detects whether this member is partitioned, and tracks how stale its data may be.
 
-Checked on the tick thread after each round, so that time in which that was held up does not count
-as silence of the others.
+The tick thread updates this state after each tick, so that a stall of that thread is not mistaken
+for unresponsive peers.
 """
 
 from __future__ import annotations
@@ -18,18 +18,18 @@ START_SECONDS: Final = 8.0
 """How long a member that has just started waits for the others."""
 CUT_SECONDS: Final = 0.3
 LEADERLESS_SECONDS: Final = 5.0
-"""More than any election takes."""
+"""Longer than any election."""
 HELD_UP_SECONDS: Final = 0.3
 PAUSED_SECONDS: Final = 1.0
 RECONNECT_SECONDS: Final = 3.0
-"""How long a member that was paused waits for the others, which have ended its connections."""
+"""Time to reconnect after a pause, during which the peers closed their connections."""
 NOTE_SECONDS: Final = 10.0
 SLACK_SECONDS: Final = 3.0
-"""How long after it was last heard a member may still have received a lease, plus that lease."""
+"""Upper bound on the time from a member's last message to the expiry of its last lease."""
 
 
 class Facts(Protocol):
-    """What this module needs from its member."""
+    """The Raft state that partition detection reads."""
 
     @property
     def others(self) -> frozenset[str]: ...
@@ -38,7 +38,7 @@ class Facts(Protocol):
 
 
 class Contact:
-    """What one member knows about its connection to a leader and a majority."""
+    """Tracks a member's last contact with a leader and with a majority."""
 
     def __init__(self, facts: Facts, clock: Callable[[], float]) -> None:
         self._facts = facts
@@ -48,14 +48,12 @@ class Contact:
         self._noted = float("-inf")
         self._heard: dict[str, float] = {}
         self.cut_off = False
-        """Whether there can be no leader, as far as this member
-        knows: asking again would be useless.
-        """
+        """Whether this member is partitioned or leaderless, so that retrying is pointless."""
         self.current_until = float("-inf")
-        """Until when, on our clock, nothing acknowledged can be missing here."""
+        """The expiry of the latest lease, on the local monotonic clock."""
 
     def look(self, heard: frozenset[str], *, led: bool, lease_until: float) -> None:
-        """Update the state. `heard` are the other members that this one or its leader hears."""
+        """Update the state. `heard` are the peers that this member or its leader can reach."""
         now, facts = self._clock(), self._facts
         held_up, self._looked = now - self._looked, now
         if held_up > HELD_UP_SECONDS:
@@ -74,23 +72,24 @@ class Contact:
         )
 
     def note(self, path: Path) -> None:
-        """Store, in the time of a file, when this member was last up to date with a leader."""
+        """Save the time of the last valid lease as a file's modification time."""
         now = self._clock()
         if self.current_until > now and now - self._noted > NOTE_SECONDS:
             self._noted = now
-            with suppress(OSError):  # then a start without the others trusts its rows for less time
+            with suppress(OSError):  # a failure only shortens stale reads after a restart
                 path.touch()
 
     def remember(self, path: Path) -> None:
-        """Continue from what an earlier process stored; a time in the future is ignored."""
+        """Load the lease time that an earlier process saved. A future time is ignored."""
         with suppress(OSError):
             ago = time.time() - path.stat().st_mtime
             if ago >= 0:
                 self.current_until = max(self.current_until, self._clock() - ago)
 
     def late(self, applied: dict[str, int], index: int, believes: float) -> dict[str, float]:
-        """The names of members that have not applied `index`, each with the seconds for which it may
-        still go by older rows, when it does so for `believes` seconds after its last contact.
+        """Map each member that has not applied `index` to its remaining seconds of stale reads.
+
+        `believes` is how long a member serves stale reads after its last lease.
         """
         now = self._clock()
         found = {}

@@ -25,7 +25,7 @@ T = TypeVar("T")
 DATA = "data.mdb"
 NEW = DATA + ".new"
 MARK = "opened"
-"""Beside the rows: which file was opened since when. It need not survive a power cut."""
+"""Marker that identifies the open state file and the current boot. It need not be durable."""
 STATE_SPACES = tuple(space.name.lower() for space in Space)
 JOURNAL_SPACES = ("entries", "meta")
 
@@ -42,8 +42,8 @@ class Retired(Exception):
 class Environment:
     """An LMDB environment whose map grows when it is full.
 
-    LMDB may move the map only while nobody in this process reads it, so readers are counted. Growth
-    waits for short readers (a view) and holds new ones off; for long ones (a copy) it only waits.
+    LMDB can remap only while this process has no reader, so readers are counted. Growth waits for
+    running copies first, then blocks new views and waits for the open ones.
     """
 
     def __init__(
@@ -72,7 +72,7 @@ class Environment:
             )
         try:
             if self._pages() > data.stat().st_size:
-                # shorter than it says: allowed only if the missing end is free pages
+                # The file is shorter than its header claims. Valid only if the rest is free pages.
                 check_structure(data)
             with _readable(data):
                 self.dbs = [self._env.open_db(name.encode()) for name in spaces]
@@ -142,7 +142,7 @@ class Environment:
                 raise
 
     def begin_copy(self) -> lmdb.Transaction[bytes]:
-        """Begin a copy of this moment for `copy` to write.
+        """Open the read transaction that `copy` needs.
 
         Call it while no write is in progress.
         """
@@ -165,11 +165,11 @@ class Environment:
                 self._gate.notify_all()
 
     def size(self) -> int:
-        """The bytes of its pages; a copy is not larger."""
+        """The size of the allocated pages in bytes, an upper bound for a copy."""
         return self._pages()
 
     def extent(self) -> tuple[int, int]:
-        """The bytes of its pages, and of the map."""
+        """The sizes of the allocated pages and of the memory map, in bytes."""
         with self.reading():  # the map does not move meanwhile
             return self._pages(), int(self._env.info()["map_size"])
 
@@ -206,7 +206,7 @@ class Environment:
 
 
 class Reading:
-    """A view of the rows at one moment, until `leave`."""
+    """A read transaction over the rows. Close it with `leave`."""
 
     __slots__ = ("_env", "_meta", "_recent", "_rows", "_txn")
 
@@ -245,7 +245,7 @@ class Reading:
                 for key, row in cursor.iternext():
                     if key >= stop:
                         break
-                    changes.append(row[:8])  # numbers whose order is that of their bytes
+                    changes.append(row[:8])  # big-endian, so byte order is numeric order
         return len(changes), state_machine.changed_at(max(changes, default=None))
 
     def applied(self) -> int:
@@ -262,7 +262,7 @@ class Reading:
             return b"".join(cursor.item()) if cursor.last() else b""
 
     def follows(self, history: bytes) -> bool:
-        """Whether this very entry is remembered; old ones are not."""
+        """Whether `history` identifies one of the recently applied entries."""
         return len(history) > 8 and self._txn.get(history[:8], db=self._recent) == history[8:]
 
     def leave(self) -> None:
@@ -295,7 +295,7 @@ class _Writing:
 
 
 class Generation:
-    """Rows that are ready to replace others."""
+    """A prepared copy of the state that can replace the current one."""
 
     def __init__(self, env: Environment) -> None:
         self.env = env
@@ -344,9 +344,9 @@ class State:
         self._load()
 
     def _open(self, path: Path, check: bool) -> Environment:
-        """`check`: the last end was not clean, or the file comes from elsewhere."""
+        """Open a generation. Pass `check` after an unclean shutdown or for a copied file."""
         data, mark = path / DATA, path / MARK
-        if check:  # only a machine that went down can have lost pages
+        if check:  # only a reboot or a copy can lose pages; killing the process cannot
             check = not _is_marked(mark, data)
         env = Environment(path, STATE_SPACES, map_size=self._map_size, metasync=False, check=check)
         env.patience = self._patience
@@ -355,7 +355,7 @@ class State:
         return env
 
     def be_patient(self, patience: Patience) -> None:
-        """Called when the disk becomes read-only, instead of raising DiskReadOnly."""
+        """Set the callback that decides whether to retry a write on a read-only disk."""
         self._patience = self._env.patience = patience
 
     def _start(self, path: Path) -> str:
@@ -385,7 +385,7 @@ class State:
         return done
 
     def mark(self, index: int, term: int) -> None:
-        """Note that an entry without content is applied."""
+        """Advance the applied index past an entry that has no commands."""
         self._env.write(lambda txn: state_machine.mark(index, term, _Writing(txn, self._env)))
         self.applied = (index, term)
 
@@ -394,9 +394,9 @@ class State:
             return state_machine.schema_of(_Writing(txn, self._env))
 
     def begin_copy(self) -> Callable[[int], None]:
-        """Begin a copy of this moment.
+        """Begin a point-in-time copy.
 
-        The result writes it to a descriptor, once, from any thread.
+        Returns a function that writes the copy to a descriptor. Call it once, from any thread.
         """
         txn = self._env.begin_copy()
         return lambda fd: self._env.copy(txn, fd)
@@ -405,7 +405,7 @@ class State:
         return self._env.size()
 
     def extent(self) -> tuple[int, int]:
-        """The bytes of the rows' pages, and of the map."""
+        """The sizes of the allocated pages and of the memory map, in bytes."""
         while True:
             with suppress(Retired):
                 return self._env.extent()
@@ -419,12 +419,13 @@ class State:
 
     @property
     def generation(self) -> str:
-        """The name of the current rows' folder; it changes with each replacement."""
+        """The name of the current state directory. It changes with each replacement."""
         return self._env.path.name
 
     def prepare(self, copied: Path, *, check: bool = False, ahead: int = 1) -> Generation:
-        """Open a copy of the rows beside the current ones, from any
-        thread; one at a time for each `ahead`.
+        """Copy a state file into the generation `ahead` of the current one, and open it.
+
+        Any thread may call this, but only one at a time for each value of `ahead`.
         """
         if (retiring := self._retiring) is not None:
             retiring.join()  # an earlier attempt may have left this folder
@@ -435,7 +436,7 @@ class State:
         return Generation(self._open(target, check))
 
     def switch(self, rows: Generation) -> None:
-        """Use these rows from now on. `CURRENT` makes them valid.
+        """Switch to a prepared generation. Writing `CURRENT` is the commit point.
 
         Open views keep the old rows, which are deleted when the last of them is closed.
         """
@@ -457,9 +458,7 @@ class State:
 
 
 class Found(NamedTuple):
-    """A description of stored rows: last applied entry, version of new entries, schema and its
-    indexes, bytes of the pages.
-    """
+    """Applied index, entry version, schema number, index shapes and size of a stored state."""
 
     applied: int
     words: int
@@ -496,15 +495,15 @@ class Log:
         self._entries, self._meta = self._env.dbs
 
     def be_patient(self, patience: Patience) -> None:
-        """As `State.be_patient`."""
+        """Set the callback that decides whether to retry a write on a read-only disk."""
         self._env.patience = patience
 
     def size(self) -> int:
-        """The bytes of its pages, free ones included."""
+        """The size of the allocated pages in bytes, including free ones."""
         return self._env.size()
 
     def compact(self) -> None:
-        """Replace the file with a copy without free pages; nobody may be reading it."""
+        """Rewrite the file without free pages. No reader may be open."""
         old, made = self._env, self._env.path / NEW
         try:
             with made.open("wb") as file, _writing():
@@ -545,9 +544,7 @@ class Log:
         entries: Iterable[tuple[int, bytes]],
         values: dict[bytes, bytes],
     ) -> None:
-        """Delete two ranges of indexes (first, stop), add
-        entries and set values, in one transaction.
-        """
+        """Atomically delete two index ranges (first, stop), add entries and set values."""
 
         def work(txn: lmdb.Transaction[bytes]) -> None:
             for span in (cut, drop):
@@ -577,10 +574,7 @@ def _is_marked(mark: Path, data: Path) -> bool:
 
 
 def check_structure(data: Path) -> None:
-    """Raise Damaged unless every page of this closed file is in its place.
-
-    The file is read, never trusted.
-    """
+    """Verify the page structure of a closed LMDB file before it is mapped. Raises Damaged."""
     try:
         found = lmdb.verify.verify(str(data), subdir=False)  # type: ignore[no-untyped-call]
     except (lmdb.verify.VerifyError, OSError) as error:
@@ -605,7 +599,7 @@ def _readable(data: Path) -> Iterator[None]:
         yield
     except lmdb.Error as error:
         if any(word in str(error) for word in _FULL):
-            raise DiskFull(f"no room left to write: {error}") from error
+            raise DiskFull(f"the disk is full: {error}") from error
         raise Damaged(f"{data} is damaged: {error}") from error
 
 
@@ -617,7 +611,7 @@ def _writing() -> Iterator[None]:
         raise
     except (lmdb.Error, OSError) as error:
         if any(word in str(error) for word in _FULL):
-            raise DiskFull(f"no room left to write: {error}") from error
+            raise DiskFull(f"the disk is full: {error}") from error
         if _READ_ONLY in str(error):
             raise DiskReadOnly(f"the disk is read-only: {error}") from error
-        raise DiskFailed(f"the disk refused a write: {error}") from error
+        raise DiskFailed(f"disk write failed: {error}") from error

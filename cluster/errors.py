@@ -1,20 +1,20 @@
-"""What can go wrong in a cluster, by name."""
+"""The exceptions of the cluster package."""
 
 
 class ClusterError(Exception):
-    """Base of every error this package raises on purpose."""
+    """Base class of this package's exceptions."""
 
 
 class NoLeader(ClusterError):
-    """No member leads right now. The write was not applied; the caller may try again."""
+    """There is no leader. The write was not applied and can be retried."""
 
 
 class NoQuorum(ClusterError):
-    """Too few members answer. The write was not applied; the caller may try again."""
+    """Too few members are reachable. The write was not applied and can be retried."""
 
 
 class Conflict(ClusterError):
-    """Other transactions changed what this one had read, in every attempt."""
+    """Every attempt of the transaction conflicted with a concurrent write."""
 
 
 class Overloaded(ClusterError):
@@ -30,11 +30,11 @@ class TooLarge(ClusterError):
 
 
 class DiskFull(ClusterError):
-    """Too little room is left on the disk of the data directory. Nothing was written."""
+    """The data directory has too little free space. Nothing was written."""
 
 
 class DiskFailed(ClusterError):
-    """The disk refused a write, and not for lack of space."""
+    """A disk write failed for a reason other than lack of space."""
 
 
 class DiskReadOnly(DiskFailed):
@@ -50,11 +50,11 @@ class DataInUse(ClusterError):
 
 
 class Damaged(ClusterError):
-    """Journal, rows or snapshot are damaged or missing: this data cannot be started on."""
+    """The journal, state or snapshot is corrupt or missing, so the node cannot start."""
 
 
 class LinkRefused(ClusterError):
-    """The other end of a connection cannot prove itself, breaks the protocol, or refuses us."""
+    """The peer failed authentication, violated the protocol or rejected the connection."""
 
     def __init__(self, why: str, *, removed: bool = False) -> None:
         super().__init__(why)
@@ -62,8 +62,8 @@ class LinkRefused(ClusterError):
 
 
 class NotJoined(ClusterError):
-    """Joining, leaving or forming was refused, for the reason in the text. Nothing was changed."""
+    """A membership operation was rejected. Nothing was changed."""
 
 
 class KeyInvalid(ClusterError):
-    """A key that no row can have: a NUL or a lone surrogate in a part, or too many bytes."""
+    """A key is too long, or contains a NUL or a lone surrogate."""

@@ -1,4 +1,4 @@
-"""Writes files and folders so that a crash leaves either the old or the new content."""
+"""Crash-safe file operations and disk measurements."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import Final
 
 
 class Durations:
-    """Counts of durations by size. One thread adds, any thread may read."""
+    """A histogram of durations. One thread writes; any thread may read."""
 
     BOUNDS: Final = (0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5)
     """Upper bounds in seconds; the last count is of everything longer."""
@@ -32,7 +32,7 @@ def free_bytes(path: Path) -> int:
 
 
 def used_bytes(folder: Path) -> int:
-    """Bytes on disk of the files below a folder: less than their length, since tables have holes."""
+    """The disk usage of a directory tree. Counts blocks, because LMDB files are sparse."""
     total = 0
     for path in folder.rglob("*"):
         with suppress(OSError):  # deleted meanwhile
@@ -41,10 +41,9 @@ def used_bytes(folder: Path) -> int:
 
 
 def incarnation(path: Path) -> bytes:
-    """Names this file until the machine is started again; empty where the system does not tell.
+    """Identify a file by boot ID, device and inode; empty if the system has no boot ID.
 
-    While it is the same, no write to the file was lost: a process that is killed loses none. A copy
-    of the file has another name.
+    While the result is unchanged, no write to the file was lost, even if the process was killed.
     """
     try:
         boot = Path("/proc/sys/kernel/random/boot_id").read_bytes().strip()
@@ -68,7 +67,7 @@ def is_read_only(path: Path) -> bool:
 
 
 def replace_file(path: Path, content: bytes) -> None:
-    """Write `content` to `path`: after a crash there is the old file or the new one."""
+    """Replace a file atomically and durably."""
     temporary = path.with_name(path.name + ".tmp")
     with temporary.open("wb") as file:
         file.write(content)

@@ -1,6 +1,4 @@
-"""How a node without data finds its cluster: it joins one,
-or forms one with the promises of others.
-"""
+"""Bootstrap: a node without data joins a cluster, or forms one with other fresh nodes."""
 
 from __future__ import annotations
 
@@ -31,7 +29,7 @@ class Newcomer(Protocol):
     @property
     def address(self) -> Address: ...
     @property
-    def belongs(self) -> bool: ...
+    def has_cluster(self) -> bool: ...
     async def join(self, target: Address) -> None: ...
     async def begin(self) -> None: ...
 
@@ -45,7 +43,7 @@ async def gather(node: Newcomer, membership: Membership) -> None:
         peers = [] if discovery is None else await discovery.peers()
         fresh, member = await first_of(membership, peers, node.address)
         node.lacks = 0
-        if node.belongs:
+        if node.has_cluster:
             return
         if member is not None:
             node.waits_for = f"the data of the cluster at {text_of(member)}"
@@ -54,7 +52,7 @@ async def gather(node: Newcomer, membership: Membership) -> None:
                 return
             except (ClusterError, OSError, TimeoutError) as error:
                 node.waits_for = f"the cluster at {text_of(member)}: {error}"
-                log.warning("not joined: %s", error)
+                log.warning("failed to join the cluster: %s", error)
         elif len(names := sorted({name, *fresh})) < expect or name in fresh:
             node.waits_for = f"{expect} fresh nodes, found {', '.join(names)}"
             node.lacks = max(0, expect - len(names))
@@ -75,9 +73,7 @@ async def gather(node: Newcomer, membership: Membership) -> None:
 async def first_of(
     membership: Membership, peers: Iterable[Peer], me: Address
 ) -> tuple[dict[str, tuple[Hello, Address]], Address | None]:
-    """Ask all of these. Returns the fresh nodes by name, and
-    the address of a member if there is one.
-    """
+    """Query all peers. Returns the fresh nodes by name, and the address of a member, if any."""
     fresh: dict[str, tuple[Hello, Address]] = {}
     member: Address | None = None
 

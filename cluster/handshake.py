@@ -1,12 +1,12 @@
 """Connections between members: authenticated and encrypted before a byte of content is parsed.
 
 Both ends prove that they hold the cluster's secret, agree on fresh keys (X25519, the secret mixed
-in), and from then on every frame is sealed (ChaCha20-Poly1305, the counter of the frame as nonce).
-The first frame of each end is its Hello. What flows behind it is the business of the caller.
+in), and then encrypt every frame (ChaCha20-Poly1305 with the frame counter as nonce). Each end
+sends its Hello first. The caller defines all later frames.
 
     dialer    MAGIC | ephemeral key (32) | HMAC(key of the secret, "dial" | all before) (32)
     answerer  ephemeral key (32) | HMAC(key of the secret, "answer" | both ephemeral keys) (32)
-    frame     length of what is sealed (4) | sealed; the length is authenticated with it
+    frame     ciphertext length (4) | ciphertext; the length is authenticated data
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from cluster.errors import LinkRefused
 
 PROTOCOL: Final = 1
-"""The newest version of frames and messages that this program speaks."""
+"""The newest supported protocol version."""
 OLDEST: Final = 1
 """The oldest one. Each connection uses the newest version that both ends know."""
 
@@ -55,12 +55,12 @@ def text_of(address: Address) -> str:
 
 
 class Hello(msgspec.Struct, frozen=True, kw_only=True):
-    """What the other end says about itself. It has the secret, so this is trusted."""
+    """A peer's identity and versions. Trusted, because the peer has proved the secret."""
 
     protocol: int = OLDEST
-    """The oldest protocol it speaks; the first release accepts only 1 here."""
+    """The oldest protocol it supports. The first release accepts only 1 here."""
     speaks: int = 0
-    """The newest protocol it speaks. The first release omits this, and speaks only `protocol`."""
+    """The newest protocol it supports. The first release omits this and uses `protocol`."""
     words: int = 1
     """The newest version of log entries that it reads."""
     cluster: str
@@ -73,9 +73,9 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True):
     address: Address
     """Where others can connect to it."""
     service: str = ""
-    """What the connecting end wants: `raft`, or the name of a stream."""
+    """The requested service: `raft` or the name of a stream."""
     refused: str = ""
-    """Why the other end refuses."""
+    """The reason for rejecting the connection; empty if it is accepted."""
     removed: bool = False
     """The other end knows that the connecting one is not a member, as of this log index."""
 
@@ -93,19 +93,19 @@ class Seal:
         self._sealed = self._opened = 0
 
     def seal(self, content: bytes) -> bytes:
-        """An encrypted frame with its length."""
+        """Encrypt a frame and prefix its length."""
         length = (len(content) + TAG_BYTES).to_bytes(4, "big")
         sealed = self._out.encrypt(self._sealed.to_bytes(12, "big"), content, length)
         self._sealed += 1
         return length + sealed
 
     def open(self, sealed: bytes) -> bytes:
-        """Decrypt a frame. Raises LinkRefused unless it is the next one of the other end."""
+        """Decrypt a frame. Raises LinkRefused if it was modified, replayed or reordered."""
         length = len(sealed).to_bytes(4, "big")
         try:
             content = self._in.decrypt(self._opened.to_bytes(12, "big"), sealed, length)
         except InvalidTag:
-            raise LinkRefused("a frame was changed on its way") from None
+            raise LinkRefused("a frame failed authentication") from None
         self._opened += 1
         return content
 
@@ -121,7 +121,7 @@ def key_of(secret: bytes) -> bytes:
 
 
 class Dialing:
-    """The handshake of the end that connects."""
+    """The initiator's side of the handshake."""
 
     def __init__(self, key: bytes) -> None:
         self._key = key
@@ -131,26 +131,26 @@ class Dialing:
         self.first = head + _proof(key, b"dial", head)
 
     def finish(self, answer: bytes) -> Seal:
-        """The keys, from the 64 bytes of the other end.
+        """Derive the session keys from the peer's 64-byte response.
 
-        Raises LinkRefused when it has another secret.
+        Raises LinkRefused if the peer has a different secret.
         """
         theirs, proof = answer[:KEY_BYTES], answer[KEY_BYTES:]
         if not hmac.compare_digest(proof, _proof(self._key, b"answer", self._public + theirs)):
-            raise LinkRefused("the other end holds another secret")
+            raise LinkRefused("the peer has a different cluster secret")
         keys = _keys(self._key, self._own, theirs, self._public + theirs)
         return Seal(keys[:KEY_BYTES], keys[KEY_BYTES:])
 
 
 def answer(key: bytes, first: bytes) -> tuple[bytes, Seal]:
-    """The answer to the first bytes of a connection, and the keys.
+    """Verify the initiator's first message. Returns the response and the session keys.
 
-    Raises LinkRefused for another secret.
+    Raises LinkRefused if the peer has a different secret.
     """
     head, proof = first[: -KEY_BYTES or None], first[-KEY_BYTES:]
     theirs = head[len(MAGIC) :]
     if not hmac.compare_digest(proof, _proof(key, b"dial", head)) or head[:4] != MAGIC:
-        raise LinkRefused("the other end holds another secret")
+        raise LinkRefused("the peer has a different cluster secret")
     own = X25519PrivateKey.generate()
     public = _public(own)
     keys = _keys(key, own, theirs, theirs + public)
@@ -168,17 +168,17 @@ class Link:
 
     @property
     def protocol(self) -> int:
-        """The protocol version that both ends speak."""
+        """The newest protocol version that both ends support."""
         return min(PROTOCOL, self.peer.speaks or self.peer.protocol)
 
     async def read(self, longest: int = FRAME_BYTES_MAX) -> bytes | None:
-        """The next frame; None at a regular end. Raises LinkRefused, ConnectionError."""
+        """Read the next frame; None after a clean close. Raises LinkRefused, ConnectionError."""
         head = await _receive(self.socket, 4, end=True)
         if head is None:
             return None
         length = int.from_bytes(head, "big")
         if not TAG_BYTES <= length <= longest + TAG_BYTES:
-            raise LinkRefused(f"a frame of {length} bytes")
+            raise LinkRefused(f"invalid frame length: {length} bytes")
         sealed = await _receive(self.socket, length)
         assert sealed is not None
         return self.seal.open(sealed)
@@ -194,7 +194,7 @@ class Link:
 async def dial(address: Address, key: bytes, hello: Hello) -> Link:
     """Connect and exchange Hellos.
 
-    Raises LinkRefused when either end refuses, OSError when there is nobody.
+    Raises LinkRefused if either end rejects the other, OSError if the peer is unreachable.
     """
     loop = asyncio.get_running_loop()
     async with asyncio.timeout(HANDSHAKE_SECONDS):
@@ -212,14 +212,16 @@ async def dial(address: Address, key: bytes, hello: Hello) -> Link:
             return link
         except ConnectionError:
             connection.close()
-            raise LinkRefused(f"{address[0]}:{address[1]} hung up: another secret?") from None
+            raise LinkRefused(
+                f"{address[0]}:{address[1]} closed the connection; it may have a different cluster secret"
+            ) from None
         except BaseException:
             connection.close()
             raise
 
 
 async def greeted(connection: socket.socket, key: bytes) -> Link:
-    """Accept a connection and read its Hello; the caller answers with `welcome`."""
+    """Authenticate an incoming connection and read its Hello. Respond with `send_hello`."""
     try:
         async with asyncio.timeout(HANDSHAKE_SECONDS):
             first = await _receive(connection, FIRST_BYTES)
@@ -235,7 +237,7 @@ async def greeted(connection: socket.socket, key: bytes) -> Link:
 
 
 async def welcome(link: Link, hello: Hello) -> None:
-    """Answer a Hello with our own, accepting or refusing it."""
+    """Send this node's Hello, which accepts or rejects the peer."""
     async with asyncio.timeout(HANDSHAKE_SECONDS):
         await link.write(msgspec.msgpack.encode(hello))
 
@@ -248,7 +250,7 @@ async def _greeting(link: Link) -> Hello:
     try:
         hello = _hello.decode(frame or b"")
     except msgspec.MsgspecError:
-        raise LinkRefused("the other end begins in a way that this version does not know") from None
+        raise LinkRefused("the peer sent an unsupported handshake") from None
     if hello.protocol > PROTOCOL or (hello.speaks or hello.protocol) < OLDEST:
         raise LinkRefused(
             f"{hello.name} speaks protocol {hello.protocol} (version {hello.version}), this node "
@@ -260,7 +262,7 @@ async def _greeting(link: Link) -> Hello:
 async def _connect(
     found: Sequence[tuple[int, int, int, str, tuple[object, ...]]],
 ) -> socket.socket:
-    error: OSError = OSError("the name has no address")
+    error: OSError = OSError("the host name did not resolve")
     for family, kind, proto, _, where in found:
         connection = socket.socket(family, kind, proto)
         try:
@@ -278,7 +280,7 @@ async def _connect(
 
 
 async def _receive(connection: socket.socket, count: int, *, end: bool = False) -> bytes | None:
-    """Exactly `count` bytes; None when the connection ended before the first, if that is allowed."""
+    """Read exactly `count` bytes. With `end`, return None on EOF before the first byte."""
     loop = asyncio.get_running_loop()
     buffer = bytearray(count)
     view, got = memoryview(buffer), 0
@@ -293,7 +295,7 @@ async def _receive(connection: socket.socket, count: int, *, end: bool = False) 
 
 
 def hang_up(connection: socket.socket) -> None:
-    """Close the connection, and wake up whoever waits on it."""
+    """Shut down and close a socket, which wakes blocked readers."""
     with suppress(OSError):
         connection.shutdown(socket.SHUT_RDWR)
     connection.close()
@@ -311,7 +313,7 @@ def _keys(key: bytes, own: X25519PrivateKey, theirs: bytes, transcript: bytes) -
     try:
         shared = own.exchange(X25519PublicKey.from_public_bytes(theirs))
     except ValueError:
-        raise LinkRefused("the other end offers no key") from None
+        raise LinkRefused("the peer sent an invalid public key") from None
     return _derive(shared, key, b"hexhub link" + transcript, 2 * KEY_BYTES)
 
 

@@ -1,4 +1,4 @@
-"""The log of one member, and what it must remember with it: term, vote, commit index, identity.
+"""The persistent Raft state of a member: log entries, term, vote, commit index and identity.
 
 Implements PySyncObj's Journal interface. New entries are in memory until `sync`, which makes all of
 them durable in one transaction or none. Nothing may be acknowledged, voted, or counted for a commit
@@ -26,13 +26,13 @@ LogEntry = tuple[bytes, int, int]
 """Command, index, term: an entry as PySyncObj expects it."""
 
 FORMAT = 1
-"""Directories of every format up to this one can be opened, and have this one afterwards."""
+"""The data directory format. Older directories are upgraded when opened."""
 RECENT_BYTES_MAX = 4 << 20
 NO_OP = b"\x01"
 
 
 class Identity(msgspec.Struct, frozen=True):
-    """Created with the data: a new disk is a new member."""
+    """The cluster and member IDs. Generated with the data, so a wiped disk is a new member."""
 
     cluster: str
     member: str
@@ -65,12 +65,12 @@ class Journal:
         self._load()
 
     def be_patient(self, patience: Patience) -> None:
-        """Called when the disk becomes read-only, instead of raising DiskReadOnly."""
+        """Set the callback that decides whether to retry a write on a read-only disk."""
         self._log.be_patient(patience)
 
     @property
     def size(self) -> int:
-        """Bytes of its pages on disk, free ones included."""
+        """The size of the allocated pages in bytes, including free ones."""
         return self._log.size()
 
     def compact(self) -> None:
@@ -79,7 +79,7 @@ class Journal:
         self._log.compact()
 
     def begin(self, base: tuple[LogEntry, LogEntry], identity: Identity) -> None:
-        """Begin an empty journal after these two entries."""
+        """Initialize an empty journal with two base entries and an identity."""
         for entry in base:
             self.add(*entry)
         self._values[b"identity"] = msgspec.msgpack.encode(identity)
@@ -102,7 +102,7 @@ class Journal:
             self.sync()
 
     def rebase(self, index: int, members: tuple[str, ...]) -> None:
-        """Store who the members are after entry `index`, since entries before it will be deleted."""
+        """Record the members as of entry `index`, so that earlier entries can be deleted."""
         self._base = index, tuple(members)
         self._values[b"base"] = msgspec.msgpack.encode(self._base)
 
@@ -311,7 +311,7 @@ class Journal:
                     values[b"base"], type=tuple[int, tuple[str, ...]]
                 )
         except msgspec.MsgspecError as error:
-            raise Damaged(f"the journal's own values cannot be read: {error}") from None
+            raise Damaged(f"the journal metadata is unreadable: {error}") from None
         for index, sealed in self._log.entries():
             command, term = _open(index, sealed)
             if not self._terms:

@@ -1,4 +1,4 @@
-"""Lets only one process use a data directory."""
+"""An exclusive process lock on a data directory."""
 
 from __future__ import annotations
 

@@ -1,10 +1,11 @@
-"""The commands of the log. Entries stay on every member for ever, so commands are added and never changed. The
-first byte of an entry is the version of the commands in it:
+"""The commands in log entries. This is a storage format: add commands, but never change one.
+
+The first byte of an entry is its version:
 
 version 1: Commit, Stage, Migrate
 
-Entries of every version up to `VERSION` are read. New ones use the highest version that all members know, which
-is stored beside the rows.
+Every version up to `VERSION` can be read. New entries use the highest version that all members
+support, which is stored in the state.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ class Point(msgspec.Struct, frozen=True, array_like=True):
 
 
 class Range(msgspec.Struct, frozen=True, array_like=True):
-    """The rows from `start` up to `stop` (excluded) that a transaction read: their number and newest change."""
+    """A scanned key range [start, stop), with its row count and the index of its newest change."""
 
     start: bytes
     stop: bytes
@@ -50,7 +51,7 @@ class Commit(msgspec.Struct, frozen=True, array_like=True, tag=1):
 
 
 class Stage(msgspec.Struct, frozen=True, array_like=True, tag=2):
-    """Store one part of a migration for later. Part 0 deletes what another migration left."""
+    """Stage one part of a migration. Part 0 discards the parts of any earlier attempt."""
 
     migration: bytes
     part: int
@@ -58,7 +59,7 @@ class Stage(msgspec.Struct, frozen=True, array_like=True, tag=2):
 
 
 class Migrate(msgspec.Struct, frozen=True, array_like=True, tag=3):
-    """Apply all staged writes of a migration at once, and switch to its schema."""
+    """Atomically apply the staged writes of a migration and switch to its schema."""
 
     migration: bytes
     parts: int
@@ -73,7 +74,7 @@ Word = Commit | Stage | Migrate
 
 
 class Proposal(msgspec.Struct, frozen=True, array_like=True):
-    """A command with an id: if it is proposed again after a lost response, it is still applied once."""
+    """A command with a unique ID, so that a retry after a lost response is applied only once."""
 
     id: bytes
     word: Word
@@ -90,7 +91,7 @@ def encode(proposal: Proposal) -> bytes:
 
 
 def join(proposals: list[bytes], version: int = 1) -> bytes:
-    """An entry of these encoded proposals, applied in this order."""
+    """Build an entry from encoded proposals, which are applied in this order."""
     return bytes((version, 0xDD)) + len(proposals).to_bytes(4, "big") + b"".join(proposals)
 
 
@@ -100,7 +101,7 @@ def version_of(entry: bytes) -> int:
 
 
 def decode(entry: bytes) -> tuple[Proposal, ...]:
-    """The proposals of an entry. Raises SchemaTooNew when it uses commands that this code does not know."""
+    """Decode the proposals of an entry. Raises SchemaTooNew for unsupported commands."""
     if not 1 <= version_of(entry) <= VERSION:
         raise SchemaTooNew("the log holds an entry written by a newer version of this program")
     try:

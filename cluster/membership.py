@@ -1,8 +1,7 @@
-"""Who belongs to the cluster: form, join, leave, remove, transfer.
+"""Membership operations: form, join, leave, remove and transfer leadership.
 
-Members ask one another over the stream `members`, which is open to whoever holds the secret.
-Discovery only proposes addresses to ask. Data comes first and the vote last: a newcomer copies a
-snapshot and the entries behind it, starts with them, and only then asks to be counted.
+Requests use the `members` stream, which accepts any node that has the secret. A joining node first
+copies a snapshot and the entries after it, starts with that data, and only then becomes a voter.
 """
 
 from __future__ import annotations
@@ -51,7 +50,7 @@ SERVICE: Final = "members"
 PIECE_BYTES: Final = 512 << 10
 ENTRIES_BYTES: Final = 256 << 10
 NEAR: Final = 64
-"""How many entries behind the leader a copy may be to start with it."""
+"""A joining node stops copying when it is at most this many entries behind the leader."""
 BEHIND_MAX: Final = 5000
 """How many entries a new member may be behind when it is added; it catches up within moments."""
 DEADLINE_SECONDS: Final = 8.0
@@ -60,7 +59,7 @@ RETRY_SECONDS: Final = 0.25
 
 
 class Here(Protocol):
-    """What this module needs from its node."""
+    """The local node, as membership operations use it."""
 
     streams: Streams
 
@@ -82,19 +81,18 @@ class Here(Protocol):
 
 
 class Membership:
-    """Answers other nodes, and asks them."""
+    """Sends and serves membership requests."""
 
     def __init__(self, here: Here) -> None:
         self._here = here
         self.agreeing = asyncio.Lock()
-        """Held while a member is added, and while a version that all members must know is raised.
-        """
+        """Prevents adding a member while the entry version or schema number is being raised."""
         here.streams.serve(SERVICE, self._serve, open=True)
 
-    # Requests to others
+    # Outgoing requests
 
     async def standing(self, target: Address, index: int = 0) -> tuple[Hello, Stands]:
-        """The state of the node at an address. Raises OSError, TimeoutError, LinkRefused."""
+        """Query the state of the node at an address. Raises OSError, TimeoutError, LinkRefused."""
         async with asyncio.timeout(ASK_SECONDS), self._here.streams.meet(target, SERVICE) as met:
             peer, reader, writer = met
             reply = await ask(reader, writer, Standing(index))
@@ -103,7 +101,7 @@ class Membership:
         return peer, reply
 
     async def promise(self, target: Address) -> bool:
-        """Whether the fresh node at an address lets this one form a cluster."""
+        """Request a fresh node's promise to let this node form the cluster. True if granted."""
         async with (
             asyncio.timeout(ASK_SECONDS),
             self._here.streams.open(target, SERVICE) as (reader, writer),
@@ -111,10 +109,9 @@ class Membership:
             return isinstance(await ask(reader, writer, Promise()), Done)
 
     async def fetch(self, target: Address, room: Callable[[int], bool]) -> dict[str, Address]:
-        """Copy the cluster's data from its leader beside our
-        own. Returns the addresses of its members.
+        """Download the leader's data into a staging directory, which the next start adopts.
 
-        The next start uses it. Raises OSError, TimeoutError, NotJoined.
+        Returns the members' addresses. Raises OSError, TimeoutError, NotJoined.
         """
         member = f"{secrets.token_hex(8)}/{self._here.name}"
         for _ in range(5):
@@ -125,18 +122,22 @@ class Membership:
                 if reply is None:
                     meta = _meta(first)
                     if not room(2 * meta.size):
-                        raise NotJoined(f"there is no room for twice the {meta.size} bytes of it")
+                        raise NotJoined(
+                            f"not enough disk space: joining needs {2 * meta.size} bytes"
+                        )
                     await self._copy(meta, member, reader, writer)
                     return meta.addresses | {peer.member: peer.address}
             if not isinstance(reply, No) or reply.leader is None:
-                raise NotJoined(reply.why if isinstance(reply, No) else f"{peer.name} is confused")
+                raise NotJoined(
+                    reply.why if isinstance(reply, No) else f"unexpected response from {peer.name}"
+                )
             target = reply.leader
         raise NotJoined("the members do not agree on a leader: try again")
 
     async def knock(self, index: int) -> None:
-        """Ask the leader to add this node.
+        """Request that the leader add this node as a voter.
 
-        Raises NotJoined when it never will, NoLeader, OSError.
+        Raises NotJoined after a permanent rejection, NoLeader, OSError.
         """
         await self._ask_leader(Knock(index))
 
@@ -149,7 +150,7 @@ class Membership:
         await self._ask_leader(Transfer(name))
 
     async def _ask_leader(self, request: Request) -> None:
-        """Ask until a leader has done it or refuses for good, whoever leads by then."""
+        """Send a request to the current leader, and retry until success, rejection or timeout."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + DEADLINE_SECONDS
         while loop.time() < deadline:
@@ -167,7 +168,7 @@ class Membership:
             if isinstance(reply, No) and not reply.again:
                 raise NotJoined(reply.why)
             await asyncio.sleep(RETRY_SECONDS)
-        raise NoLeader("no leader answered in time")
+        raise NoLeader("timed out waiting for a leader")
 
     async def _ask_at(self, target: Address, request: Request) -> Reply | None:
         async with asyncio.timeout(DEADLINE_SECONDS):
@@ -197,7 +198,7 @@ class Membership:
             while True:
                 reply = await ask(reader, writer, More(copy.last_index + 1))
                 if not isinstance(reply, Entries):
-                    raise NotJoined("the leader has changed meanwhile: try again")
+                    raise NotJoined("the leader changed during the copy: try again")
                 await asyncio.to_thread(copy.add, reply.entries)
                 if reply.commit - copy.last_index <= NEAR:
                     break
@@ -205,7 +206,7 @@ class Membership:
         finally:
             await asyncio.to_thread(copy.close)
 
-    # Requests from others
+    # Incoming requests
 
     async def _serve(self, peer: Hello, reader: FrameReader, writer: FrameWriter) -> None:
         while (frame := await reader.read()) is not None:
@@ -213,7 +214,7 @@ class Membership:
             if isinstance(request, Fetch) and self._refuses(peer) is None:
                 await self._serve_copy(reader, writer)
                 return
-            reply: Reply = No("this version does not know that request")
+            reply: Reply = No("this version does not support the request")
             if request is not None:
                 reply = await self._answer(request, peer)
             await writer.write(encode(reply))
@@ -246,7 +247,7 @@ class Membership:
         return Stands(False, raft.applied, known, name_of(raft.leader or ""), out, here.drained)
 
     def _promise(self, peer: Hello | None) -> Reply:
-        """A node that has promised once never promises to another."""
+        """Grant a promise to the first node that requests one, and never to another."""
         here = self._here
         if peer is None or here.raft is not None:
             return No("this node is part of a cluster already")
@@ -258,7 +259,7 @@ class Membership:
         return Done()
 
     def _refuses(self, peer: Hello | None) -> No | None:
-        """Why this node can never become a member; None when it can."""
+        """Return the reason why `peer` cannot become a member, or None."""
         raft = self._here.raft
         if raft is None:
             return No("this node is not part of a cluster yet")
@@ -277,27 +278,27 @@ class Membership:
         same = [one for one in raft.members if name_of(one) == peer.name and one != peer.member]
         if same:
             return No(
-                f"a member called {peer.name} is there already: choose another name, or remove it "
-                "first when its disk is gone"
+                f"a member named {peer.name} already exists: choose another name, or remove that "
+                "member first if its data is lost"
             )
         for one in raft.peers.reachable() | {raft.member}:
             if one != peer.member and self._here.addresses.get(one) == peer.address:
                 host, port = peer.address
                 return No(
-                    f"{peer.name} says that it is reached at {host}:{port}, but {name_of(one)} is: "
+                    f"{peer.name} advertises {host}:{port}, which {name_of(one)} already uses: "
                     "each member needs an address or a port of its own"
                 )
         return None
 
     def _elsewhere(self) -> No | None:
-        """The address of the leader, if that is another member."""
+        """Return a redirect to the leader, or None if this member can handle the request."""
         raft = self._here.raft
         if raft is None:
             return No("this node is not part of a cluster yet")
         if raft.ready:
             return None
         leader = self._here.addresses.get(raft.leader or "")
-        return No("another member leads", leader if not raft.leading else None, again=True)
+        return No("this node is not the leader", leader if not raft.leading else None, again=True)
 
     async def _serve_copy(self, reader: FrameReader, writer: FrameWriter) -> None:
         refused = self._elsewhere()
@@ -357,14 +358,14 @@ class Membership:
         if found[0] == raft.member:
             if raft.alone:
                 return No(f"{name} is the only member of its cluster")
-            await self._transfer(None)  # a leader cannot remove itself; the next one is asked
+            await self._transfer(None)  # a leader cannot remove itself; its successor does
             return No("leadership is transferred first", again=True)
         log.info("%s was removed", found[0])
         return await self._change(raft, MemberChange(REMOVE, found[0], "", 0))
 
     async def _change(self, raft: Raft, change: MemberChange) -> Reply:
         done, _ = await _await(lambda done: raft.change(change, lambda ok: done(ok, 0)))
-        return Done() if done else No("another change of members is in progress", again=True)
+        return Done() if done else No("another membership change is in progress", again=True)
 
     async def _transfer(self, name: str | None) -> Reply:
         raft = self._here.raft
@@ -387,7 +388,7 @@ def _meta(frame: bytes) -> Meta:
     try:
         return msgspec.msgpack.decode(frame, type=Meta)
     except msgspec.MsgspecError:
-        raise NotJoined("the other end sends no snapshot") from None
+        raise NotJoined("the peer did not send a snapshot") from None
 
 
 def _committed(raft: Raft, start: int) -> Callable[[Callable[[Any, int], None]], None]:
@@ -395,7 +396,7 @@ def _committed(raft: Raft, start: int) -> Callable[[Callable[[Any, int], None]],
 
 
 async def _await(ask: Callable[[Callable[[Any, int], None]], None]) -> tuple[Any, int]:
-    """Waits for the answer of the tick thread."""
+    """Await the result of a callback-based request to the tick thread."""
     loop = asyncio.get_running_loop()
     future: asyncio.Future[tuple[Any, int]] = loop.create_future()
 

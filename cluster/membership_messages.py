@@ -1,4 +1,4 @@
-"""Questions and answers between nodes about who belongs to the cluster.
+"""The requests and responses of the membership protocol.
 
 The class name of a message is its tag on the wire: a renamed class keeps its old `tag`.
 """
@@ -14,13 +14,13 @@ from cluster.streams import FrameReader, FrameWriter
 
 
 class Standing(msgspec.Struct, frozen=True, tag=True):
-    """Asks for a node's state, and whether the asker is a member as of its entry `index`."""
+    """Requests a node's state, and whether the sender is a member as of entry `index`."""
 
     index: int = 0
 
 
 class Stands(msgspec.Struct, frozen=True, tag=True):
-    """`fresh`: not part of a cluster. `out`: the asker was a member and was removed."""
+    """A node's state. `fresh`: it has no cluster. `out`: the requester was removed."""
 
     fresh: bool
     applied: int
@@ -31,17 +31,15 @@ class Stands(msgspec.Struct, frozen=True, tag=True):
 
 
 class Promise(msgspec.Struct, frozen=True, tag=True):
-    """Asks a fresh node to let the asker form the cluster."""
+    """Requests a fresh node's promise to let the sender form the cluster."""
 
 
 class Fetch(msgspec.Struct, frozen=True, tag=True):
-    """Asks for a snapshot. The answer is its Meta, its bytes in
-    pieces and an empty frame; More follows.
-    """
+    """Requests a snapshot. The response is its Meta, its chunks and an empty frame."""
 
 
 class More(msgspec.Struct, frozen=True, tag=True):
-    """Asks for committed entries from `start` on."""
+    """Requests committed entries from index `start`. Follows Fetch."""
 
     start: int
 
@@ -52,7 +50,7 @@ class Entries(msgspec.Struct, frozen=True, tag=True):
 
 
 class Knock(msgspec.Struct, frozen=True, tag=True):
-    """Asks to be added as a member; the asker has everything up to `index`."""
+    """Requests to be added as a member. The sender has all entries up to `index`."""
 
     index: int
 
@@ -62,20 +60,17 @@ class Remove(msgspec.Struct, frozen=True, tag=True):
 
 
 class Transfer(msgspec.Struct, frozen=True, tag=True):
-    """Asks the leader to transfer leadership to a member, or to the most up-to-date one."""
+    """Requests a leadership transfer to `name`, or to the most up-to-date member."""
 
     name: str | None
 
 
 class Done(msgspec.Struct, frozen=True, tag=True):
-    """The request was carried out."""
+    """The request succeeded."""
 
 
 class No(msgspec.Struct, frozen=True, tag=True):
-    """The request was refused, and why.
-
-    `leader` is whom to ask instead, `again` whether to retry.
-    """
+    """The request was rejected. `leader` is a redirect, and `again` allows a retry."""
 
     why: str
     leader: Address | None = None
@@ -90,7 +85,7 @@ encode = msgspec.msgpack.Encoder().encode
 
 
 def request_in(frame: bytes) -> Request | None:
-    """Decode a question; None for one that this version does not know."""
+    """Decode a request; None if it is unsupported."""
     try:
         return _requests.decode(frame)
     except msgspec.MsgspecError:
@@ -98,7 +93,7 @@ def request_in(frame: bytes) -> Request | None:
 
 
 def reply_in(frame: bytes) -> Reply | None:
-    """Decode an answer; None when there is none."""
+    """Decode a reply; None if the frame is not one."""
     try:
         return _replies.decode(frame)
     except msgspec.MsgspecError:
@@ -106,10 +101,10 @@ def reply_in(frame: bytes) -> Reply | None:
 
 
 async def ask(reader: FrameReader, writer: FrameWriter, request: Request) -> Reply:
-    """Ask one question and return the answer. Raises LinkRefused when there is none."""
+    """Send a request and return the reply. Raises LinkRefused without a valid reply."""
     await writer.write(encode(request))
     frame = await reader.read()
     reply = None if frame is None else reply_in(frame)
     if reply is None:
-        raise LinkRefused("the other end gave no answer")
+        raise LinkRefused("the peer sent no valid response")
     return reply

@@ -1,6 +1,6 @@
-"""Stands between PySyncObj and the network, and corrects the messages of both directions.
+"""Corrects the messages between PySyncObj and the network, in both directions.
 
-Each check closes one way to lose, duplicate or falsely acknowledge a write. Codes such as C1 are
+Each check prevents a lost, duplicated or falsely acknowledged write. Codes such as C1 are
 explained in cluster/DESIGN.md#faults-of-pysyncobj. Nothing here needs a socket.
 """
 
@@ -21,7 +21,7 @@ REGULAR: Final = b"\x00"
 
 
 class Facts(Protocol):
-    """What the filter needs to know about its member."""
+    """The Raft state that the filter reads."""
 
     @property
     def term(self) -> int: ...
@@ -46,9 +46,7 @@ class MessageFilter:
         backlog: Callable[[str], int],
         crash: Callable[[str], None],
     ) -> None:
-        """`deliver` passes a message to PySyncObj, `send` to the
-        network; `backlog` is what waits there.
-        """
+        """`deliver` goes to PySyncObj and `send` to the network. `backlog` counts unsent bytes."""
         self._facts = facts
         self._journal = journal
         self._deliver = deliver
@@ -60,7 +58,7 @@ class MessageFilter:
         self.counts: Counter[str] = Counter()
 
     def outgoing(self, member: str, message: Message) -> bool:
-        """Send a message of PySyncObj. Returns whether it is on its way."""
+        """Send a message from PySyncObj. Returns whether it was queued."""
         match message["type"]:
             case "next_node_idx":
                 message["term"] = self._facts.term
@@ -75,7 +73,7 @@ class MessageFilter:
         return self._send(member, message)
 
     def incoming(self, member: str, message: Message) -> None:
-        """Pass on what is safe for PySyncObj to see, and answer the rest here."""
+        """Deliver safe messages to PySyncObj, and handle or drop the others."""
         match message["type"]:
             case "next_node_idx" if message["term"] != self._facts.term:
                 # acknowledges an entry of an earlier term (C10)
@@ -108,7 +106,7 @@ class MessageFilter:
             self._deliver(member, message)
 
     def _heard(self, member: str, term: int) -> None:
-        """Show PySyncObj a sign of life while a snapshot is installed, and acknowledge nothing."""
+        """Deliver only a heartbeat while a snapshot is being installed. Acknowledge nothing."""
         self._deliver(member, _heartbeat(term, 0))
         self._answer(member, self._journal.last_index + 1, reset=False, success=False)
 
@@ -144,7 +142,7 @@ class MessageFilter:
         self._deliver(member, message)
 
     def _back_off(self, member: str, term: int, *, conflict: bool) -> None:
-        """Tell the leader where to continue: at our commit index, which always matches.
+        """Make the leader resume at our commit index, where the logs always match.
 
         Stepping back one entry at a time, as PySyncObj does, is undone by the next batch (H1).
         """

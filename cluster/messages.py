@@ -1,7 +1,7 @@
-"""The messages of the Raft log: known kinds with known fields, in msgpack.
+"""The wire format of Raft messages.
 
-A frame is the kind (1) and its fields. Messages of PySyncObj keep
-its names. `decode` refuses everything else.
+A frame is one byte for the message type, then its fields in msgpack. PySyncObj's messages keep
+their field names. `decode` rejects unknown types.
 """
 
 from __future__ import annotations
@@ -72,9 +72,9 @@ class Ping(TypedDict):
 
 
 class Pong(TypedDict):
-    """`lease`: the leader grants one from `sent` on to a member that has applied `commit`.
+    """Response to a ping. `lease` grants a lease that starts at `sent`, once `commit` is applied.
 
-    `hears`: the members that the leader heard recently, and what they have applied.
+    `hears` holds the applied index of each member that the leader can reach.
     """
 
     sent: float
@@ -91,7 +91,7 @@ class AppliedUpTo(TypedDict):
 
 
 class Read(TypedDict):
-    """To the leader: what is the commit index now?"""
+    """To the leader: requests the read index."""
 
     seq: int
 
@@ -104,7 +104,7 @@ class ReadIndex(TypedDict):
 
 
 class Settle(TypedDict):
-    """To the leader: tell me when every member has applied this, or can no longer read by a lease."""
+    """To the leader: respond once every member has applied `index` or has lost its lease."""
 
     seq: int
     index: int
@@ -154,11 +154,11 @@ def encode(message: Message) -> bytes:
 def decode(frame: bytes) -> Message:
     """Decode a frame; unknown fields are dropped. Raises LinkRefused for any other frame."""
     if not frame or frame[0] >= len(_decoders):
-        raise LinkRefused("a message of an unknown kind")
+        raise LinkRefused("unknown message type")
     kind, parse = _decoders[frame[0]]
     try:
         message: Message = parse(frame[1:])
     except msgspec.MsgspecError as error:
-        raise LinkRefused(f"a message {kind} with unexpected fields: {error}") from None
+        raise LinkRefused(f"invalid {kind} message: {error}") from None
     message["type"] = kind
     return message

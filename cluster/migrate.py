@@ -1,4 +1,4 @@
-"""Converts stored rows to the schema of the code, in one log entry, after a snapshot."""
+"""Schema migrations: take a snapshot, then convert the stored rows atomically."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def refuse_newer(stored: int, schema: Schema) -> None:
     if stored > schema.number:
         raise SchemaTooNew(
             f"the data is at schema {stored}, this program knows {schema.number}: "
-            "start the newer version, or restore a snapshot taken before it"
+            "start the newer version, or restore a snapshot taken before the upgrade"
         )
 
 
@@ -51,7 +51,7 @@ def is_current(state: State, schema: Schema) -> bool:
 async def migrate(store: Store, state: State, snapshot: Callable[[], Awaitable[object]]) -> None:
     """Run the missing migrations and rebuild changed indexes.
 
-    All of it becomes visible at once; after a crash before that the old rows are still there.
+    The result becomes visible atomically. A crash before that leaves the old rows unchanged.
     Other members keep writing meanwhile, so it runs again if a table that it used has changed.
     """
     schema = store.schema

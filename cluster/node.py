@@ -1,4 +1,4 @@
-"""One member: opens everything in order, closes it in reverse, and tells how it is."""
+"""A cluster node: startup, shutdown, membership and status."""
 
 from __future__ import annotations
 
@@ -49,8 +49,8 @@ LOST_SECONDS = 3.0
 KNOWN_SECONDS = 3.0
 EMPTY, CONTACT = "empty", "contact"
 REPLACE = (
-    "If it is one of several members: remove it there, and have it join again with an empty directory. A "
-    "single one: restore a snapshot or a backup"
+    "In a multi-node cluster, remove this member and rejoin it with an empty data directory. "
+    "On a single node, restore a snapshot or a backup"
 )
 
 
@@ -91,8 +91,8 @@ class Node:
     async def open(cls, settings: NodeSettings, schema: Schema) -> Node:
         """Open a data directory (created when missing), with a running event loop.
 
-        A single member is the leader when this returns. With other members it returns at once, and
-        `store.barrier()` waits for a leader; so it does while a node without data looks for others.
+        A single member is the leader when this returns. A node that has peers, or is still looking
+        for a cluster, returns immediately; `store.barrier()` then waits for a leader.
         Raises DataInUse, Damaged, SchemaTooNew, DiskFull, DiskFailed, NoLeader, OSError.
         """
         directory = settings.directory
@@ -130,7 +130,7 @@ class Node:
                 os.close(lock)
             raise
 
-    # Its parts
+    # Components
 
     @property
     def raft(self) -> Raft:
@@ -146,29 +146,29 @@ class Node:
         Raises NotJoined without a secret and an address to bind.
         """
         if self._streams is None:
-            raise NotJoined("this node has no secret, or no address for other members")
+            raise NotJoined("clustering is not configured: this node has no secret or bind address")
         return self._streams
 
     @property
-    def belongs(self) -> bool:
-        """Whether it is part of a cluster, even of one member."""
+    def has_cluster(self) -> bool:
+        """Whether this node is part of a cluster, including a single-member one."""
         return self._raft is not None
 
     @property
     def clustered(self) -> bool:
-        """Whether it can reach other nodes."""
+        """Whether this node listens for and can connect to other nodes."""
         return self._streams is not None
 
     @property
     def address(self) -> Address:
-        """Where other members reach it; port 0 when they do not."""
+        """The advertised address. The port is 0 if the node does not listen."""
         return self._at
 
-    async def caught_up(self) -> None:
-        """Return once this member has everything acknowledged anywhere, and the others wait for it.
+    async def wait_until_caught_up(self) -> None:
+        """Wait until this member has all acknowledged writes, and new writes wait for it.
 
-        Every reachable member must hear this one, not only the leader; unreachable ones are waited
-        for no longer than KNOWN_SECONDS. Raises NoLeader.
+        That requires every reachable peer, not only the leader, to respond to a ping. The wait for
+        peers is limited to KNOWN_SECONDS. Raises NoLeader.
         """
         await self.store.barrier()
         raft = self.raft
@@ -182,23 +182,23 @@ class Node:
         await self.store.barrier()
 
     def _unheard(self, raft: Raft, since: float) -> bool:
-        """Whether a reachable member has not answered since then."""
+        """Whether a reachable peer has not responded to any ping sent after `since`."""
         lost = frozenset[str]() if self._mesh is None else self._mesh.lost()
         return not raft.others <= raft.peers.answered(since) | lost
 
     def lease_valid(self) -> bool:
-        """Whether reads with credentials may be answered here without a barrier."""
-        return self.store.current
+        """Whether this node may serve authenticated reads without a barrier."""
+        return self.store.lease_valid
 
     @property
     def cut_off(self) -> bool:
-        """Whether writes are refused for want of a leader, and not for a moment only."""
+        """Whether this member has lost its leader or majority for longer than a normal election."""
         return self._raft is not None and self._raft.cut_off
 
-    def believes(self) -> bool:
-        """Whether a read with credentials may go by the rights last known here.
+    def allows_stale_reads(self) -> bool:
+        """Whether authenticated reads may use the locally stored, possibly stale permissions.
 
-        Only where this node is cut off, for `believe_seconds` since it was in step with a leader.
+        True only while this node is partitioned, for `believe_seconds` after its last lease.
         """
         raft, seconds = self._raft, self.settings.believe_seconds
         return raft is not None and not self.removed and raft.cut_off and raft.believes(seconds)
@@ -207,8 +207,8 @@ class Node:
         """Whether this node was up to date with a leader at most this long ago."""
         return self._raft is not None and (self.lease_valid() or self._raft.believes(seconds))
 
-    def late(self, index: int) -> dict[str, float]:
-        """Who may still go by rows older than entry `index`, by name, and for how many seconds."""
+    def stale_members(self, index: int) -> dict[str, float]:
+        """Map each member that has not applied `index` to its remaining seconds of stale reads."""
         seconds = self.settings.believe_seconds
         return self._raft.late(index, seconds) if self._raft is not None and seconds else {}
 
@@ -256,8 +256,8 @@ class Node:
     async def join(self, target: Address | Peer) -> None:
         """Copy the data of the cluster at this address; the next open starts with it.
 
-        The data of this node is given up then. Raises NotJoined with the reason, OSError or
-        TimeoutError when nobody answers.
+        This node's own data is then discarded. Raises NotJoined if rejected, and OSError or
+        TimeoutError if the target is unreachable.
         """
         raft = self._raft
         if raft is not None and not raft.alone and not self.removed:
@@ -266,7 +266,7 @@ class Node:
         membership = self._members_of()
         hello, stands = await membership.standing(address)
         if hello.name == self.settings.name:
-            raise NotJoined(f"the node there is called {hello.name} too: names must differ")
+            raise NotJoined(f"the target node is also named {hello.name}: names must differ")
         if stands.fresh:
             raise NotJoined(f"{hello.name} is not part of a cluster yet")
         book = await membership.fetch(address, self.settings.room)
@@ -275,7 +275,7 @@ class Node:
             await self.begin()
 
     async def leave(self) -> None:
-        """Have the others remove this node. Its data is moved aside when it is closed.
+        """Leave the cluster. The data is moved to `left/` when the node is closed.
 
         Raises NotJoined when it is the only member, NoLeader.
         """
@@ -336,7 +336,7 @@ class Node:
             markers.write(self.settings.directory, markers.FORMER_MEMBER, self.raft.member)
         except OSError as error:
             log.error("cannot record that this node is no longer a member: %s", error)
-        self.store.installed(self.store.applied)  # subscribers drop what they have cached
+        self.store.invalidate_all(self.store.applied)  # subscribers drop what they have cached
 
     async def remove(self, name: str) -> None:
         """Remove another member. Raises NotJoined, NoLeader."""
@@ -355,13 +355,13 @@ class Node:
 
     def _members_of(self) -> Membership:
         if self._membership is None:
-            raise NotJoined("this node has no secret, or no address for other members")
+            raise NotJoined("clustering is not configured: this node has no secret or bind address")
         return self._membership
 
     # State
 
     def status(self) -> Status:
-        """The state of this node, from what it knows without asking anyone."""
+        """Return this node's status from local state, without network requests."""
         raft = self._raft
         leader = None if self._leader is None else name_of(self._leader)
         return Status(
@@ -385,11 +385,11 @@ class Node:
 
     @property
     def _leader(self) -> str | None:
-        """Who leads; nobody where the last leader cannot be reached any more."""
+        """The leader's ID; None if there is no leader or it is unreachable."""
         return None if self._raft is None or self._raft.cut_off else self._raft.leader
 
     def figures(self) -> Figures:
-        """Sizes and durations, for monitoring."""
+        """Return the store's size, queue and sync metrics."""
         journal = None if self._opened is None else self._opened.journal
         tables, mapped = (self._rows if self._opened is None else self._opened.state).extent()
         waiting, waiting_bytes = self.store.waiting
@@ -416,8 +416,7 @@ class Node:
         return "candidate" if raft.leader is None else "follower"
 
     async def snapshot(self) -> Path:
-        """Take a snapshot of everything applied. Returns the
-        folder with META and the file that it names.
+        """Take a snapshot. Returns the directory that holds META and the snapshot file.
 
         The next snapshot replaces it, so open the file before the event loop continues. Raises
         DiskFull, DiskReadOnly, or ClusterError when it could not be written.
@@ -426,7 +425,7 @@ class Node:
         if is_read_only(self.settings.directory / LOCK):
             raise DiskReadOnly("a snapshot cannot be written: the disk is read-only")
         if opened is not None and not self.settings.room(opened.state.size()):
-            raise DiskFull("no room for a snapshot on the disk of the data directory")
+            raise DiskFull("not enough disk space for a snapshot in the data directory")
         future: asyncio.Future[int | None] = self._loop.create_future()
 
         def done(index: int | None) -> None:
@@ -434,20 +433,20 @@ class Node:
 
         self.raft.snapshot(done)
         if await future is None:
-            raise ClusterError("the snapshot could not be written; the log says why")
+            raise ClusterError("the snapshot could not be written; see the log for details")
         return self.settings.directory / recovery.SNAPSHOTS
 
     async def compact(self) -> tuple[int, int]:
         """Return unused space to the disk. Returns the bytes on disk before and after.
 
-        Reads and writes go on. Raises DiskFull, DiskReadOnly, or ClusterError when it failed.
+        Reads and writes continue. Raises DiskFull, DiskReadOnly, or ClusterError on failure.
         """
         before = used_bytes(self.settings.directory)
         await self.snapshot()
         future: asyncio.Future[int | None] = self._loop.create_future()
         self.raft.compact(lambda done: self.store.post(_resolve, future, 1 if done else None))
         if await future is None:
-            raise ClusterError("the rows were not compacted; the log says why")
+            raise ClusterError("the tables were not compacted; see the log for details")
         assert self._opened is not None
         await asyncio.to_thread(self._opened.state.settle)
         return before, used_bytes(self.settings.directory)
@@ -483,7 +482,7 @@ class Node:
         markers.write(directory, markers.FORMER_MEMBER, self.raft.member)
         recovery.abandon(directory)
 
-    # Connections of other nodes
+    # Incoming connections
 
     async def _listen(self) -> None:
         settings = self.settings
@@ -541,7 +540,7 @@ class Node:
         return hello.schema >= self.store.schema_number
 
     async def begin(self) -> None:
-        """Start with what is in the directory now: a copy, or nothing."""
+        """Start Raft on a fresh node, from downloaded data or as a new single-member cluster."""
         opened = await _reconcile(self.settings)
         empty, self._rows = self._rows, opened.state
         await self._start(opened)
@@ -561,8 +560,8 @@ class Node:
             snapshot_entries=settings.snapshot_entries,
             on_ready=lambda: store.post(self._ready.set),
             on_applied=store.applied_entry,
-            on_shown=lambda index: store.post(store.shown, index),
-            on_installed=store.installed,
+            on_shown=lambda index: store.post(store.set_peer_index, index),
+            on_installed=store.invalidate_all,
             on_members=lambda change: store.post(self._on_members, change),
         )
         opened.snapshots.addresses = lambda: dict(self._book.addresses)
@@ -582,18 +581,18 @@ class Node:
         raft.start()
         if raft.alone:
             await self._lead()
-            await store.raise_words(log_entries.VERSION)
+            await store.raise_entry_version(log_entries.VERSION)
             await migrate(store, opened.state, self.snapshot)
         if self._streams is not None:
             raft.contact.remember(self.settings.directory / CONTACT)
             self._spawn(self._watch(raft))
-        store.installed(store.applied)
+        store.invalidate_all(store.applied)
 
     async def _lead(self) -> None:
         try:
             await asyncio.wait_for(self._ready.wait(), READY_SECONDS)
         except TimeoutError:
-            raise NoLeader(f"{self.settings.name} does not lead its own cluster") from None
+            raise NoLeader(f"{self.settings.name} timed out electing itself leader") from None
 
     def _on_members(self, change: MemberChange | None) -> None:
         if change is None:
@@ -607,9 +606,7 @@ class Node:
             self._book.note({change.member: (change.host, change.port)})
 
     async def _watch(self, raft: Raft) -> None:
-        """While this is no member, ask to become one; while
-        nobody leads, ask whether it still is one.
-        """
+        """Maintenance loop: finish joining, detect removal, raise versions and enforce draining."""
         lost_since = outside_at = self._loop.time()
         while True:
             await asyncio.sleep(WATCH_SECONDS)
@@ -658,7 +655,7 @@ class Node:
                     return
 
     async def _raise_numbers(self, raft: Raft) -> None:
-        """As a leader, write log and rows in the newest version that every member knows."""
+        """On the leader, raise the entry version and schema number once all members support them."""
         assert self._opened is not None
         state, words = self._opened.state, self._hello().words
         if not raft.ready or (state.words >= words and is_current(state, self.schema)):
@@ -669,20 +666,26 @@ class Node:
             if len(known) < len(raft.others) or not raft.others <= raft.peers.reachable():
                 return
             try:
-                await self.store.raise_words(min([words, *(one.words for one in known)]))
+                await self.store.raise_entry_version(min([words, *(one.words for one in known)]))
                 if all(one.schema >= self.schema.number for one in known):
                     await migrate(self.store, state, self.snapshot)
             except ClusterError as error:
-                log.warning("the log or the rows are not of this version yet: %s", error)
+                log.warning("cluster version upgrade failed; will retry: %s", error)
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.create_task(work)
         task.add_done_callback(_complain)
         self._tasks.append(task)
 
+    # Former names, kept for API compatibility.
+    believes = allows_stale_reads
+    late = stale_members
+    belongs = has_cluster
+    caught_up = wait_until_caught_up
+
 
 class _Here:
-    """A node, as `membership` sees it."""
+    """Adapts a Node to the interface that `membership` needs."""
 
     def __init__(self, node: Node, streams: Streams) -> None:
         self._node = node
@@ -710,7 +713,7 @@ class _Here:
 
     @property
     def words(self) -> int:
-        return self._node.store.words
+        return self._node.store.entry_version
 
     @property
     def addresses(self) -> dict[str, Address]:
@@ -735,7 +738,7 @@ async def _reconcile(settings: NodeSettings) -> Opened:
 
 def _complain(task: asyncio.Task[None]) -> None:
     if not task.cancelled() and (error := task.exception()) is not None:
-        log.error("a task of the node ended", exc_info=error)
+        log.error("cluster background task failed", exc_info=error)
 
 
 def _resolve(future: asyncio.Future[int | None], index: int | None) -> None:

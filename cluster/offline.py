@@ -1,4 +1,4 @@
-"""Works on a data directory while its member is stopped."""
+"""Operations on the data directory of a stopped member."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from cluster.table import Schema
 
 
 def restore(directory: Path, snapshot: Path, *, name: str) -> int:
-    """Make `directory` (missing or empty) a new cluster of one from a snapshot's folder.
+    """Restore a snapshot into a missing or empty directory, as a new single-member cluster.
 
     Returns the index of its last entry. Raises Damaged or DataInUse.
     """
@@ -31,13 +31,13 @@ def members_on_disk(directory: Path) -> tuple[str, ...]:
 
 
 def addresses_on_disk(directory: Path) -> dict[str, Address]:
-    """Where the members listened when this one was last in touch with them, by name."""
+    """The last known address of each member, by name."""
     book = Book(directory / ADDRESSES)
     return {name_of(member): where for member, where in book.addresses.items()}
 
 
 def plan(directory: Path, schema: Schema) -> Plan | None:
-    """What a start would do to the data of a stopped member; None when there is no data.
+    """Preview the upgrade that the next start would perform; None if there is no data.
 
     Changes nothing. Raises SchemaTooNew when a start would be refused, Damaged, DataInUse.
     """
@@ -48,11 +48,10 @@ def plan(directory: Path, schema: Schema) -> Plan | None:
 
 
 def recover(directory: Path, *, name: str) -> tuple[int, int]:
-    """Make the data of a stopped member a new cluster of one.
-    Returns the index and term that it keeps.
+    """Turn a stopped member into a new single-member cluster. Returns its last index and term.
 
-    For when a majority is lost for good: writes that only other members acknowledged are lost, and
-    old members that return are refused. Raises Damaged or DataInUse.
+    Use this after permanently losing a majority. Writes that only other members stored are lost,
+    and those members are rejected if they return. Raises Damaged or DataInUse.
     """
     with taken(directory):
         return recovery.recover(directory, name)

@@ -1,12 +1,12 @@
-"""What a member knows about the others: who is alive, what they applied, reads, leases, pre-votes.
+"""Peer liveness, applied indexes, read indexes, leases and pre-votes, all based on pings.
 
-Everything runs on the tick thread with pings and pongs, and touches no socket. A `sent` that comes
-back is compared only with the clock that it was taken from.
+This module runs on the tick thread and uses no sockets. An echoed `sent` timestamp is compared only
+with the clock that produced it.
 
-Why leases are safe: a leader grants them only while a quorum has answered a ping that was sent
-within EVIDENCE_SECONDS. Members that answer in a term have not voted in a later one. So a new
-leader can begin at most EVIDENCE_SECONDS before its predecessor's last grant, and waits for that
-and the lease before it calls anything settled.
+Lease safety: a leader grants leases only while a quorum has responded to a ping sent within
+EVIDENCE_SECONDS. A member that responds in a term has not voted in a later one. A new leader can
+therefore start at most EVIDENCE_SECONDS before its predecessor's last grant. It waits for that time
+plus one lease before it confirms a revocation.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ AtIndex = Callable[[int | None], None]
 
 
 class Facts(Protocol):
-    """What this module needs from its member."""
+    """The Raft state that peer tracking reads."""
 
     @property
     def leading(self) -> bool: ...
@@ -60,7 +60,7 @@ class Facts(Protocol):
 
 @dataclass(slots=True)
 class _Asked:
-    """A request and since when it waits; for one to another leader, until when."""
+    """A pending request. `at` is its start time, or its deadline if it was sent to the leader."""
 
     at: float
     index: int
@@ -68,7 +68,7 @@ class _Asked:
 
 
 class Peers:
-    """What one member knows about the others."""
+    """Tracks the other members and serves read index and revocation requests."""
 
     def __init__(
         self, facts: Facts, send: Callable[[str, Message], bool], clock: Callable[[], float]
@@ -89,7 +89,7 @@ class Peers:
         self._granted: dict[str, float] = {}  # until when a member may hold a lease
         self._leases: deque[tuple[float, int]] = deque(maxlen=32)
         self._led_at = -1.0
-        self._unled: dict[str, float] = {}  # which member said when that it has no leader
+        self._unled: dict[str, float] = {}  # when each member last reported having no leader
         self._reads: list[_Asked] = []  # of all members, while leading
         self._settles: list[_Asked] = []
         self._asked: dict[int, _Asked] = {}  # our own, sent to another leader
@@ -98,23 +98,21 @@ class Peers:
     # Requests of this member
 
     def read(self, answer: AtIndex) -> None:
-        """Call `answer` once everything committed before now is
-        applied here; with None when unknown.
-        """
+        """Call `answer` once all committed entries are applied here, or with None on failure."""
         if self._facts.leading:
             self._begin_read(self._await_applied(answer))
         else:
             self._ask("read", self._await_applied(answer))
 
     def settle(self, index: int, answer: AtIndex) -> None:
-        """Call `answer` once every member has applied `index` or can no longer read by a lease."""
+        """Call `answer` once every member has applied `index` or has lost its lease."""
         if self._facts.leading:
             self._begin_settle(index, answer)
         else:
             self._ask("settle", answer, index=index)
 
     def lease_until(self) -> float:
-        """Until when, on our clock, this member may read without asking the leader."""
+        """The expiry of this member's lease, on the local clock."""
         facts = self._facts
         if facts.leading:
             return self._evidence() + EVIDENCE_SECONDS if facts.ready else -1.0
@@ -123,19 +121,19 @@ class Peers:
         return sent + LEASE_SECONDS
 
     def reachable(self) -> frozenset[str]:
-        """The other members that were heard recently."""
+        """The peers that sent a message within REACHABLE_SECONDS."""
         since = self._clock() - REACHABLE_SECONDS
         return frozenset(m for m in self._facts.others if self._heard.get(m, -9.0) >= since)
 
     def heard(self) -> frozenset[str]:
-        """The others that this member or its leader hears."""
+        """The peers that this member or its leader can reach."""
         at, heard = self._led_hears
         if self._facts.leading or self._clock() - at >= REACHABLE_SECONDS:
             return self.reachable()
         return self.reachable() | self._facts.others.intersection(heard)
 
     def answered(self, since: float) -> frozenset[str]:
-        """The other members that answered a ping sent after `since`, and so hear us."""
+        """The peers that responded to a ping sent after `since`."""
         return frozenset(member for member, sent in list(self._ponged.items()) if sent >= since)
 
     def quorum(self) -> bool:
@@ -146,10 +144,9 @@ class Peers:
         return facts.leader is not None and self._clock() - self._led_at < REACHABLE_SECONDS
 
     def shown(self) -> int | None:
-        """The index that every healthy other member has applied;
-        None when there is nobody to wait for.
+        """The lowest applied index among healthy peers; None if there are none.
 
-        Healthy are members heard here, or by the leader, whose report is a tenth of a second old.
+        A healthy peer lags by at most LAG_MAX and is reachable from here or from the leader.
         """
         facts = self._facts
         behind = facts.commit - LAG_MAX
@@ -161,7 +158,7 @@ class Peers:
         return min((index for index in found.values() if index >= behind), default=None)
 
     def may_campaign(self) -> bool:
-        """Whether a majority has no leader. Without that an election would only disturb."""
+        """Pre-vote: whether a majority has no leader. Otherwise an election would only disrupt."""
         since = self._clock() - CANVASS_SECONDS
         others = self._facts.others
         unled = 1 + sum(self._unled.get(member, -9.0) >= since for member in others)
@@ -170,11 +167,11 @@ class Peers:
     # Called by the tick thread
 
     def led(self) -> None:
-        """Note a sign of life of the leader."""
+        """Record a heartbeat from the leader."""
         self._led_at = self._clock()
 
     def tick(self) -> None:
-        """Send pings with what was applied here, and answer requests that can be answered."""
+        """Send pings and the applied index, and complete or expire pending requests."""
         now, facts = self._clock(), self._facts
         self._follow_leadership(now)
         if now - self._pinged >= PING_SECONDS:
@@ -230,7 +227,7 @@ class Peers:
         self._send(member, message)
 
     def _settled_at(self, member: str, seq: int, index: int | None) -> None:
-        if index is not None:  # otherwise the asker gets no answer, and asks the next leader
+        if index is not None:  # otherwise the sender times out and retries with the next leader
             self._tell(member, {"type": "settled", "seq": seq})
 
     def _begin_read(self, answer: AtIndex) -> None:
@@ -310,7 +307,7 @@ class Peers:
         else:
             self._unled[member] = now
         if message["term"] > facts.term and facts.leading and member in facts.others:
-            facts.unseat(member, message["term"])  # it follows no leader of an older term
+            facts.unseat(member, message["term"])  # the peer ignores leaders of older terms
         if message["term"] != facts.term or message["sent"] > now:
             return
         if facts.leading and self._term == facts.term:

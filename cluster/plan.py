@@ -1,4 +1,4 @@
-"""Shows what a start of this program would do to the data of a stopped member. Changes nothing."""
+"""Dry run of the upgrade that the next start would perform on a data directory."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from cluster.table import Schema
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Plan:
-    """`format` and `schema` are those of the data, `knows_…` those of this program.
+    """An upgrade plan. `format` and `schema` describe the data, `knows_*` this program.
 
     `migrations` are the schema numbers to migrate to, `indexed` the tables whose indexes changed.
     For either a snapshot of at most `bytes` is taken first.
@@ -43,7 +43,7 @@ class Plan:
 
 
 def plan(directory: Path, schema: Schema) -> Plan | None:
-    """What a start would do to this directory; None when it has no data.
+    """Compute the upgrade plan for a data directory; None if it has no data.
 
     The caller holds the lock of the directory. Raises SchemaTooNew when a
     start would be refused for newer data, Damaged.

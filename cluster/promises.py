@@ -1,4 +1,4 @@
-"""The promise of a fresh node to let another one form the cluster: written down first, given once."""
+"""Persists a fresh node's promise to let exactly one node form the cluster."""
 
 from __future__ import annotations
 
@@ -10,12 +10,12 @@ from cluster.files import replace_file
 
 
 def promised(directory: Path) -> str | None:
-    """The node that this one has promised to; None when there is no promise."""
+    """The name of the node that holds this node's promise, or None."""
     with suppress(FileNotFoundError):
         return (directory / recovery.PROMISE).read_text("utf-8")
     return None
 
 
 def keep_promise(directory: Path, name: str) -> None:
-    """Write a promise to disk, before it is given."""
+    """Persist a promise. Must complete before the promise is sent."""
     replace_file(directory / recovery.PROMISE, name.encode())

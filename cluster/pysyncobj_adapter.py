@@ -39,7 +39,7 @@ _DEFINITE = {
 }
 
 Answered = Callable[[Any, bool, bool], None]
-"""The result of an entry: what was applied, whether it was, and whether it certainly was not."""
+"""Callback for a proposal: (result, was applied, certainly was not applied)."""
 
 
 def _create_journal(journal: Journal) -> Journal:
@@ -51,7 +51,7 @@ pysyncobj.syncobj.createJournal = _create_journal
 
 
 class Edges(Protocol):
-    """The member that uses this adapter."""
+    """The callbacks through which the adapter reaches the Raft member."""
 
     journal: Journal
 
@@ -95,7 +95,7 @@ class Core(SyncObj):  # type: ignore[misc]
     def __init__(
         self, raft: Edges, me: str, others: Iterable[str], snapshots: Snapshots, applied: int
     ) -> None:
-        """`applied`: the index that the rows have already, which is not read again."""
+        """`applied` is the state's applied index. Entries up to it are not read again."""
         self._raft = raft
         member = Member(me)
         transport = self.transport = _Transport(raft, member)
@@ -135,19 +135,15 @@ class Core(SyncObj):  # type: ignore[misc]
         SyncObj._SyncObj__sendAppendEntries(self)
 
     def park(self, node: Member) -> None:
-        """Whether no piece of a snapshot can be sent to this member now.
+        """Skip a member for this tick, because no snapshot chunk can be sent to it now.
 
-        PySyncObj's loop would otherwise ask, and send heartbeats,
-        as fast as it can until the tick ends.
+        PySyncObj would otherwise busy-loop and send heartbeats until the tick ends.
         """
         index = self._parked[node] = self._raft.journal.last_index + 1
         self._SyncObj__raftNextIndex[node] = index
 
     def _SyncObj__changeCluster(self, request: tuple[str, str]) -> bool:
-        """Refuse a change of members while another one is in progress:
-
-        PySyncObj's check never fires (C9).
-        """
+        """Reject concurrent membership changes. PySyncObj's own check never fires (C9)."""
         alone = not self._raft.changing
         return alone and bool(SyncObj._SyncObj__changeCluster(self, request))
 
@@ -164,7 +160,7 @@ class Core(SyncObj):  # type: ignore[misc]
 
     @property
     def first_of_term(self) -> int | None:
-        """The index of the entry with which its leadership began."""
+        """The index of the no-op entry that started this leader's term."""
         index: int | None = self._SyncObj__noopIDx
         return index
 
@@ -198,9 +194,9 @@ class Core(SyncObj):  # type: ignore[misc]
             self._applyCommand(entry, called)
 
     def hand_over(self, member: str | None, done: Callable[[bool], None]) -> None:
-        """Ask another member to lead, the most up-to-date one for None.
+        """Transfer leadership to `member`, or to the most up-to-date peer.
 
-        Returns whether it was asked.
+        `done` receives whether the transfer was initiated.
         """
         self.transferLeadership(member, lambda _, reason: done(reason == FAIL_REASON.SUCCESS))
 
@@ -210,7 +206,7 @@ class Core(SyncObj):  # type: ignore[misc]
             self._SyncObj__pipeNotifier.notify()
 
     def free(self) -> None:
-        """Close what is open; no tick may follow."""
+        """Close the wakeup pipe. No tick may follow."""
         notifier = self._SyncObj__pipeNotifier
         for fd in (notifier._PipeNotifier__pipeR, notifier._PipeNotifier__pipeW):
             self._poller.unsubscribe(fd)
@@ -230,11 +226,11 @@ class Core(SyncObj):  # type: ignore[misc]
     # Triggers
 
     def send_entries(self) -> None:
-        """Send to the others now what is new."""
+        """Send new entries to the followers immediately."""
         self._SyncObj__sendAppendEntries()
 
     def send_more(self) -> None:
-        """Send it in the next tick."""
+        """Schedule replication for the next tick."""
         self._SyncObj__newAppendEntriesTime = 0
 
     def elect_at_once(self) -> None:
@@ -252,7 +248,7 @@ class Core(SyncObj):  # type: ignore[misc]
         return bool(self._SyncObj__transferInProgress)
 
     def compact(self, *, again: bool) -> None:
-        """Take a snapshot; `again`: at the same entry as the last one, which is damaged."""
+        """Take a snapshot. `again` allows replacing a damaged one at the same index."""
         if again:
             self._SyncObj__lastSerializedEntry = None
         self.forceLogCompaction()

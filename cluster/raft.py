@@ -1,8 +1,8 @@
-"""One member of the Raft group: PySyncObj and what surrounds it, on a thread of their own.
+"""A Raft member, running on a dedicated tick thread.
 
-PySyncObj elects leaders and commits entries. The journal, snapshots, connections, the message
-filter and what is known about the others are ours. The tick thread is crash-only: an exception in
-it ends the process.
+PySyncObj elects leaders and commits entries. This package provides the journal, snapshots,
+connections, message filter and peer tracking. The tick thread is crash-only: an exception in it
+exits the process.
 """
 
 from __future__ import annotations
@@ -41,19 +41,19 @@ RETRY_DISK_SECONDS = 0.25
 JOURNAL_SPARE = 4
 """Rewrite the journal file when it is larger than this many times the truncation threshold."""
 JOURNAL_ANEW_BYTES_MAX = 32 << 20
-"""Largest journal that is rewritten between two ticks; a larger one would hold up the others."""
+"""The largest journal rewritten between two ticks. A larger one would delay heartbeats."""
 EXIT_FATAL = 70
 
 FROM_ANYONE = frozenset({"append_entries", "request_vote", "ping", "pong"})
 """Message types accepted from a sender that our configuration does not list yet."""
 
 OnOutcome = Callable[[Applied | None, bool], None]
-"""Gets the result of a proposal: what was applied, or None and whether it certainly was not."""
+"""Callback for a proposal: its result, or None and whether it certainly was not applied."""
 
 
 def crash(why: str) -> None:
-    """End the process at once: after a failed tick its memory cannot be trusted."""
-    log.critical("this node stops: %s", why)
+    """Exit immediately. In-memory state cannot be trusted after a failed tick."""
+    log.critical("fatal Raft error, exiting: %s", why)
     logging.shutdown()
     os._exit(EXIT_FATAL)
 
@@ -143,7 +143,7 @@ class Raft:
         self._thread.start()
 
     def stop(self) -> None:
-        """End the tick thread and sync everything. Must not be called on that thread."""
+        """Stop the tick thread and sync the journal. Must not be called on that thread."""
         self._stopping = True
         self._wake()
         self._thread.join()
@@ -190,22 +190,22 @@ class Raft:
 
     @property
     def lease_seconds(self) -> float:
-        """For how many seconds that will stay true, at least."""
+        """The minimum remaining duration of the lease."""
         if self.alone:
             return ALONE_SECONDS if self.ready else 0.0
         return max(0.0, self._lease_until - self._clock())
 
     @property
     def cut_off(self) -> bool:
-        """Whether nobody would answer who leads, so that waiting is in vain."""
+        """Whether this member is partitioned or stalled, so that waiting for a leader is futile."""
         return not self.alone and (self.stalled or self.contact.cut_off)
 
     def believes(self, seconds: float) -> bool:
-        """Whether this member was in step with a leader within so many seconds."""
+        """Whether this member held a valid lease within the last `seconds`."""
         return self._clock() < self.contact.current_until + seconds
 
     def late(self, index: int, seconds: float) -> dict[str, float]:
-        """Members that may go on without having applied `index`, by name, and for how long yet."""
+        """Map each member that has not applied `index` to its remaining seconds of stale reads."""
         return self.contact.late(dict(self.peers.applied), index, seconds)
 
     @property
@@ -259,14 +259,12 @@ class Raft:
         self._core.order(REGULAR + entry, called)
 
     def call(self, work: Callable[[], None]) -> None:
-        """Have `work` run on the tick thread, between two ticks."""
+        """Schedule `work` on the tick thread, between two ticks."""
         self._waiting.append(work)
         self._wake()
 
     def snapshot(self, done: Callable[[int | None], None]) -> None:
-        """Take a snapshot. `done` is called on the tick thread
-        with its index, or None when it failed.
-        """
+        """Take a snapshot. `done` runs on the tick thread with its index, or None on failure."""
         self.call(lambda: self._wanted.append((self._state.applied[0], done)))
 
     def compact(self, done: Callable[[bool], None]) -> None:
@@ -281,16 +279,14 @@ class Raft:
         self.snapshot(begin)
 
     def read(self, answer: Callable[[int | None], None]) -> None:
-        """Call `answer` once everything committed before now is
-        applied here; with None when unknown.
-        """
+        """Call `answer` once all committed entries are applied here, or with None on failure."""
         if self.stalled:
             answer(None)
             return
         self.call(lambda: self.peers.read(answer))
 
     def settle(self, index: int, answer: Callable[[int | None], None]) -> None:
-        """Call `answer` once every member has applied `index` or can no longer read by a lease."""
+        """Call `answer` once every member has applied `index` or has lost its lease."""
         self.call(lambda: self.peers.settle(index, answer))
 
     def change(self, change: MemberChange, done: Callable[[bool], None]) -> None:
@@ -308,14 +304,14 @@ class Raft:
         self.call(ask)
 
     def transfer(self, member: str | None, done: Callable[[bool], None]) -> None:
-        """Ask another member to lead, the most up-to-date one for None.
+        """Transfer leadership to `member`, or to the most up-to-date peer.
 
-        Returns whether it was asked.
+        `done` receives whether the transfer was initiated.
         """
         self.call(lambda: self._core.hand_over(member, done))
 
     def adopt(self, link: Link) -> None:
-        """Use a connection to a member after its handshake."""
+        """Hand an authenticated connection over to the tick thread."""
         self._links.append(link)
         self._wake()
 
@@ -351,14 +347,11 @@ class Raft:
         self._between_ticks()
 
     def connected(self, member: str) -> None:
-        """A connection to `member` is open.
-
-        It may be a leader that this member does not know yet.
-        """
+        """Handle a new connection. `member` may be a leader that is not in our log yet."""
         self._core.connected(member)
 
     def ended(self, member: str) -> None:
-        """The connection to `member` is closed."""
+        """Handle a closed connection."""
         self._core.ended(member)
         # a restarted transfer must begin with its first piece (M2)
         self.snapshots.cancelTransmisstion(Member(member))
@@ -379,7 +372,7 @@ class Raft:
         self._deliver(member, vote)
 
     def reconfigured(self, request: tuple[str, str], *, reverse: bool) -> None:
-        """Apply a change of members to PySyncObj: from its entry on, not only from its commit."""
+        """Handle a membership change, which takes effect when appended and not when committed."""
         kind, member = request
         if member == self.member:
             self.standing = (kind == configuration.ADD) != reverse
@@ -398,7 +391,7 @@ class Raft:
         self.carrier.drop(member)
 
     def announced(self) -> bool:
-        """Whether the others know this commit already and there is nothing else to send."""
+        """Whether the followers were already sent the current commit index and all entries."""
         told, self._told = self._told, None
         return told == (self.commit, self.journal.last_index)
 
@@ -417,7 +410,7 @@ class Raft:
             self._on_applied(done)
             return done
         if kind not in (NO_OP, MEMBERSHIP):
-            raise Damaged(f"entry {index} is of kind {kind!r}, which nothing here writes")
+            raise Damaged(f"entry {index} has the unknown type {kind!r}")
         self._state.mark(index, term)
         if (change := configuration.decode(entry)) is not None:
             self._on_members(change)
@@ -439,13 +432,13 @@ class Raft:
             if not self._stopping:
                 self._crash(repr(error))
         except Exception as error:
-            log.exception("tick")
+            log.exception("Raft tick failed")
             self._crash(repr(error))
 
     def _bear_with(self) -> bool:
         """Pause while the disk is read-only. Returns whether to try again.
 
-        Nothing is left half done: the other members see a pause, and reads go on.
+        The failed write is retried in place. Peers see a paused member, and reads continue.
         """
         if not self.stalled:
             log.critical("the disk is read-only: this member pauses until that is repaired")
@@ -466,9 +459,7 @@ class Raft:
         self._on_members(change)
 
     def _hold_election(self) -> None:
-        """Prevent an election that cannot be won, or would
-        replace a leader that others follow (M5).
-        """
+        """Postpone an election that cannot be won or would depose a healthy leader (M5)."""
         core, now = self._core, self._clock()
         if not core.elects(now):
             return
@@ -517,7 +508,7 @@ class Raft:
             self._core.compact(again=self.snapshots.meta is None)
 
     def _begin_compaction(self) -> bool:
-        """Whether a compaction is in progress."""
+        """Start a compaction if possible. Returns whether one is in progress."""
         meta = self.snapshots.meta
         if self._compaction is None and meta is not None:
             if not self.snapshots.has_room(2 * meta.size):
@@ -533,7 +524,9 @@ class Raft:
             self._looked_at = meta.index
             if worth_it(self._state.size(), meta.size):
                 log.info(
-                    "the rows take %d bytes on disk and need %d", self._state.size(), meta.size
+                    "compacting the tables: %d bytes on disk, %d in use",
+                    self._state.size(),
+                    meta.size,
                 )
                 self._begin_compaction()
             elif self.journal.size > JOURNAL_SPARE * self._snapshot_bytes:
@@ -547,7 +540,7 @@ class Raft:
         self._compaction = None
         if done:
             self._shorten_journal()
-            log.info("the rows were compacted to %d bytes", self._state.size())
+            log.info("compacted the tables to %d bytes", self._state.size())
         waiting, self._compacted = self._compacted, []
         for tell in waiting:
             tell(done)
@@ -557,7 +550,7 @@ class Raft:
             try:
                 self.journal.compact()
             except DiskFull as error:
-                log.warning("the journal file was not shortened: %s", error)
+                log.warning("journal compaction failed: %s", error)
 
     def _move_snapshots(self) -> None:
         """Continue sending a snapshot, and install one that has arrived completely."""
@@ -590,7 +583,7 @@ class Raft:
             self.guard.outgoing(leader, {"type": "next_node_idx", **answer})
 
     def _answer_snapshots(self, index: int | None) -> None:
-        """Answer those who wait for a snapshot at `index`; all of them when there is none."""
+        """Complete the snapshot requests that `index` satisfies. None fails all of them."""
         waiting, self._wanted = self._wanted, []
         for wanted, done in waiting:
             if index is None or wanted <= index:

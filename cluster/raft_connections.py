@@ -1,7 +1,7 @@
-"""The open connections to other members, on the tick thread. Nothing here blocks.
+"""Non-blocking Raft connections, owned by the tick thread.
 
-Frames pass through buffers of linear cost, and what the kernel does not accept is sent as soon as
-it does (H8). Each member has one connection; a newer one replaces the older (C11).
+Buffering takes linear time, and queued data is sent as soon as the socket is writable (H8). Each
+member has one connection; a newer one replaces the older (C11).
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ class RaftConnection:
         return self.open
 
     def end(self) -> None:
-        """Close it; `on_end` is called once."""
+        """Close the connection. `on_end` is called only once."""
         if not self.open:
             return
         self.open = False
@@ -108,7 +108,7 @@ class RaftConnection:
         except BlockingIOError:
             pass
         except OSError as error:
-            log.info("a connection failed: %s", error)
+            log.info("Raft connection failed: %s", error)
             self.end()
             return
         if self._writing != bool(self._out):
@@ -139,7 +139,7 @@ class RaftConnection:
         except BlockingIOError:
             pass
         except OSError as error:
-            log.info("a connection failed: %s", error)
+            log.info("Raft connection failed: %s", error)
             ended = True
         if got:
             self.heard = time.monotonic()
@@ -152,7 +152,7 @@ class RaftConnection:
             start = self._at + 4
             length = int.from_bytes(self._in[self._at : start], "big")
             if not TAG_BYTES <= length <= FRAME_BYTES_MAX + TAG_BYTES:
-                log.warning("a frame of %d bytes is too large: the connection is closed", length)
+                log.warning("closing Raft connection: invalid frame length %d", length)
                 self.end()
                 return
             if len(self._in) < start + length:
@@ -163,7 +163,7 @@ class RaftConnection:
                 self._at = start + length
                 self._on_frame(content)
             except LinkRefused as error:
-                log.warning("a connection is closed: %s", error)
+                log.warning("closing Raft connection: %s", error)
                 self.end()
         if self._at == len(self._in):
             self._in.clear()
@@ -192,7 +192,7 @@ class RaftConnections:
         self._looked = time.monotonic()
 
     def adopt(self, link: Link) -> None:
-        """Use a connection to a member after its handshake."""
+        """Register an authenticated connection, replacing any older one to that member."""
         member = link.peer.member
         self.drop(member)
         wire = RaftConnection(
@@ -221,9 +221,9 @@ class RaftConnections:
             wire.end()
 
     def end_silent(self) -> None:
-        """Close connections that were silent for too long: pings come ten times a second.
+        """Close connections that received nothing for SILENT_SECONDS, despite regular pings.
 
-        Time in which this thread was held up does not count as silence.
+        Time during which this thread was stalled does not count.
         """
         now = time.monotonic()
         held_up, self._looked = now - self._looked, now
@@ -231,9 +231,7 @@ class RaftConnections:
             if held_up > HELD_UP_SECONDS:
                 wire.heard += held_up
             if wire.heard < now - SILENT_SECONDS:
-                log.info(
-                    "a connection is closed: nothing was received for %.1f s", now - wire.heard
-                )
+                log.info("closing Raft connection: no data received for %.1f s", now - wire.heard)
                 wire.end()
 
     def close(self) -> None:

@@ -1,7 +1,7 @@
-"""Opens the data of a member: journal, rows and snapshot must agree, or it does not start.
+"""Startup recovery: opens the journal, state and snapshot, and checks that they are consistent.
 
-Whatever a crash can leave behind is repaired; anything else is
-Damaged. The journal is never deleted here.
+Any state that a crash can leave is repaired. Other inconsistencies raise Damaged. Recovery never
+deletes the journal.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ FIRST = ((NO_OP, 0, 0), (NO_OP, 1, 0))
 
 @dataclass(frozen=True, slots=True)
 class Opened:
-    """The three parts of a data directory, in agreement."""
+    """An open, consistent data directory."""
 
     directory: Path
     journal: Journal
@@ -46,7 +46,7 @@ class Opened:
     snapshots: Snapshots
 
     def close(self) -> None:
-        """Close both, and write the mark of a clean end if everything was synced."""
+        """Close the journal and the state, and record a clean shutdown if both were synced."""
         try:
             self.journal.close()
         finally:
@@ -68,7 +68,7 @@ def adopt(directory: Path) -> None:
     made = directory / JOINING
     if not made.is_dir():
         return
-    log.warning("%s starts with the data of the cluster that it joins", directory)
+    log.warning("replacing the data in %s with the data of the joined cluster", directory)
     for part in (SNAPSHOTS, STATE, RAFT):
         if (made / part).is_dir():
             if (directory / part).is_dir():
@@ -95,7 +95,7 @@ def abandon(directory: Path) -> None:
 
 
 class Copy:
-    """The data of a new member, built beside its own from another member's snapshot."""
+    """Stages the data of a joining member from the leader's snapshot and log."""
 
     def __init__(self, directory: Path, meta: Meta, member: str) -> None:
         self._directory = directory
@@ -132,10 +132,12 @@ class Copy:
         state = State(self._made / STATE, map_size=0)
         applied = state.applied
         state.close()
-        # The next start checks their structure: they are another member's.
+        # The file came from another member, so make the next start verify its structure.
         (self._made / STATE / "1" / MARK).unlink(missing_ok=True)
         if applied != (meta.index, meta.term):
-            raise Damaged(f"the snapshot says {(meta.index, meta.term)}, its rows {applied}")
+            raise Damaged(
+                f"snapshot metadata is at {(meta.index, meta.term)}, its data at {applied}"
+            )
         self._journal = Journal(Log(self._made / RAFT, map_size=1 << 20))
         identity = Identity(meta.cluster, self._member, meta.members)
         self._journal.begin((meta.before, meta.last), identity)
@@ -175,7 +177,7 @@ def members(directory: Path) -> tuple[str, ...]:
     journal = Journal(Log(directory / RAFT, map_size=1 << 20))
     try:
         if not len(journal):
-            raise Damaged(f"{directory} has no data of a member")
+            raise Damaged(f"{directory} contains no data from a cluster member")
         return tuple(sorted(map(name_of, journal.members_at(journal.last_index))))
     finally:
         journal.close()
@@ -191,7 +193,7 @@ def recover(directory: Path, name: str) -> tuple[int, int]:
     journal = Journal(Log(directory / RAFT, map_size=1 << 20))
     try:
         if not len(journal):
-            raise Damaged(f"{directory} has no data of a member")
+            raise Damaged(f"{directory} contains no data from a cluster member")
         meta = copies.load(directory / SNAPSHOTS)
         if meta is not None:
             kept = msgspec.structs.replace(meta, cluster=made.cluster, members=made.members)
@@ -208,8 +210,8 @@ def recover(directory: Path, name: str) -> tuple[int, int]:
 def reconcile(directory: Path, name: str, *, map_size: int, room: Callable[[int], bool]) -> Opened:
     """Open a data directory, or create one in an empty directory. Raises Damaged.
 
-    Unless the last end was clean, the structure of the rows' file is checked page by page; but not
-    after a mere kill, which loses no page.
+    After an unclean shutdown, every page of the state file is verified. That check is skipped if
+    only the process was killed, which loses no pages.
     """
     adopt(directory)
     closed = directory / CLOSED
@@ -266,7 +268,7 @@ def restore(directory: Path, source: Path, name: str) -> int:
     applied = state.applied
     state.close()
     if applied != (meta.index, meta.term):
-        raise Damaged(f"the snapshot says {(meta.index, meta.term)}, its rows {applied}")
+        raise Damaged(f"snapshot metadata is at {(meta.index, meta.term)}, its data at {applied}")
     journal = Journal(Log(made / RAFT, map_size=1 << 20))
     journal.begin((meta.before, meta.last), _identity(name))
     journal.close()
@@ -278,8 +280,8 @@ def restore(directory: Path, source: Path, name: str) -> int:
 def _begin(journal: Journal, state: State, meta: Meta | None, directory: Path, name: str) -> None:
     if len(journal) or meta is not None or state.applied != (0, 0):
         raise Damaged(
-            f"{directory / RAFT} holds no journal, but rows up to entry {state.applied[0]} are "
-            "there. Nothing is served without it: restore a snapshot into an empty directory"
+            f"{directory / RAFT} holds no journal, but the tables are at entry {state.applied[0]}. "
+            "The node cannot start without it: restore a snapshot into an empty directory"
         )
     journal.begin(FIRST, _identity(name))
 
@@ -312,12 +314,12 @@ def _agree(journal: Journal, state: State, meta: Meta | None, directory: Path) -
         )
     for entry, _, _ in journal[applied + 1 - journal.first_index :]:
         if entry[:1] == REGULAR:
-            # an entry that this version does not know stops the start here, not later
+            # Fail on an unsupported entry at startup instead of later on the tick thread.
             log_entries.decode(entry[1:])
 
 
 def refuse_newer_words(version: int) -> None:
-    """Raise SchemaTooNew when entries are written in a version that this program does not know."""
+    """Raise SchemaTooNew if this program does not support the log's entry version."""
     if version > log_entries.VERSION:
         raise SchemaTooNew(
             f"the log is written in version {version}, this program knows {log_entries.VERSION}: "
@@ -330,7 +332,7 @@ def _finish_taking_over(journal: Journal, state: State, meta: Meta, directory: P
     if journal.term_at(meta.index) == meta.term or meta.index <= journal.first_index:
         return
     if state.applied[0] < meta.index:
-        log.warning("rows at %d: from the snapshot at %d", state.applied[0], meta.index)
+        log.warning("tables are at %d; installing the snapshot at %d", state.applied[0], meta.index)
         state.install(copies.verified(directory / SNAPSHOTS, meta))
     if state.applied == (meta.index, meta.term):
         log.warning("the journal begins after the snapshot at %d", meta.index)
@@ -349,5 +351,9 @@ def _reinstall(
             f"the rows in {directory} are at entry {state.applied[0]}, the journal begins at "
             f"{base}, and no snapshot is in between: restore one into an empty directory"
         )
-    log.warning("rows at %d, journal from %d: from the snapshot", state.applied[0], base)
+    log.warning(
+        "tables are at %d, the journal starts at %d; installing the snapshot",
+        state.applied[0],
+        base,
+    )
     state.install(copies.verified(directory / SNAPSHOTS, meta))

@@ -1,4 +1,4 @@
-"""The settings of one member, and whether its disk has room."""
+"""Node settings and the free disk space check."""
 
 from __future__ import annotations
 
@@ -43,24 +43,24 @@ class NodeSettings:
     """Whether a node without data looks for others instead of starting alone."""
     discovery: Discovery | None = None
     believe_seconds: float = 0.0
-    """How long after its last contact with a leader a member that is cut off still goes by what it
-    knows of rights (`Node.believes`). The same on all members."""
+    """How long after its last lease a partitioned member may serve stale reads
+    (`Node.allows_stale_reads`). Must be the same on all members."""
 
     def room(self, size: int = 0) -> bool:
         """Whether this many bytes can be written without touching the reserve."""
         return free_bytes(self.directory) >= self.disk_reserve + size
 
     def takes_writes(self) -> bool:
-        """Whether there is room for a write. Raises DiskReadOnly."""
+        """Whether the disk has enough free space to accept writes. Raises DiskReadOnly."""
         if is_read_only(self.directory / LOCK):
             raise DiskReadOnly("the disk of the data directory is read-only")
         return self.room()
 
 
 class Room:
-    """`takes_writes` of the settings, remembered for a moment.
+    """Briefly caches a positive result of `NodeSettings.takes_writes`.
 
-    Asking the kernel releases the interpreter lock in the middle of a write.
+    Its system calls would otherwise release the GIL during every write.
     """
 
     def __init__(self, settings: NodeSettings) -> None:

@@ -1,8 +1,8 @@
-"""Copies of the rows at a known log entry, used to truncate the journal and for backups.
+"""Snapshots: copies of the state at a known log index, for journal truncation and backups.
 
-Replaces PySyncObj's serializer. `META` is the commit record: a copy counts once META names it, with
-its size and digest. A member that is too far behind for the leader's journal is sent a copy in
-pieces. It is installed in the background, except for the last step.
+Replaces PySyncObj's serializer. `META` is the commit record: a snapshot is valid once META holds its
+name, size and digest. A follower that is behind the start of the leader's journal receives one in
+chunks, and installs it in the background except for the final switch.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ META = "META"
 PIECE_BYTES: Final = 256 << 10
 BACKLOG_BYTES_MAX: Final = 4 << 20
 WINDOW: Final = 64
-"""Pieces on their way to a receiver whose disk may be slow. Nothing else waits for it."""
+"""Flow control: the maximum number of chunks that the receiver has not yet written."""
 PIECES_A_TICK: Final = 8
 """Keeps a tick short while a snapshot is sent."""
 
@@ -60,7 +60,7 @@ class Meta(msgspec.Struct, frozen=True):
 
 
 class Piece(msgspec.Struct, frozen=True, array_like=True):
-    """A part of a transfer; the first holds the Meta."""
+    """A chunk of a snapshot transfer. The first chunk holds the Meta."""
 
     transfer: bytes
     number: int
@@ -127,9 +127,9 @@ class Snapshots:
         room: Callable[[int], bool],
         beside: Callable[[Callable[[], None]], threading.Thread | None] | None = None,
     ) -> None:
-        """`room` tells whether a number of bytes may be written to the disk now.
+        """`room` returns whether the disk has space for a number of bytes.
 
-        `beside` runs long work, in a thread unless told otherwise.
+        `beside` runs background work, by default on a new thread.
         """
         self.path = path
         self._state = state
@@ -161,7 +161,7 @@ class Snapshots:
         self._remove_others()
 
     def members_at(self, index: int) -> frozenset[str]:
-        """Who the members are after entry `index`."""
+        """The member IDs as of entry `index`."""
         return self._journal.members_at(index)
 
     # Taking a snapshot
@@ -182,7 +182,7 @@ class Snapshots:
         self._phase, self._cut_to = RUNNING, id_
         size = self._state.size()
         if not self._room(size):
-            log.warning("no snapshot at %d: no room for %d bytes", last[1], size)
+            log.warning("snapshot at %d skipped: not enough disk space for %d bytes", last[1], size)
             self._phase = FAILED
             return
         copy = self._state.begin_copy()
@@ -194,7 +194,7 @@ class Snapshots:
                 self._take(copy, last, before, members, addresses)
                 self._phase = DONE
             except Exception:
-                log.exception("no snapshot at %d", last[1])
+                log.exception("snapshot at %d failed", last[1])
                 self._remove_others()
                 self._phase = FAILED
 
@@ -235,7 +235,7 @@ class Snapshots:
         return self._room(size)
 
     def beside(self, work: Callable[[], None]) -> None:
-        """Run work in the background; the end of this object waits for it."""
+        """Run work in the background. `join` waits for it."""
         self._run(work)
 
     @property
@@ -260,7 +260,7 @@ class Snapshots:
             sending.taken = max(number, sending.taken)
 
     def getTransmissionData(self, node: Any) -> tuple[bytes, bool, bool] | None:
-        """The next piece for a member, and whether it is the first and the last; None: nothing now."""
+        """Return (chunk, is first, is last) for a member, or None if nothing can be sent now."""
         found = self._next_piece(node)
         if found is None:
             self.park(node)
@@ -276,7 +276,7 @@ class Snapshots:
             file = (self.path / self.meta.file).open("rb")
             id_, digest = secrets.token_bytes(8), new_digest()
             sending = self._sending[node] = _Sending(id_, self.meta, file, digest)
-            log.info("%s is sent the snapshot at %d", node.id, self.meta.index)
+            log.info("sending %s the snapshot at %d", node.id, self.meta.index)
             return _piece(sending, msgspec.msgpack.encode(self.meta)), True, False
         if sending.sent_in_tick >= PIECES_A_TICK or sending.must_wait:
             return None
@@ -297,7 +297,7 @@ class Snapshots:
             if self.meta is None or self.meta.file != meta.file:
                 return
             self.meta = None
-        log.error("the snapshot %s is damaged, look at the disk; a new one is taken", meta.file)
+        log.error("the snapshot %s is damaged and will be replaced; check the disk", meta.file)
 
     def cancelTransmisstion(self, node: Any) -> None:
         """Drop a transfer. (The spelling is PySyncObj's.)"""
@@ -312,9 +312,7 @@ class Snapshots:
         return self._installing
 
     def setTransmissionData(self, data: tuple[bytes, bool, bool]) -> bool:
-        """Store a piece. Always returns False: a complete
-        snapshot is installed later, through `arrived`.
-        """
+        """Store a chunk. Always returns False, because `Raft` installs the snapshot later."""
         content, first, last = data
         if self._installing:
             return False
@@ -324,7 +322,7 @@ class Snapshots:
                 self._begin_receiving(piece)
                 return False
         except (msgspec.MsgspecError, Damaged, OSError) as error:
-            log.warning("a snapshot cannot be received: %s", error)
+            log.warning("failed to receive a snapshot: %s", error)
             return False
         receiving = self._receiving
         if receiving is None or (piece.transfer, piece.number) != (
@@ -345,7 +343,7 @@ class Snapshots:
         return False
 
     def progress(self) -> tuple[bytes, int] | None:
-        """The transfer, and the piece up to which it is written, when that has changed."""
+        """Return the transfer ID and the last written chunk, if there was progress."""
         receiving = self._receiving
         if receiving is None or receiving.written == receiving.told:
             return None
@@ -353,30 +351,28 @@ class Snapshots:
         return receiving.id, receiving.told
 
     def arrived(self) -> Arrived | None:
-        """A snapshot that can be installed now, by `take_over`, or dropped, by `refuse`."""
+        """Pop the fully received snapshot, if any. The caller must install or discard it."""
         found, self._arrived = self._arrived, None
         return found
 
     def refuse(self, arrived: Arrived) -> None:
-        """Drop a snapshot that is older than what is here."""
-        log.info("the snapshot at %d is older than what is here", arrived.meta.index)
+        """Discard a received snapshot that is not newer than the local commit index."""
+        log.info("discarding the outdated snapshot at %d", arrived.meta.index)
         arrived.rows.discard()
         self._remove_others()
         self._installing = False
 
     def take_over(self, arrived: Arrived) -> None:
-        """Make it count: META first, then the rows.
+        """Install a received snapshot: write META first, then switch the state.
 
-        If the process ends in between, the next start completes it.
+        After a crash in between, the next start completes the installation.
         """
         self._count(arrived.meta)
         self._state.switch(arrived.rows)
         self._journal.rebase(arrived.meta.index, arrived.meta.members)
 
     def deserialize(self) -> tuple[None, LogEntry, LogEntry, list[str]]:
-        """Where PySyncObj's log begins after `take_over`: last
-        entry, the one before, the other members.
-        """
+        """Give PySyncObj the last two entries and the peers of the installed snapshot."""
         meta = self.meta
         assert meta is not None
         self._installing = False
@@ -409,7 +405,7 @@ class Snapshots:
                     receiving.size += len(content)
                     receiving.written += 1
         except OSError as error:
-            log.warning("a snapshot cannot be received: %s", error)
+            log.warning("failed to receive a snapshot: %s", error)
             receiving.given_up = whole = True
         if receiving.given_up:
             _discard(receiving)
@@ -425,9 +421,9 @@ class Snapshots:
         if meta.cluster != self._cluster:
             raise Damaged("it belongs to another cluster")
         if not self._room(2 * meta.size):
-            raise Damaged(f"no room for twice its {meta.size} bytes")
+            raise Damaged(f"not enough disk space: {2 * meta.size} bytes are needed")
         name = f"snap-{meta.index}-{secrets.token_hex(4)}.mdb"
-        meta = msgspec.structs.replace(meta, file=name)  # never over one that META may name
+        meta = msgspec.structs.replace(meta, file=name)  # never overwrite the current snapshot
         path = self.path / name
         receiving = _Receiving(piece.transfer, meta, path, path.open("wb"), new_digest())
         self._receiving = self._last = receiving
@@ -440,14 +436,14 @@ class Snapshots:
                 os.fsync(file.fileno())
             found = (receiving.digest.digest(), receiving.size)
             if found != (meta.digest, meta.size):
-                raise Damaged("it differs from what was sent")
+                raise Damaged("size or checksum mismatch")
             rows = self._state.prepare(receiving.path)
             if rows.applied != (meta.index, meta.term):
                 rows.discard()
-                raise Damaged(f"it holds entry {rows.applied}")
+                raise Damaged(f"unexpected applied entry {rows.applied}")
             self._arrived = Arrived(meta, rows)
         except Exception:
-            log.exception("the snapshot at %d is not installed", meta.index)
+            log.exception("failed to install the snapshot at %d", meta.index)
             receiving.path.unlink(missing_ok=True)
             self._installing = False
 
@@ -516,7 +512,7 @@ def _in_thread(work: Callable[[], None]) -> threading.Thread:
 
 
 def load(path: Path) -> Meta | None:
-    """The valid snapshot of this folder, if there is one."""
+    """Read the snapshot metadata in a directory; None if there is none."""
     try:
         return msgspec.msgpack.decode((path / META).read_bytes(), type=Meta)
     except FileNotFoundError:
@@ -526,7 +522,7 @@ def load(path: Path) -> Meta | None:
 
 
 def verified(path: Path, meta: Meta) -> Path:
-    """The file of a snapshot, checked in full. Raises Damaged when it has changed."""
+    """Verify a snapshot's size and digest, and return its file. Raises Damaged."""
     file = path / meta.file
     try:
         found = _digest(file)
@@ -543,7 +539,7 @@ def _complete(path: Path, meta: Meta) -> bool:
 
 
 def new_digest() -> hashlib.blake2b:
-    """The hash of a snapshot's bytes."""
+    """Create the hash object for snapshot checksums."""
     return hashlib.blake2b(digest_size=32)
 
 

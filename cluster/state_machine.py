@@ -1,7 +1,7 @@
 """The state machine: every member applies the same entries and gets the same rows.
 
-So nothing here may depend on a clock, a random number, the network or the node. It does not know records
-either: an entry contains the bytes of its rows and of their index rows.
+It must be deterministic: no clock, randomness, network or node identity. It is also independent of
+record types, because an entry contains the encoded rows and their index keys.
 
 Rows are bytes in five spaces:
 
@@ -27,9 +27,7 @@ from cluster import log_entries
 from cluster.table import KEY_BYTES_MAX
 
 REMEMBERED = 65_536
-"""Entries whose proposal ids are remembered. Changes the result of the log, so it must be the same on every
-member.
-"""
+"""The deduplication window in entries. It affects results, so all members must agree on it."""
 
 APPLIED = b"applied"
 SCHEMA = b"schema"
@@ -52,7 +50,7 @@ class Outcome(IntEnum):
 
 
 class Rows(Protocol):
-    """The rows as bytes, inside one write."""
+    """Raw rows inside one write transaction."""
 
     def get(self, space: Space, key: bytes) -> bytes | None: ...
     def put(self, space: Space, key: bytes, value: bytes) -> None: ...
@@ -96,7 +94,7 @@ class Applied:
 
 
 def apply(index: int, term: int, entry: bytes, rows: Rows) -> Applied:
-    """Apply one committed entry. Raises only SchemaTooNew, for commands that this code does not know."""
+    """Apply one committed entry. Raises only SchemaTooNew, for unsupported commands."""
     outcomes: list[tuple[bytes, Outcome]] = []
     changed: dict[bytes, None] = {}
     fresh = b""
@@ -137,7 +135,7 @@ def schema_of(rows: Rows) -> tuple[int, bytes]:
 
 
 def words_of(rows: Rows) -> int:
-    """The version of commands for new entries, which all members know."""
+    """The version for new entries, which all members support."""
     value = rows.get(Space.META, WORDS)
     return value[0] if value else 1
 
@@ -226,7 +224,7 @@ def _index_keys(row: bytes) -> tuple[bytes, ...]:
 
 
 def _well_formed(proposal: log_entries.Proposal) -> bool:
-    """Whether every key can be stored. Checked here too, since `apply` must never raise because of data."""
+    """Validate IDs, keys and numbers, because invalid data must never make `apply` raise."""
     if len(proposal.id) != log_entries.PROPOSAL_ID_BYTES:
         return False
     match proposal.word:

@@ -1,4 +1,4 @@
-"""What a member reports about itself and the others."""
+"""Status and metrics that a node reports."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class Status:
     members: tuple[Member, ...]
     disk_free: int
     disk_read_only: bool = False
-    """Whether the disk is read-only. Reads go on."""
+    """Whether the disk is read-only. Reads continue."""
     removed: bool = False
     """Whether the other members have removed this one; it must join again."""
     waits_for: str = ""
@@ -53,7 +53,7 @@ class Status:
 
 @dataclass(frozen=True, slots=True)
 class Figures:
-    """Counters of one member. Sizes are bytes.
+    """The store metrics of one member. Sizes are bytes.
 
     `syncs` is None while it is not part of a cluster. `entries` is how many entries the log holds,
     `waiting` how many proposals are queued.

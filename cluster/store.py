@@ -1,4 +1,4 @@
-"""The replicated tables, as an application uses them: view, transact, barrier, subscribe."""
+"""The application's interface to the replicated tables: view, transact, barrier, subscribe."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ RETRY_SECONDS: Final = 0.02
 RUNS_MAX: Final = 16
 YIELD_SECONDS: Final = 0.25
 SHOW_SECONDS: Final = 1.0
-"""How long a finished write waits until every other healthy member shows it."""
+"""How long a committed write waits for the other healthy members to apply it."""
 
 BATCH_ITEMS_MAX: Final = 512
 BATCH_BYTES_MAX: Final = 512 * 1024
@@ -64,7 +64,7 @@ class Change:
 
 
 class Raft(Protocol):
-    """Whatever orders the entries."""
+    """The replicated log, as the store uses it."""
 
     @property
     def ready(self) -> bool: ...
@@ -83,7 +83,7 @@ class Raft(Protocol):
 
 
 class _Nobody:
-    """Stands in for the log while a node is not part of a cluster."""
+    """Placeholder for the log while the node is not part of a cluster. Rejects every request."""
 
     ready = alone = lease_valid = cut_off = False
     lease_seconds = 0.0
@@ -99,7 +99,7 @@ class _Nobody:
 
 
 class _Pending:
-    """A proposal and those who wait for its outcome."""
+    """A queued proposal and the future that receives its outcome."""
 
     __slots__ = ("future", "id", "index", "item")
 
@@ -111,7 +111,7 @@ class _Pending:
 
 
 class _Sent:
-    """A batch of proposals in progress; given up at its deadline."""
+    """A batch of proposals in flight. `timer` is None once it has completed or timed out."""
 
     __slots__ = ("batch", "timer")
 
@@ -121,7 +121,7 @@ class _Sent:
 
 
 class Store:
-    """The tables of one node. Everything here is called on its event loop."""
+    """The replicated tables of one node. Use it on the node's event loop unless noted otherwise."""
 
     def __init__(
         self,
@@ -136,11 +136,11 @@ class Store:
         self._raft: Raft = _Nobody()
         self._loop = asyncio.get_running_loop()
         self._subscribers: list[Callable[[Change], None]] = []
-        self._first: list[Callable[[Change], None]] = []
-        # applied, but subscribers on the event loop do not know it yet
-        self._untold: deque[Change] = deque()
+        self._tick_subscribers: list[Callable[[Change], None]] = []
+        # Applied changes that subscribers on the event loop have not received yet.
+        self._pending_changes: deque[Change] = deque()
         self.around: Callable[[str], AbstractContextManager[object]] = nullcontext
-        """Entered around each transaction, with the name of its work."""
+        """Context manager entered around each transaction, with the name of its function."""
         self.on_revoked: Callable[[int], None] = lambda index: None
         """Called by each `revoke` before it returns, in its task, with the index of its entry."""
         self.revocation_rules: Mapping[type[Record], Callable[[Any, Any], bool]] = {}
@@ -153,13 +153,13 @@ class Store:
         self._pumping = False
         self._idle = asyncio.Event()
         self._idle.set()
-        self._again = asyncio.Lock()
+        self._retry_lock = asyncio.Lock()
         self._closed = False
         self._origin = secrets.token_bytes(8)
         self._counter = 0
         # the index that the slowest healthy member has applied; None: there is no other
-        self._shown: int | None = None
-        self._showing: list[tuple[int, int, asyncio.Future[None]]] = []
+        self._peer_index: int | None = None
+        self._visibility_waiters: list[tuple[int, int, asyncio.Future[None]]] = []
         self._read: asyncio.Future[bool] | None = None  # not sent yet: later callers may share it
         self._reading: asyncio.Future[bool] | None = None
 
@@ -176,11 +176,11 @@ class Store:
 
     @property
     def waiting(self) -> tuple[int, int]:
-        """How many proposals are queued, and their bytes."""
+        """The number of queued proposals and their size in bytes."""
         return len(self._queue), self._queue_bytes
 
     def view(self) -> View:
-        """The tables as this node knows them now, for a `with` block without an await."""
+        """Return a read-only view of the local tables. Do not await inside its `with` block."""
         return View(self._state.read, self.schema, self.members)
 
     def subscribe(
@@ -188,36 +188,33 @@ class Store:
     ) -> Callable[[], None]:
         """Call `callback` after each entry that changed rows, before its `transact` returns.
 
-        `at_once`: on the thread that applied it, before any member learns that it is applied here.
-        Returns what ends the subscription.
+        With `at_once`, the callback runs on the tick thread, before other members learn that the
+        entry is applied here. Returns a function that unsubscribes.
         """
-        subscribers = self._first if at_once else self._subscribers
+        subscribers = self._tick_subscribers if at_once else self._subscribers
         subscribers.append(callback)
         return lambda: subscribers.remove(callback)
 
-    def hear(self) -> None:
-        """Notify subscribers now of what is applied, instead
-        of in the next round of the event loop.
+    def notify_subscribers(self) -> None:
+        """Deliver pending changes now instead of in the next event loop iteration.
 
-        A request that follows a write acknowledged elsewhere may be handled in this very round.
+        A request that follows a write acknowledged by another member may arrive in this iteration.
         """
-        while self._untold:
-            _call(self._subscribers, self._untold.popleft())
+        while self._pending_changes:
+            _call(self._subscribers, self._pending_changes.popleft())
 
     async def transact(
         self, work: Callable[Concatenate[Transaction, P], T], /, *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """Run `work` over the tables and commit what it wrote.
-        Returns its result once that is durable.
+        """Run `work` in a transaction, and return its result once the writes are durable.
 
-        `work` runs again when another transaction interfered, so it must not do IO or use clocks or
-        random numbers; pass such values as arguments. Its exceptions are passed on, and nothing is
-        written. Raises Conflict, NoLeader, OutcomeUnknown, Overloaded, TooLarge, DiskFull,
-        KeyInvalid.
+        `work` is retried after a conflict, so it must not do I/O or use clocks or random numbers;
+        pass such values as arguments. If it raises, nothing is written. Raises Conflict, NoLeader,
+        OutcomeUnknown, Overloaded, TooLarge, DiskFull, KeyInvalid.
         """
-        return await self.transact_behind(_nothing, work, *args, **kwargs)
+        return await self.transact_after(_nothing, work, *args, **kwargs)
 
-    async def transact_behind(
+    async def transact_after(
         self,
         effect: Callable[[], Awaitable[bool | None]],
         work: Callable[Concatenate[Transaction, P], T],
@@ -225,15 +222,15 @@ class Store:
         *args: P.args,
         **kwargs: P.kwargs,
     ) -> T:
-        """`transact` with an effect outside the tables that its rows will refer to.
+        """Like `transact`, but commit only after an external side effect, such as storing a file.
 
-        `effect` is awaited once, after `work` has run for the first time and before anything is
-        proposed. So what `work` refuses has no effect, and no row refers to something missing. When
-        it returns true, what `work` was told has changed meanwhile, and `work` runs again.
+        `effect` is awaited once, between the first run of `work` and the proposal. A rejected
+        request therefore has no side effect, and no row references missing data. If `effect`
+        returns true, the inputs of `work` have changed and it runs again.
         """
         result, revocation = await self._transact(effect, work, *args, **kwargs)
         if revocation:
-            await self.revoked()
+            await self.wait_for_revocation()
         return result
 
     async def _transact(
@@ -252,48 +249,48 @@ class Store:
             deadline = self._loop.time() + DEADLINE_SECONDS
             if await self._committed(commit, deadline):
                 return result
-            try:  # transactions that lost run one at a time, so that each round lets one through
-                await asyncio.wait_for(self._again.acquire(), deadline - self._loop.time())
+            try:  # retries run one at a time, so that one of them commits in each round
+                await asyncio.wait_for(self._retry_lock.acquire(), deadline - self._loop.time())
             except TimeoutError:
-                raise Conflict(f"{_name(work)} waited too long for its turn") from None
+                raise Conflict(f"{_name(work)} timed out waiting to retry a conflict") from None
             try:
-                for lost in range(RUNS_MAX - 1):
-                    await self._give_way(lost)
+                for conflicts in range(RUNS_MAX - 1):
+                    await self._give_way(conflicts)
                     result, commit = self._run(work, *args, **kwargs)
                     if await self._committed(commit, deadline):
                         return result
             finally:
-                self._again.release()
-            raise Conflict(f"{_name(work)} lost {RUNS_MAX} times in a row")
+                self._retry_lock.release()
+            raise Conflict(f"{_name(work)} conflicted {RUNS_MAX} times in a row")
 
-    async def transact_aside(
+    async def transact_in_thread(
         self, work: Callable[Concatenate[Transaction, P], T], /, *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """`transact` for `work` that takes long: it runs on a thread, so that other requests go on."""
+        """Like `transact`, but run slow `work` on a thread to keep the event loop responsive."""
         deadline = self._loop.time() + LONG_DEADLINE_SECONDS
         with self.around(f"{work.__module__.rpartition('.')[2]}.{_name(work)}"):
-            for lost in range(RUNS_MAX):
+            for conflicts in range(RUNS_MAX):
                 (result, revocation), commit = await asyncio.to_thread(
                     self._run, work, *args, **kwargs
                 )
                 if await self._committed(commit, deadline):
                     if revocation:
-                        await self.revoked()
+                        await self.wait_for_revocation()
                     return result
-                await self._give_way(lost)
-        raise Conflict(f"{_name(work)} lost {RUNS_MAX} times in a row")
+                await self._give_way(conflicts)
+        raise Conflict(f"{_name(work)} conflicted {RUNS_MAX} times in a row")
 
-    async def _give_way(self, lost: int) -> None:
-        """Give writers at other members a chance; they come to their turn one after the other."""
+    async def _give_way(self, conflicts: int) -> None:
+        """Back off with jitter, so that conflicting writers on other members can commit."""
         if not self._raft.alone:
-            await asyncio.sleep(random.uniform(0, min(0.002 * 2**lost, YIELD_SECONDS)))
+            await asyncio.sleep(random.uniform(0, min(0.002 * 2**conflicts, YIELD_SECONDS)))
 
     async def barrier(self) -> None:
         """Return once everything committed anywhere before this call is applied here.
 
-        A single member applies an entry before it acknowledges it, so leading is enough. Otherwise
-        the leader is asked, once for all callers of the same round. Raises NoLeader when none
-        answers within the deadline, and at once when too few members are left for one.
+        A single member applies an entry before acknowledging it, so leadership is sufficient.
+        Otherwise concurrent callers share one read index request. Raises NoLeader at the deadline,
+        or immediately if this member is partitioned.
         """
         deadline = self._loop.time() + DEADLINE_SECONDS
         while not (self._raft.alone and self._raft.ready):
@@ -314,7 +311,7 @@ class Store:
             return False
 
     def _begin_read(self) -> None:
-        """Ask the leader, after the answer to an earlier question if there is one."""
+        """Request the read index, unless a request is in flight; its completion sends the next."""
         if self._reading is not None or self._read is None:
             return
         reading = self._reading = self._read
@@ -332,35 +329,35 @@ class Store:
         self._raft.read(lambda index: self.post(answered, index))
 
     @property
-    def current(self) -> bool:
-        """Whether this node may answer reads with credentials without a barrier (its lease)."""
+    def lease_valid(self) -> bool:
+        """Whether this node holds a lease, and may serve authenticated reads without a barrier."""
         return self._raft.lease_valid
 
     @property
-    def current_seconds(self) -> float:
-        """For how many seconds that will stay true, at least."""
+    def lease_seconds(self) -> float:
+        """The minimum remaining duration of the lease."""
         return self._raft.lease_seconds
 
     async def revoke(
         self, work: Callable[Concatenate[Transaction, P], T], /, *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """`transact` for what takes a permission away: returns when no member can miss it.
+        """Like `transact`, for writes that remove access. Returns when no lease predates the write.
 
-        For an unreachable member it waits until its lease has expired, less than three seconds
-        after it was last heard; `Node.late` tells which members may still use older rows. Raises
-        OutcomeUnknown when that cannot be known within the deadline.
+        The lease of an unreachable member expires less than three seconds after its last message.
+        `Node.stale_members` lists the members that may still serve stale reads. Raises
+        OutcomeUnknown if the leader does not confirm before the deadline.
         """
         result, _ = await self._transact(_nothing, work, *args, **kwargs)
-        await self.revoked()
+        await self.wait_for_revocation()
         return result
 
-    async def revoked(self) -> None:
-        """Return when no member can miss what was written before; see `revoke`."""
+    async def wait_for_revocation(self) -> None:
+        """Wait until every member has applied the writes applied here or has lost its lease."""
         deadline = self._loop.time() + DEADLINE_SECONDS
         index = self.applied
         while not self._raft.alone and not await self._settled(index):
             if self._loop.time() > deadline:
-                raise OutcomeUnknown("it is written, but a member may not know it yet")
+                raise OutcomeUnknown("the write is committed, but not confirmed by every member")
             await asyncio.sleep(RETRY_SECONDS)
         self.on_revoked(index)
 
@@ -377,44 +374,44 @@ class Store:
         except TimeoutError:
             return False
 
-    def shown(self, index: int | None) -> None:
-        """Note that the slowest healthy other member has applied
-        `index`; None when there is no other.
-        """
-        self._shown = index
-        while self._showing and (index is None or self._showing[0][0] <= index):
-            future = heapq.heappop(self._showing)[2]
+    def set_peer_index(self, index: int | None) -> None:
+        """Record the applied index of the slowest healthy peer; None if there is no such peer."""
+        self._peer_index = index
+        while self._visibility_waiters and (
+            index is None or self._visibility_waiters[0][0] <= index
+        ):
+            future = heapq.heappop(self._visibility_waiters)[2]
             if not future.done():
                 future.set_result(None)
 
     async def _visible(self, index: int) -> None:
-        """Wait a short time until every healthy member shows entry `index`."""
-        if self._shown is None or self._shown >= index:
+        """Wait briefly until every healthy member has applied entry `index`."""
+        if self._peer_index is None or self._peer_index >= index:
             return
         future: asyncio.Future[None] = self._loop.create_future()
         self._counter += 1
-        heapq.heappush(self._showing, (index, self._counter, future))
+        heapq.heappush(self._visibility_waiters, (index, self._counter, future))
         timer = self._loop.call_later(SHOW_SECONDS, _show, future)
         try:
             await future
         finally:
             timer.cancel()
 
-    def installed(self, index: int) -> None:
-        """The rows were replaced by a snapshot: everything may have changed."""
+    def invalidate_all(self, index: int) -> None:
+        """Notify subscribers that any row may have changed, as after installing a snapshot."""
         self._tell(Change(index, None))
 
     def _run(
         self, work: Callable[Concatenate[Transaction, P], T], /, *args: P.args, **kwargs: P.kwargs
     ) -> tuple[tuple[T, bool], log_entries.Commit | None]:
-        """The result and whether it is a revocation; then the proposal, None without writes."""
+        """Run `work` once. Returns ((result, is revocation), commit command or None)."""
         with Transaction(self._state.read, self.schema, self.members) as transaction:
             result = work(transaction, *args, **kwargs)
             revocation = transaction.is_revocation(self.revocation_rules)
             return (result, revocation), transaction.commit()
 
     async def _committed(self, commit: log_entries.Commit | None, deadline: float) -> bool:
-        """Whether the transaction could be ordered as it was meant, and so is visible now."""
+        """Propose a commit and wait until it is visible. Returns False after a conflict."""
         if commit is None:
             return True
         outcome, index = await self._order(commit, deadline)
@@ -428,13 +425,13 @@ class Store:
         return self._state.read_schema()[0]
 
     @property
-    def words(self) -> int:
+    def entry_version(self) -> int:
         """The version in which new entries are written."""
         return self._state.words
 
-    async def raise_words(self, version: int) -> None:
-        """Write entries in this version from now on. Every member must know it. Raises NoLeader."""
-        if version <= self.words:
+    async def raise_entry_version(self, version: int) -> None:
+        """Write new entries in `version`, which every member must support. Raises NoLeader."""
+        if version <= self.entry_version:
             return
         future: asyncio.Future[bool] = self._loop.create_future()
 
@@ -453,11 +450,11 @@ class Store:
         raise NoLeader(f"the log is not written in version {version} yet")
 
     async def propose(self, word: log_entries.Word, deadline: float) -> Outcome:
-        """Have a proposal ordered and applied at most once, however often it is sent."""
+        """Replicate a command and return its outcome. Retries never apply it twice."""
         return (await self._order(word, deadline))[0]
 
     async def _order(self, word: log_entries.Word, deadline: float) -> tuple[Outcome, int]:
-        """As `propose`, and returns the index of its entry too."""
+        """Like `propose`, but also return the index of the entry."""
         self._counter += 1
         id = self._origin + self._counter.to_bytes(8, "big")
         item = log_entries.encode(log_entries.Proposal(id, word))
@@ -470,9 +467,9 @@ class Store:
             except ClusterError as error:
                 if certain:
                     raise
-                raise OutcomeUnknown("proposed before, and not answered") from error
+                raise OutcomeUnknown("an earlier attempt may have committed the write") from error
             if outcome is Outcome.REFUSED:
-                raise KeyInvalid("the log refused a key no row can have")
+                raise KeyInvalid("the state machine rejected an invalid key")
             if isinstance(outcome, Outcome):
                 return outcome, index
             certain = certain and outcome
@@ -481,10 +478,10 @@ class Store:
             await asyncio.sleep(RETRY_SECONDS)
         if certain:
             raise NoLeader("there is no leader")
-        raise OutcomeUnknown("the deadline passed before the write was answered")
+        raise OutcomeUnknown("the write timed out and may or may not have been committed")
 
     async def _attempt(self, id: bytes, item: bytes, seconds: float) -> tuple[Outcome | bool, int]:
-        """The outcome and its index, or whether this attempt certainly changed nothing."""
+        """Propose once. Returns the outcome (else whether it certainly failed) and the index."""
         if self._closed:
             raise NoLeader("this node is closing")
         if not self._room():
@@ -505,7 +502,7 @@ class Store:
         self._idle.clear()
         if not self._pumping:
             self._pumping = True
-            # everything proposed in this round goes into one entry
+            # Group commit: the proposals of one event loop iteration share an entry.
             self._loop.call_soon(self._pump)
 
     def _pump(self) -> None:
@@ -539,7 +536,7 @@ class Store:
 
     def _answered(self, sent: _Sent, done: Applied | None, certain: bool) -> None:
         if sent.timer is None:
-            return  # given up before
+            return  # already timed out
         sent.timer.cancel()
         sent.timer = None
         batch = sent.batch
@@ -555,8 +552,8 @@ class Store:
         self._pump_soon()
 
     def applied_entry(self, done: Applied) -> None:
-        """Called on the tick thread after an entry is applied, before anyone learns of it."""
-        if not done.changed or not (self._first or self._subscribers):
+        """Publish the changes of an entry. Runs on the tick thread, before the acknowledgment."""
+        if not done.changed or not (self._tick_subscribers or self._subscribers):
             return
         keys = []
         for key in done.changed:
@@ -566,23 +563,36 @@ class Store:
         self._tell(Change(done.index, tuple(keys)))
 
     def _tell(self, change: Change) -> None:
-        # first, so that whoever sees what `at_once` did can be notified of the rest
-        self._untold.append(change)
-        _call(self._first, change)
-        self.post(self.hear)
+        # Queue first: code that sees the effect of an `at_once` callback can then flush the rest.
+        self._pending_changes.append(change)
+        _call(self._tick_subscribers, change)
+        self.post(self.notify_subscribers)
 
     def post(self, callback: Callable[..., None], *args: object) -> None:
+        """Schedule a callback on the event loop, from any thread. Ignored if the loop is closed."""
         try:
             self._loop.call_soon_threadsafe(callback, *args)
         except RuntimeError:
             if not self._loop.is_closed():
-                raise  # otherwise nobody is left to notify
+                raise
 
     async def close(self) -> None:
         """Accept no more writes, and wait for those in progress."""
         self._closed = True
-        with suppress(TimeoutError):  # whoever still waits gets OutcomeUnknown
+        with suppress(TimeoutError):  # remaining callers get OutcomeUnknown
             await asyncio.wait_for(self._idle.wait(), DEADLINE_SECONDS)
+
+    # Former names, kept for API compatibility.
+    transact_behind = transact_after
+    transact_aside = transact_in_thread
+    current_seconds = lease_seconds
+    raise_words = raise_entry_version
+    current = lease_valid
+    hear = notify_subscribers
+    revoked = wait_for_revocation
+    words = entry_version
+    shown = set_peer_index
+    installed = invalidate_all
 
 
 def _call(callbacks: list[Callable[[Change], None]], change: Change) -> None:

@@ -1,7 +1,7 @@
 """The listening socket of a member, and named streams of frames between members.
 
 Streams run on the event loop and on their own connections, so that they never delay the Raft log. A
-connection that asks for `raft` is handed over as it is.
+connection that requests the `raft` service is handed over to the tick thread.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ GREETING_MAX: Final = 64
 BACKLOG: Final = 128
 REFUSALS_SAID: Final = 3
 REFUSED_SECONDS: Final = 60.0
-"""How long a refusal is reported after nobody tries any more."""
+"""How long a rejection is reported after the last attempt."""
 RAFT: Final = "raft"
 
 StreamPeer = Hello
@@ -75,7 +75,7 @@ class Served:
 
 @dataclass(frozen=True, slots=True)
 class _Refusal:
-    """Why a link was refused, how often in a row, and when last."""
+    """The reason, consecutive count and last time of a rejected connection."""
 
     why: str
     times: int
@@ -83,7 +83,7 @@ class _Refusal:
 
 
 class Streams:
-    """All connections that arrive at the cluster port of this member, or go to those of others."""
+    """Accepts and opens authenticated connections on the cluster port."""
 
     def __init__(
         self,
@@ -96,7 +96,7 @@ class Streams:
     ) -> None:
         """`hello` describes this node.
 
-        `refuses` says why a Hello is not from a member ("" when it is), and whether it was removed.
+        `refuses` returns the reason to reject a peer ("" to accept), and whether it was removed.
         `resolve` finds the address of a member by name or id. `on_raft` receives connections for
         the Raft log.
         """
@@ -112,8 +112,7 @@ class Streams:
         self._refusals: dict[Address, _Refusal] = {}
 
     def serve(self, name: str, handler: Handler, *, open: bool = False) -> None:
-        """Answer the stream `name` with `handler`: for members, or
-        with `open` for anyone with the secret.
+        """Register the handler of a stream. `open` also admits non-members that have the secret.
 
         The stream ends when the handler returns; its exceptions are logged.
         """
@@ -134,7 +133,7 @@ class Streams:
     async def meet(
         self, target: str | Address, name: str
     ) -> AsyncIterator[tuple[Hello, FrameReader, FrameWriter]]:
-        """As `open`, and returns who answered too."""
+        """Like `open`, but also yield the peer's Hello."""
         link = await self.dial(target, name)
         try:
             yield link.peer, FrameReader(link), FrameWriter(link)
@@ -142,7 +141,7 @@ class Streams:
             link.close()
 
     async def dial(self, target: str | Address, service: str) -> Link:
-        """A connection for a service after its handshake; the caller closes it."""
+        """Open an authenticated connection to a service. The caller closes it."""
         address = self._resolve(target) if isinstance(target, str) else target
         if address is None:
             raise LinkRefused(f"no member is called {target}")
@@ -160,7 +159,7 @@ class Streams:
 
     @property
     def refused(self) -> dict[str, str]:
-        """Where links are refused, again and again, and why."""
+        """The addresses whose connections are repeatedly rejected, with the reason."""
         since = time.monotonic() - REFUSED_SECONDS
         return {
             text_of(address): one.why
@@ -169,7 +168,7 @@ class Streams:
         }
 
     def _note_refusal(self, address: Address, why: str) -> None:
-        """Once may be a node that is just being restarted; what goes on is said, once."""
+        """Count a rejection, and log once if it persists. A single one may be a restarting node."""
         before = self._refusals.get(address)
         times = before.times + 1 if before is not None and before.why == why else 1
         self._refusals[address] = _Refusal(why, times, time.monotonic())
@@ -224,7 +223,7 @@ class Streams:
                 continue
             except OSError as error:  # most likely no file descriptors are left
                 self._greeting.release()
-                log.warning("no connection can be accepted: %s", error)
+                log.warning("failed to accept a connection: %s", error)
                 await asyncio.sleep(0.1)
                 continue
             except BaseException:
@@ -271,7 +270,7 @@ class Streams:
         except (LinkRefused, OSError, TimeoutError) as error:
             log.info("the stream %s to %s ended: %s", link.peer.service, link.peer.name, error)
         except Exception:
-            log.exception("the stream %s to %s", link.peer.service, link.peer.name)
+            log.exception("the stream %s to %s failed", link.peer.service, link.peer.name)
         finally:
             with suppress(OSError):
                 link.socket.shutdown(socket.SHUT_WR)
@@ -295,6 +294,6 @@ async def _readable(listener: socket.socket) -> None:
 
 
 def _close_if_cancelled(connection: socket.socket, answering: asyncio.Future[None]) -> None:
-    """Close what a task was to answer that ended before it began."""
+    """Close the socket of a handler task that may have been canceled before it started."""
     if answering.cancelled():
         connection.close()

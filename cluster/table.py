@@ -39,7 +39,7 @@ R = TypeVar("R", bound=Record)
 
 
 class Index:
-    """Another order of a table: rows by the values of these attributes, then by key."""
+    """A secondary index, ordered by these attributes and then by primary key."""
 
     __slots__ = ("attributes", "name", "prefix")
 
@@ -91,7 +91,7 @@ class Table(Generic[R]):
         self._encode = msgspec.msgpack.Encoder().encode
 
     def key_of(self, record: R) -> bytes:
-        """The packed key of this record. Raises KeyInvalid when it cannot be one."""
+        """The packed primary key of a record. Raises KeyInvalid."""
         return bounded(self.prefix + pack(tuple([getattr(record, field) for field in self.key])))
 
     def index_keys_of(self, record: R, key: bytes) -> tuple[bytes, ...]:
@@ -153,16 +153,18 @@ class Schema:
 
         def register(migration: Migration) -> Migration:
             if not 1 < number <= self.number or number in self.migrations:
-                raise TypeError(f"schema {self.number} has no place for a migration to {number}")
+                raise TypeError(f"duplicate or invalid migration {number} for schema {self.number}")
             self.migrations[number] = migration
             return migration
 
         return register
 
     def of(self, record: type[R]) -> Table[R]:
+        """The table declared for a record type."""
         return self._tables[record]
 
     def named(self, name: str) -> Table[Any] | None:
+        """The table with this name, or None."""
         return self._names.get(name)
 
     @property
@@ -201,9 +203,9 @@ def pack(parts: tuple[str, ...]) -> bytes:
     try:
         packed = "\x00".join(parts).encode() + SEPARATOR
     except UnicodeEncodeError:
-        raise KeyInvalid("a key part holds a lone surrogate") from None
+        raise KeyInvalid("a key part contains a lone surrogate") from None
     if packed.count(SEPARATOR) != len(parts):
-        raise KeyInvalid("a key part holds a NUL")
+        raise KeyInvalid("a key part contains a NUL")
     return packed
 
 
@@ -220,5 +222,5 @@ def bounded(key: bytes) -> bytes:
 
 
 def after(prefix: bytes) -> bytes:
-    """The end (not included) of the keys that start with this packed prefix."""
+    """The exclusive upper bound of the keys that start with a packed prefix."""
     return prefix[:-1] + AFTER

@@ -14,7 +14,7 @@ from cluster.table import KEY_BYTES_MAX, R, Record, Schema, Table, after as behi
 
 
 class Reading(Protocol):
-    """The rows as bytes at one moment."""
+    """A read transaction over raw rows."""
 
     def get(self, key: bytes) -> bytes | None: ...
     def scan(
@@ -29,7 +29,7 @@ class Reading(Protocol):
 
 
 class View:
-    """The tables at one moment, inside `with`. Cheap; never await while it is open.
+    """A consistent read-only view, used with `with`. Cheap to open; never await while it is open.
 
     An invalid key (with a NUL, or too long) counts as a row that does not exist.
     """
@@ -62,28 +62,28 @@ class View:
 
     @property
     def applied(self) -> int:
-        """The log index of this moment."""
+        """The index of the last entry visible in this view."""
         return self._rows.applied()
 
     @property
     def schema_number(self) -> int:
-        """The schema number of the rows: every member's program knows it."""
+        """The schema number of the stored rows, which every member supports."""
         return self._rows.schema_number()
 
     @property
     def history(self) -> bytes:
-        """Names the newest entry that these rows come from; empty without any."""
+        """An opaque ID of the newest entry with proposals, for `follows`; empty if there is none."""
         return self._rows.history()
 
     def follows(self, history: bytes) -> bool:
-        """Whether that entry is surely one of those that these rows come from."""
+        """Whether this view provably includes the entry `history`. False for very old entries."""
         return self._rows.follows(history)
 
     def revision(self, record: type[Record], *prefix: str) -> tuple[int, int]:
         """The number of rows whose key starts with these parts, and the index of their last change.
 
-        While rows of one history have the same revision, none of them has changed. What a
-        transaction writes, and whether it depends on this, is not looked at.
+        Within one log history, an equal revision means that no row has changed. In a transaction,
+        this ignores uncommitted writes and adds no conflict check.
         """
         bounds = _bounds(self._schema.of(record).prefix, prefix, None, False)
         return self._rows.revision(*bounds) if bounds else (0, 0)
@@ -152,10 +152,7 @@ class View:
 
 
 class _Watched:
-    """A range, as far as it was read.
-
-    Only that much must be unchanged when the entry is applied.
-    """
+    """The part of a key range that a scan consumed. Only this part is checked for conflicts."""
 
     __slots__ = ("newest", "rows", "start", "stop")
 
@@ -191,10 +188,7 @@ class _Put:
 
 
 class _Written:
-    """The writes of a transaction, also in the order of their keys.
-
-    A transaction may have thousands, and look at them at each scan.
-    """
+    """A transaction's writes, kept sorted because each scan may have to merge thousands."""
 
     __slots__ = ("_first", "_index_rows", "_keys", "by_key")
 
@@ -228,13 +222,13 @@ class _Written:
         return [(index_key, self.by_key[key].record) for index_key, key in rows]
 
     def now(self) -> Callable[[bytes], bool]:
-        """Whether a row was written before now, also when it is asked later."""
+        """Return a predicate for whether a key was written before this call."""
         count, first = len(self._first), self._first
         return lambda key: first.get(key, count) < count
 
 
 class Transaction(View):
-    """A View that remembers what it read, collects writes, and sees its own writes.
+    """A View that records its reads, buffers its writes and reads its own writes.
 
     A scan sees the writes made before it began.
     """
@@ -300,7 +294,7 @@ class Transaction(View):
         return [*self._points, *(one.start for one in self._ranges), *self._writes.by_key]
 
     def commit(self) -> log_entries.Commit | None:
-        """The proposal of this transaction; None when it wrote nothing."""
+        """Build the Commit command for the store to propose; None if nothing was written."""
         if not self._writes.by_key:
             return None
         ranges = (
@@ -365,7 +359,7 @@ class Transaction(View):
 def _merge(
     own: list[tuple[bytes, Any]], stored: Iterator[tuple[bytes, bytes]], reverse: bool
 ) -> Iterator[tuple[Any | None, bytes]]:
-    """Written records and stored rows (never of the same key), in one order."""
+    """Merge buffered records and stored rows in key order. Their keys are disjoint."""
     own.sort(key=lambda item: item[0], reverse=not reverse)  # the next one is the last
     for key, row in stored:
         while own and (own[-1][0] > key if reverse else own[-1][0] < key):

@@ -1,6 +1,6 @@
-"""Finds addresses where other members may be. Discovery proposes; it never decides who is a member.
+"""Peer discovery. It only suggests addresses; the Raft log decides membership.
 
-There are three ways: a fixed list (here), the addresses behind a DNS name (`dns`), and
+There are three methods: a static list (here), the records of a DNS name (`dns`), and
 announcements on the local network (`mdns`). Each is imported only when it is used.
 """
 
@@ -37,7 +37,7 @@ class Peer:
 
 
 class Discovery(Protocol):
-    """A way to find peers. It may return this node itself, and nodes that no longer run."""
+    """A discovery method. Results may include this node and nodes that have stopped."""
 
     async def peers(self) -> list[Peer]:
         """The peers found now; empty when there are none. Network errors are not raised."""
@@ -49,7 +49,7 @@ class Discovery(Protocol):
 
 
 class Fixed:
-    """Always the same peers."""
+    """Discovery from a static list."""
 
     def __init__(self, peers: Iterable[Peer]) -> None:
         self._peers = tuple(dict.fromkeys(peers))[:PEERS_MAX]
@@ -112,7 +112,7 @@ def is_host(text: str) -> bool:
 
 
 def is_loopback(host: str) -> bool:
-    """Whether an address is of the loopback."""
+    """Whether the host is a loopback address or `localhost`."""
     try:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:

@@ -1,4 +1,4 @@
-"""Peers behind a DNS name, looked up every time: SRV records with ports, or plain addresses."""
+"""DNS discovery through SRV, A and AAAA records, resolved on every call."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ class Dns:
     SRV records of `_cluster._tcp.HOSTNAME` come first (of `hostname` itself when it begins with
     `_`). The first label of a target is taken as the node's name, and the record has the port.
     Without SRV records the A and AAAA records are used with `port`. When no server answers, the
-    last peers are kept; an answer without peers is believed.
+    previous result is returned. An empty response is accepted as is.
 
     `resolver` is for tests; without it the machine's configuration is read each time.
     """

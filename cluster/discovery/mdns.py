@@ -1,4 +1,4 @@
-"""Peers that announce themselves on the local network. The only file that imports zeroconf."""
+"""mDNS discovery on the local network. The only module that imports zeroconf."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ def _interfaces(address: str) -> Any:
 
 
 def _announced(service: str, me: Peer) -> AsyncServiceInfo:
-    """Two nodes may share a name for a while; the instance name tells them apart."""
+    """Build the announcement. Its instance name is a hash, because node names may collide."""
     digest = hashlib.sha256(str(me).encode()).hexdigest()[:16]
     try:
         addresses = [str(ipaddress.ip_address(me.host))]

@@ -16,7 +16,7 @@ def _nonce() -> bytes:
 
 async def rotate(store: Store, old: bytes, new: bytes) -> int:
     """Replace the root secret, or finish an interrupted rotation. Returns the row count."""
-    count = await store.transact_aside(secret_rotation.rewrap, old, new, _nonce)
+    count = await store.transact_in_thread(secret_rotation.rewrap, old, new, _nonce)
     return count + await repair(store, old, new)
 
 
@@ -29,5 +29,7 @@ async def repair(store: Store, old: bytes, current: bytes) -> int:
 
     count = 0
     for batch in await asyncio.to_thread(plan):
-        count += await store.transact_aside(secret_rotation.reencrypt, batch, old, current, _nonce)
+        count += await store.transact_in_thread(
+            secret_rotation.reencrypt, batch, old, current, _nonce
+        )
     return count

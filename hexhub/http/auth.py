@@ -56,7 +56,7 @@ async def current(call: Call) -> None:
     if call.route.method == "GET":
         if node.lease_valid():
             return
-        if node.believes() and cut_off.may_read(call.route.pattern):
+        if node.allows_stale_reads() and cut_off.may_read(call.route.pattern):
             call.unconfirmed = True
             return
     await call.hub.store.barrier()

@@ -93,7 +93,7 @@ class Dispatcher:
 
     async def _handle(self, request: BaseRequest, request_id: str) -> StreamResponse:
         began = time.monotonic()
-        self._hub.store.hear()
+        self._hub.store.notify_subscribers()
         cut_off.begin()
         call = Call(
             request=request,

@@ -261,7 +261,7 @@ async def _open_tables(
     stack.push_async_callback(node.close)
     node.store.around = tracing.span
     node.store.revocation_rules = revocations.RULES
-    node.store.on_revoked = lambda index: cut_off.note(node.late(index))
+    node.store.on_revoked = lambda index: cut_off.note(node.stale_members(index))
     if not _has_tables(node.store):
         await wait(node)
     await _caught_up(node)
@@ -397,7 +397,7 @@ async def _caught_up(node: Node) -> None:
     if node.removed:
         return
     with suppress(ClusterError):
-        await node.caught_up()
+        await node.wait_until_caught_up()
 
 
 async def until_formed(node: Node) -> None:

@@ -315,7 +315,7 @@ def readers_of(frontend: Frontend, hub: Hub, server: HttpServer) -> Readers | No
             server=server,
             tallies=frontend.metrics.tallies,
             hits=partial(hit_counts.count, hub),
-            lease_s=lambda: hub.store.current_seconds,
+            lease_s=lambda: hub.store.lease_seconds,
             log_level=lambda: frontend.config.log_level,
             begin=_beginning(frontend.config),
         ),

@@ -45,7 +45,7 @@ async def preview(store: Store, row: Retention, now: datetime) -> Gone:
 async def purge(store: Store, now: datetime) -> int:
     """Permanently delete releases that were not restored in time. Returns their number."""
     total = 0
-    while purged := await store.transact_aside(retention.forget_old, now):
+    while purged := await store.transact_in_thread(retention.forget_old, now):
         total += purged
     return total
 
@@ -58,7 +58,7 @@ async def _expire(
     selection: retention.Selection | None = None
     while batch := versions[start : start + size]:
         try:
-            expired, selection = await store.transact_aside(
+            expired, selection = await store.transact_in_thread(
                 retention.expire, row, package, batch, selection, next(moments)
             )
         except TooLarge:

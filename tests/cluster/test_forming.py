@@ -103,7 +103,7 @@ async def test_who_is_refused_again_and_again_says_why_once(
     b = await members.open("b", secret=secret, clustering=True, expect=2, discovery=seen)
     where = "{}:{}".format(*a.address)
     await until(lambda: where in b.status().refused)
-    assert "another secret" in b.status().refused[where]
+    assert "different cluster secret" in b.status().refused[where]
     await seen.rounds(3)
     said = [record for record in caplog.records if "no link with" in record.getMessage()]
     assert len(said) == 1

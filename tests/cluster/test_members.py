@@ -86,7 +86,7 @@ async def test_who_has_caught_up_misses_no_write_that_is_acknowledged_from_then_
         return apply(index, entry)
 
     monkeypatch.setattr(back.raft, "apply", slowly)
-    await back.caught_up()
+    await back.wait_until_caught_up()
     for _ in range(20):
         assert await writer.store.transact(increment, "c") == get(back, Counter, "c").value
 
@@ -240,7 +240,7 @@ async def test_a_wiped_disk_is_another_member(members: Members) -> None:
     a, b, c = await members.three()
     await c.close()
     wiped = await members.open("c", directory=members.root / "other")
-    with pytest.raises(NotJoined, match="called c is there already"):
+    with pytest.raises(NotJoined, match="named c already exists"):
         await wiped.join(a.address)
     await written(b, increment, "c")
     await a.remove("c")
@@ -383,11 +383,11 @@ async def test_who_is_cut_off_refuses_at_once_and_believes_what_it_knows_for_a_w
     leader = await members.leader(a, b, c)
     cut, other = (node for node in (a, b, c) if node is not leader)
     await until(cut.lease_valid)
-    assert not any(node.cut_off or node.believes() for node in (a, b, c))
+    assert not any(node.cut_off or node.allows_stale_reads() for node in (a, b, c))
     revoked: list[int] = []
     other.store.on_revoked = revoked.append
     await other.store.revoke(put, Note(shelf="s", title="while all hear it"))
-    assert other.late(revoked.pop()) == {}
+    assert other.stale_members(revoked.pop()) == {}
 
     isolate(cut)
     await until(lambda: cut.cut_off)
@@ -396,16 +396,16 @@ async def test_who_is_cut_off_refuses_at_once_and_believes_what_it_knows_for_a_w
         for asked in (cut.store.barrier(), cut.store.transact(put, Note(shelf="s", title="no"))):
             with pytest.raises(NoLeader):
                 await asyncio.wait_for(asked, SECONDS)
-    assert cut.believes()
+    assert cut.allows_stale_reads()
     await other.store.revoke(put, Note(shelf="s", title="revoked"))
-    late = other.late(revoked.pop())
+    late = other.stale_members(revoked.pop())
     assert list(late) == [cut.settings.name]
     assert get(cut, Note, "s", "revoked") is None
     said = time.monotonic() + late[cut.settings.name]
     contact = cut.raft.contact
     assert contact.current_until + SECONDS <= said, "it would go on for longer than others say"
     contact.current_until = time.monotonic() - SECONDS
-    assert not cut.believes()
+    assert not cut.allows_stale_reads()
     assert not leader.cut_off
     assert not other.cut_off
 
@@ -420,13 +420,13 @@ async def test_a_member_that_starts_alone_knows_how_long_ago_it_heard_the_others
         await node.close()
     a = await members.reopen("a", believe_seconds=60)
     await until(lambda: a.cut_off)
-    assert a.believes()
+    assert a.allows_stale_reads()
     for heard_at in (time.time() - 100, time.time() + 100):  # long ago, or the clock was set back
         await a.close()
         os.utime(members.root / "a" / "contact", (heard_at, heard_at))
         a = await members.open("a", believe_seconds=60)
         await until(lambda a=a: a.cut_off)  # type: ignore[misc]
-        assert not a.believes()
+        assert not a.allows_stale_reads()
 
 
 @pytest.mark.parametrize("changed", ["secret", "name", "schema", "address"])
@@ -444,7 +444,7 @@ async def test_who_does_not_belong_is_refused_with_words(members: Members, chang
     elif changed == "address":
         b = await members.open("b", advertise="localhost")
         a._book.note({a.raft.member: b.address})
-        with pytest.raises(NotJoined, match=r"b says that it is reached at .*, but a is"):
+        with pytest.raises(NotJoined, match=r"b advertises .*, which a already uses"):
             await b.join(a.address)
     else:
         newer = await members.open("newer", schema=Schema(number=2))

@@ -247,7 +247,7 @@ async def test_a_lone_member_writes_raised_words_at_once_and_still_reads_the_old
     await old_rows(open_node)
     monkeypatch.setattr(log_entries, "VERSION", 2)
     node = await open_node(first)
-    assert node.store.words == 2
+    assert node.store.entry_version == 2
     await node.store.transact(put, PersonWas(name="Cid"))
     await node.snapshot()
     await node.close()
@@ -278,10 +278,10 @@ async def test_several_members_write_raised_words_once_the_last_one_reads_them(
     await nodes[0].transfer("a")
     await until(lambda: nodes[0].raft.ready and len(nodes[0]._hellos) == 2)
     await nodes[0]._raise_numbers(nodes[0].raft)
-    assert [node.store.words for node in nodes] == [1, 1, 1], "c does not read them"
+    assert [node.store.entry_version for node in nodes] == [1, 1, 1], "c does not read them"
     older.remove("c")
     nodes[2] = await members.reopen("c", schema=first, bind=nodes[2].address)
-    await until(lambda: all(node.store.words == 2 for node in nodes))
+    await until(lambda: all(node.store.entry_version == 2 for node in nodes))
     await written(nodes[2], put, PersonWas(name="c"))
     for node in nodes:
         await until(lambda node=node: get(node, PersonWas, "c") is not None)  # type: ignore[misc]

@@ -86,7 +86,7 @@ async def test_a_disk_that_is_full_after_all_leaves_nothing_half_written(
     """
     ended = run(script, str(tmp_path / "data"))
     assert ended.returncode == EXIT_FATAL
-    assert "this node stops" in ended.stderr
+    assert "fatal Raft error, exiting" in ended.stderr
     acknowledged = len(ended.stdout.split())
     node = await open_node()
     with node.store.view() as view:

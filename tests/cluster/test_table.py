@@ -65,5 +65,5 @@ def test_a_declaration_that_cannot_work_is_refused() -> None:
     schema.table("rows", key=("name",))(Row)
     with pytest.raises(TypeError, match="twice"):
         schema.table("rows", key=("name",))(Row)
-    with pytest.raises(TypeError, match="no place"):
+    with pytest.raises(TypeError, match="duplicate or invalid migration"):
         schema.migration(3)(lambda tx: None)

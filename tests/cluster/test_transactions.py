@@ -215,7 +215,7 @@ async def test_one_who_wants_to_know_at_once_is_told_where_a_change_is_applied(n
     def told(word: str) -> None:
         order.append((word, threading.current_thread() is threading.main_thread()))
         if word == "at once":
-            node.store.post(node.store.hear)  # hearing early tells nobody twice
+            node.store.post(node.store.notify_subscribers)  # hearing early tells nobody twice
 
     node.store.subscribe(lambda change: told("then"))
     node.store.subscribe(lambda change: told("at once"), at_once=True)
@@ -274,7 +274,7 @@ async def test_an_effect_comes_before_the_rows_and_once_however_often_work_runs(
             assert view.get(Counter, "c") is None
         effects.append(await node.store.transact(increment, "c"))  # gets in between
 
-    assert await node.store.transact_behind(effect, work) == 2
+    assert await node.store.transact_after(effect, work) == 2
     assert (effects, len(runs)) == ([1], 2)
 
 
@@ -290,10 +290,10 @@ async def test_what_work_refuses_has_no_effect_and_what_fails_writes_nothing(nod
         raise LookupError("no")
 
     with pytest.raises(LookupError, match="no"):
-        await node.store.transact_behind(effect, refuse)
+        await node.store.transact_after(effect, refuse)
     assert not effects
     with pytest.raises(OSError, match="no room"):
-        await node.store.transact_behind(effect, put, Note(shelf="a", title="t"))
+        await node.store.transact_after(effect, put, Note(shelf="a", title="t"))
     with node.store.view() as view:
         assert view.get(Note, "a", "t") is None
 
@@ -316,6 +316,6 @@ async def test_work_runs_again_with_what_its_effect_found_out(node: Node) -> Non
         tx.put(Note(shelf="a", title=told[0]))
         return told[0]
 
-    assert await node.store.transact_behind(effect, work) == "after"
+    assert await node.store.transact_after(effect, work) == "after"
     with node.store.view() as view:
         assert [note.title for note in view.scan(Note, "a")] == ["after"]

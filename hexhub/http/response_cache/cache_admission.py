@@ -68,7 +68,7 @@ def admit(
         size=size,
     )
     # Changes applied meanwhile must move their counters first: a memo may have missed them.
-    call.hub.store.hear()
+    call.hub.store.notify_subscribers()
     if lookup.cache.add(cached, body, grant) and on_cached is not None:
         on_cached(cached, body, grant)
     traceparent = values[PROFILE_START - 1]

@@ -50,7 +50,7 @@ async def publish(call: Call) -> StreamResponse:
         staging.find_any(view, call.actor, repository(call), path["name"], path["version"])
     async with bodies.upload(call) as spooled:
         await in_unpacking(call, spooled, docs_archive.check)
-        release = await hub.store.transact_behind(
+        release = await hub.store.transact_after(
             partial(hub.storage.put, spooled),
             staging.publish_docs,
             call.origin,

@@ -159,7 +159,7 @@ async def _publish(
         await _look_up_upstream(call, candidate),
     )
     try:
-        published = await hub.store.transact_behind(
+        published = await hub.store.transact_after(
             storing.store, staging.publish, *arguments, search=storing.search
         )
     except admission.AlreadyPublished:

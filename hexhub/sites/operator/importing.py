@@ -84,7 +84,7 @@ async def release(call: Call) -> StreamResponse:
             with hub.store.view() as view:
                 imports.check_release(view, NOBODY, repository, candidate, clash, call.now)
             return answer(value | {"state": "would be imported"})
-        await hub.store.transact_behind(
+        await hub.store.transact_after(
             partial(hub.storage.put, spooled),
             imports.import_release,
             _publisher(call, repository, candidate.name),
@@ -180,7 +180,7 @@ async def documentation(call: Call) -> StreamResponse:
             return answer({"state": "there"})
         if parameters.dry_run(call):
             return answer({"state": "would be imported"})
-        await hub.store.transact_behind(
+        await hub.store.transact_after(
             partial(hub.storage.put, spooled),
             imports.import_docs,
             *(repository, package, version, spooled.checksum, call.now),

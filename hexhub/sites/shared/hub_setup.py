@@ -49,8 +49,8 @@ async def apply(
         return hub_setup.apply(tx, origin, wanted, box, now, prune=prune, plan=plan)
 
     try:
-        changes = await hub.store.transact_aside(work)
-        await hub.store.revoked()
+        changes = await hub.store.transact_in_thread(work)
+        await hub.store.wait_for_revocation()
         if any(each.kind == hub_parts.GROUP for each in changes):
             await group_roles.apply_to_all(hub.store, now)
     except Planned as planned:
@@ -78,7 +78,7 @@ async def _rehearsed(
     """What many changes would be; all of them are tried, so that none is refused half-way."""
     most = large_set_ups.CHANGES_MAX
     try:
-        return await hub.store.transact_aside(
+        return await hub.store.transact_in_thread(
             hub_setup.apply, origin, wanted, Box(hub), now, prune=prune, plan=True, most=most
         )
     except Planned as planned:
@@ -114,7 +114,7 @@ async def _apply_large(
         first(tx)
         large_set_ups.switch_on(tx, row)
 
-    await hub.store.transact_aside(encryption.guarded(hub.root, switch_on))
+    await hub.store.transact_in_thread(encryption.guarded(hub.root, switch_on))
     await _make(hub, row, origin, wanted)
 
 
@@ -125,7 +125,7 @@ async def _make(hub: Hub, row: SetUpChange, origin: Origin, wanted: dict[str, Pa
         writes = view.count(AppliedPart) + sum(map(len, wanted.values()))
     try:
         for _ in range(writes // large_set_ups.STEP + 2):
-            made = await hub.store.transact_aside(
+            made = await hub.store.transact_in_thread(
                 encryption.guarded(hub.root, large_set_ups.step),
                 row.id,
                 node,

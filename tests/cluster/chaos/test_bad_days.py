@@ -126,7 +126,7 @@ async def test_a_member_with_a_torn_disk_does_not_start_and_is_replaced(
         assert await members.ended(torn) != 0
         said = (tmp_path / f"{torn}.log").read_text()
         assert "Damaged" in said
-        assert "have it join again with an empty directory" in said
+        assert "rejoin it with an empty data directory" in said
         await clients.go_on()
         await asked(members, "remove", torn)
         members.start(torn)

@@ -164,7 +164,7 @@ async def test_a_plain_transaction_waits_exactly_when_it_revokes(node):
         await operate(node, *change)
         assert len(waits) == expected, change
         waits.clear()
-    for run in (store.transact, store.transact_aside, store.revoke):
+    for run in (store.transact, store.transact_in_thread, store.revoke):
         await run(lambda tx: tx.mark_revocation())
     assert len(waits) == 3
 

@@ -48,7 +48,7 @@ def lost(monkeypatch: pytest.MonkeyPatch, mara: Person) -> Iterator[None]:
     """No leader answers this node, which knew the rights a moment ago."""
     with monkeypatch.context() as patch:
         patch.setattr(Node, "lease_valid", lambda node: False)
-        patch.setattr(Node, "believes", lambda node: True)
+        patch.setattr(Node, "allows_stale_reads", lambda node: True)
         patch.setattr(Node, "cut_off", True)
         yield
 
@@ -70,7 +70,7 @@ async def test_a_revoked_key_stays_revoked(
     key = await hub.key("mara", "api")
     assert (await key.delete("/api/keys")).status == 200
     monkeypatch.setattr(Node, "lease_valid", lambda node: False)
-    monkeypatch.setattr(Node, "believes", lambda node: True)
+    monkeypatch.setattr(Node, "allows_stale_reads", lambda node: True)
     assert (await key.get("/api/packages/decimal")).status == 401
 
 
@@ -81,7 +81,7 @@ async def test_administrators_see_the_state_of_the_nodes_without_a_quorum(
     browser = Browser(hub)
     await browser.sign_in("root", PASSWORD)
     monkeypatch.setattr(Node, "lease_valid", lambda node: False)
-    monkeypatch.setattr(Node, "believes", lambda node: True)
+    monkeypatch.setattr(Node, "allows_stale_reads", lambda node: True)
     monkeypatch.setattr(Node, "cut_off", True)
     page = await browser.get("/admin")
     assert (page.status, cut_off.SAID in page.text) == (200, True)
@@ -94,7 +94,9 @@ async def test_a_browser_reads_on_the_next_page_who_could_not_be_told(
     await browser.sign_in("mara", PASSWORD)
     assert "may still honour" not in (await browser.get("/dashboard")).text
     await Browser(hub).sign_in("mara", PASSWORD)
-    monkeypatch.setattr(Node, "late", lambda node, index: {"hub.2": 600.0, "hub-3": 1200.0})
+    monkeypatch.setattr(
+        Node, "stale_members", lambda node, index: {"hub.2": 600.0, "hub-3": 1200.0}
+    )
     await browser.send("/dashboard/sessions", "/dashboard/sessions/revoke")
     shown = (await browser.get("/dashboard")).text
     assert "these nodes may still honour the old rights: hub.2 (until 20" in shown
