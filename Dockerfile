@@ -1,4 +1,4 @@
-# A node of HexHub: docker build -t hexhub . && docker run --read-only -v hexhub:/data -p 127.0.0.1:4000:4000 \
+# Run one node: docker build -t hexhub . && docker run --read-only -v hexhub:/data -p 127.0.0.1:4000:4000 \
 #   -e HEXHUB_PLAIN_HTTP=true hexhub
 FROM python:3.11-slim AS build
 WORKDIR /src

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Start, stop and see nodes that run from this checkout, and have them join and leave clusters.
+# Manage the nodes that run from this checkout: start, stop, join, leave and status.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname -- "${BASH_SOURCE[0]}")/lib.sh"
@@ -9,20 +9,19 @@ usage() {
 usage: ./scripts/cluster.sh COMMAND
 
   start            run a node in the foreground; Ctrl-C stops it
-  start --detach   run it in the background, return when it answers;
+  start --detach   run a node in the background and wait until it responds;
                    its hexhub.pid and hexhub.log are in its data directory
   stop             stop the node called NODE_NAME
   stop --all       stop every node that runs from this checkout
   join NAME@HOST[:CLUSTER_PORT] [--force --discard NODE_NAME]
-                   join the cluster of that node: the node of NODE_NAME or PORT,
-                   with neither every node of this checkout that is not yet a
-                   member there, one by one. A node that holds anything a person
-                   made is refused, unless --force --discard names it: its own
-                   data is then gone
-  leave            the node of NODE_NAME or PORT leaves its cluster
+                   join the cluster of that node. Applies to the node selected by
+                   NODE_NAME or PORT, or else to every node of this checkout that
+                   is not yet a member. A node with user data is rejected unless
+                   --force --discard names it, which deletes that data
+  leave            remove the node selected by NODE_NAME or PORT from its cluster
   status [--json]  show the nodes that run from this checkout;
-                   exit code 0: all healthy, 1: one is not, 3: none runs
-  help             this text
+                   exit code 0: all healthy, 1: some unhealthy, 3: none running
+  help             show this help
 
 Settings come from the environment: PORT (4000), NODE_NAME (hex_hub1),
 DATA_DIR (data/NODE_NAME), HEXHUB_HOST (127.0.0.1), HEXHUB_URL and more;
@@ -36,7 +35,7 @@ wrong_usage() {
   exit 2
 }
 
-# nodes COMMAND [OPTION]: the part that is written in Python; it needs no installed library.
+# nodes COMMAND [OPTION]: runs scripts/nodes.py, which needs only the standard library.
 nodes() {
   local python="$VENV/bin/python"
   [ -x "$python" ] || python=$(find_python) || exit 1
@@ -50,7 +49,7 @@ if [ "$command" = join ]; then
   case "$#:${2:-}:${3:-}" in
     1::) ;;
     4:--force:--discard) ;;
-    *) wrong_usage "join takes NAME@HOST[:CLUSTER_PORT], and perhaps --force --discard NODE_NAME" ;;
+    *) wrong_usage "join takes NAME@HOST[:CLUSTER_PORT], and optionally --force --discard NODE_NAME" ;;
   esac
   nodes join "$@"
 fi
@@ -71,5 +70,5 @@ case "$command ${1:-}" in
   "status " | "status --json") nodes status ${1+"$1"} ;;
   "help " | "--help " | "-h ") usage ;;
   "start "* | "stop "* | "leave "* | "status "* | "help "*) wrong_usage "$command has no option $1" ;;
-  *) wrong_usage "there is no command $command" ;;
+  *) wrong_usage "unknown command $command" ;;
 esac

@@ -1,4 +1,4 @@
-"""Prints the extra of pyproject.toml that a node with the settings of this environment needs."""
+"""Prints the optional dependency group that the current settings require, if any."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ def main() -> None:
     try:
         config = load(os.environ, checkout=Path(__file__).resolve().parent.parent)
     except CannotStart:
-        return  # the start itself says what is wrong
+        return  # `hexhub serve` reports the error
     if config.s3_bucket or config.storage_type != "local":
         print("s3")
 

@@ -1,4 +1,4 @@
-# The checkout's own .venv, made and kept by cluster.sh, test.sh and .ci/run, which source this file.
+# Creates and updates the checkout's .venv. Sourced by cluster.sh, test.sh and .ci/run.
 # shellcheck shell=bash
 
 ROOT=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.." && pwd -P)
@@ -11,7 +11,7 @@ fail() {
   exit 1
 }
 
-# Prints a Python of at least 3.11. A name on PATH may be a shim that runs nothing, so each is tried.
+# Prints the path of Python 3.11 or newer. Runs each candidate, because it may be a broken shim.
 find_python() {
   local name
   for name in ${PYTHON:-} python3.11 python3.12 python3.13 python3.14 python3 python; do
@@ -23,13 +23,13 @@ find_python() {
   fail "HexHub needs Python 3.11 or newer, and none was found on PATH (or name one: PYTHON=/path/to/python3)"
 }
 
-# What an installation was made from: a change of either asks for another.
+# The content of an installation stamp. A new checkout path or pyproject.toml forces a reinstall.
 installed_from() {
   printf '%s\n' "$ROOT"
   cat "$ROOT/pyproject.toml"
 }
 
-# is_installed STAMP...: whether one of these stamps is of this place and this pyproject.toml.
+# is_installed STAMP...: succeeds if any of these stamps is up to date.
 is_installed() {
   [ -x "$VENV/bin/python" ] && [ -x "$VENV/bin/hexhub" ] || return 1
   local wanted stamp
@@ -40,11 +40,11 @@ is_installed() {
   return 1
 }
 
-# ensure_installed [s3|dev]: nothing to do is decided without the network and in a few milliseconds.
+# ensure_installed [s3|dev]: needs no network and only milliseconds when .venv is up to date.
 ensure_installed() {
   local extra=${1:-} stamps
   case $extra in
-    dev) stamps=(.installed-dev) ;; # has all that s3 has
+    dev) stamps=(.installed-dev) ;; # dev includes s3
     s3) stamps=(.installed-dev .installed-s3) ;;
     *) stamps=(.installed-dev .installed-s3 .installed) ;;
   esac
@@ -53,11 +53,11 @@ ensure_installed() {
   local python
   python=$(find_python) || exit 1
   mkdir -p "$ROOT/data/run" || fail "$ROOT/data cannot be written"
-  # The lock goes when its last holder closes it, so a killed start leaves none behind.
+  # flock is released when the descriptor closes, so a killed process leaves no stale lock.
   exec 9>"$ROOT/data/run/install.lock"
   if ! "$python" -c 'import fcntl; fcntl.flock(9, fcntl.LOCK_EX | fcntl.LOCK_NB)' 2>/dev/null; then
     say "Another start is installing; waiting for it …"
-    "$python" -c 'import fcntl; fcntl.flock(9, fcntl.LOCK_EX)' || fail "no lock on $ROOT/data/run/install.lock"
+    "$python" -c 'import fcntl; fcntl.flock(9, fcntl.LOCK_EX)' || fail "cannot lock $ROOT/data/run/install.lock"
   fi
   if ! is_installed "${stamps[@]}"; then
     make_venv "$python"
@@ -66,7 +66,7 @@ ensure_installed() {
   exec 9>&-
 }
 
-# What a node with these settings needs beyond what every node has.
+# Prints the optional dependency group that the current settings require.
 wanted_extra() {
   is_installed .installed-dev .installed-s3 && return
   local python
@@ -74,7 +74,7 @@ wanted_extra() {
   (cd "$ROOT" && "$python" -m scripts.extras)
 }
 
-# make_venv PYTHON: keeps a .venv that works, unless it was made for another place.
+# make_venv PYTHON: reuses a working .venv, unless the checkout has moved.
 make_venv() {
   local python=$1 wanted="sys, pip"
   ! command -v uv >/dev/null || wanted=sys
@@ -82,24 +82,24 @@ make_venv() {
     { [ ! -f "$VENV/.place" ] || [ "$(cat "$VENV/.place")" = "$ROOT" ]; }; then
     return
   fi
-  # uv needs neither the venv module nor pip, and no time.
+  # uv is faster, and needs neither the venv module nor pip.
   if command -v uv >/dev/null && rm -rf "$VENV" && uv venv -q --python "$python" "$VENV" 2>/dev/null; then
     printf '%s\n' "$ROOT" >"$VENV/.place"
     return
   fi
   "$python" -c 'import venv, ensurepip' 2>/dev/null ||
     fail "$python has no venv module: install it (Debian, Ubuntu: apt install python3-venv) and start again"
-  say "Making .venv with $python …"
+  say "Creating .venv with $python …"
   local output
   output=$("$python" -m venv --clear "$VENV" 2>&1) ||
-    fail "$python cannot make $VENV: $(printf '%s' "$output" | tail -n 1)"
+    fail "$python cannot create $VENV: $(printf '%s' "$output" | tail -n 1)"
   printf '%s\n' "$ROOT" >"$VENV/.place"
 }
 
 # install_project [s3|dev]
 install_project() {
   local extra=${1:-} log="$VENV/install.log" began=$SECONDS
-  say "Installing HexHub${extra:+ with what $extra needs} into .venv; this is done once …"
+  say "Installing HexHub${extra:+ with the $extra extra} into .venv; this is done once …"
   rm -f "$VENV/.installed${extra:+-$extra}"
   : >"$log"
   [ "$extra" != dev ] || fetch_uv
@@ -114,14 +114,13 @@ install_project() {
   say "Installed in $((SECONDS - began)) s"
 }
 
-# The tools of the tests are so many that uv, fetched first, saves minutes.
+# Installing uv first saves minutes on the development dependencies.
 fetch_uv() {
   command -v uv >/dev/null && return
   (cd "$ROOT" && PIP_USER=0 "$VENV/bin/python" -m pip install --retries 0 --timeout 15 uv) >>"$log" 2>&1 || true
 }
 
-# uv fetches many packages at once, which takes a fraction of pip's time. It is told where pip looks
-# for packages; where it fails all the same, pip has the last word.
+# Installs with uv, using pip's index settings. The caller falls back to pip on failure.
 with_uv() {
   local uv
   uv=$(command -v uv || command -v "$VENV/bin/uv") || return 1
@@ -136,7 +135,7 @@ with_uv() {
   )
 }
 
-# From the environment, so that the pip that fetches the build backend hears it too.
+# Options are environment variables, so that the nested pip for the build backend inherits them.
 with_pip() {
   (
     cd "$ROOT"
@@ -146,7 +145,7 @@ with_pip() {
   )
 }
 
-# Keeps the output in the log, and shows on a terminal what is being fetched.
+# Appends the installer's output to the log, and shows progress on a terminal.
 narrate() {
   local line
   while IFS= read -r line; do

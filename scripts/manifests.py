@@ -1,4 +1,4 @@
-"""Make the plain manifests of k8s/ from the chart with its own values: .venv/bin/python scripts/manifests.py"""
+"""Generates the manifests in k8s/ from the Helm chart: .venv/bin/python scripts/manifests.py"""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ import helm_python
 
 K8S = Path(__file__).resolve().parents[1] / "k8s"
 VALUES = {"secrets": {"generate": False}}
-"""Without Helm nobody makes a secret, or keeps the one that is there."""
+"""Only Helm can generate a secret and preserve it across upgrades."""
 CHECKSUM = re.compile(r"^ +checksum/.*\n", re.MULTILINE)
 """Only Helm keeps these annotations up to date."""
 
 
 def plain() -> dict[str, str]:
-    """The text of each manifest, by the name of its file."""
+    """Render the chart and return each manifest by file name."""
     with helm_python.Chart.load(str(K8S / "chart")) as chart:
         rendered = chart.render(VALUES, name="hexhub", namespace="default")
     found = {

@@ -1,6 +1,6 @@
-"""What cluster.sh does with nodes once there is a Python: start in the background, stop, show, join.
+"""The Python part of cluster.sh: start --detach, stop, status, join and leave.
 
-Exit codes: 0 done, 1 failed or not healthy, 2 usage, 3 (status) no node runs, 130 interrupted.
+Exit codes: 0 success, 1 failed or unhealthy, 2 usage, 3 no node running (status), 130 interrupted.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ STOP_S = 35.0
 POLL_S = 0.02
 PROBE_S = 5.0
 JOIN_S = 300.0
-"""A node that joins first copies what the cluster holds."""
+"""Long, because a joining node first copies the cluster's data."""
 SHOWN_LINES = 40
 
 
@@ -55,7 +55,7 @@ def main(arguments: list[str]) -> int:
             case ["leave"]:
                 return leave(load(os.environ, checkout=ROOT))
             case _:
-                return _error("call it by cluster.sh, and see cluster.sh help", code=2)
+                return _error("invalid arguments; see ./scripts/cluster.sh help", code=2)
     except CannotStart as refused:
         return _error(str(refused))
     except OSError as error:
@@ -71,7 +71,7 @@ def _error(words: str, code: int = 1) -> int:
 
 
 def start(config: Config) -> int:
-    """Run `hexhub serve` in the background and return when it answers."""
+    """Run `hexhub serve` in the background and wait until it responds."""
     for node in nodes(HOME):
         if Path(node.data_dir) == config.data_dir:
             return _already(node, config)
@@ -105,17 +105,17 @@ def _already(running: Running, config: Config) -> int:
     if running.port != config.port:
         return _error(f"{here}: stop it first, or set another NODE_NAME")
     if _answer(running, "/health/live") != 200:
-        return _error(f"{here} and does not answer")
+        return _error(f"{here} but is not responding")
     print(here)
     return 0
 
 
 def _wait_until_it_answers(process: subprocess.Popen[bytes]) -> Running | None:
-    """The node, or None when its process ended or START_S have passed."""
+    """Return the node once it is live; None if it exits or START_S elapses."""
     deadline = time.monotonic() + START_S
     while process.poll() is None and time.monotonic() < deadline:
         for running in nodes(HOME):
-            # Another process may have the port: only ours counts.
+            # Compare the PID, because another process may be listening on the port.
             if running.pid == process.pid and _answer(running, "/health/live") == 200:
                 return running
         time.sleep(POLL_S)
@@ -125,9 +125,9 @@ def _wait_until_it_answers(process: subprocess.Popen[bytes]) -> Running | None:
 def _not_started(config: Config, process: subprocess.Popen[bytes], lines: list[str]) -> int:
     if process.poll() is None:
         process.terminate()
-        why = f"does not answer after {START_S:.0f} s"
+        why = f"did not respond within {START_S:.0f} s"
     else:
-        why = f"ended with exit code {process.returncode}"
+        why = f"exited with code {process.returncode}"
     _pid_file(config.data_dir).unlink(missing_ok=True)
     for line in lines[-SHOWN_LINES:]:
         print(_reason(line), file=sys.stderr)
@@ -135,7 +135,7 @@ def _not_started(config: Config, process: subprocess.Popen[bytes], lines: list[s
 
 
 def _reason(line: str) -> str:
-    """The last line of a node that does not start says why; others as they are."""
+    """Return the `reason` field of a JSON log line, or else the line itself."""
     try:
         return str(json.loads(line)["reason"])
     except (ValueError, KeyError, TypeError):
@@ -143,7 +143,7 @@ def _reason(line: str) -> str:
 
 
 def _welcome(config: Config, running: Running, lines: list[str]) -> None:
-    """What the node had to say to a person, and the link that it never writes to a log."""
+    """Print the startup banner with the first-run link, which the node never logs."""
     words = [line for line in lines if not line.startswith("{")]
     first = config.data_dir / "first-run"
     link = first.read_text().strip() if first.is_file() else ""
@@ -152,17 +152,17 @@ def _welcome(config: Config, running: Running, lines: list[str]) -> None:
     log = _log(config)
     print(f"{running.name} runs at {running.url} (pid {running.pid}, log {log})")
     if wanted := _cluster(running).get("waits_for"):
-        print(f"It waits for {wanted}")
+        print(f"Waiting for {wanted}")
 
 
 def _log(config: Config) -> Path:
-    """Where the node's log goes, and what it prints; it keeps that file small."""
+    """The file that receives the node's log and output. The node rotates it."""
     return config.log_file or config.data_dir / "hexhub.log"
 
 
 def _since(log: Path, offset: int) -> list[str]:
     with log.open("rb") as file:
-        # A shorter file is one that was begun anew meanwhile.
+        # A shorter file means that the log was rotated.
         file.seek(offset if offset <= os.fstat(file.fileno()).st_size else 0)
         return file.read(1 << 20).decode(errors="replace").splitlines()
 
@@ -197,12 +197,12 @@ def stop_named(config: Config) -> int:
 
 
 def stop(running: list[Running]) -> int:
-    """Ask these nodes to end, all at once, and wait until their processes have."""
+    """Send SIGTERM to all of these nodes, and wait until they exit."""
     if not running:
         print("no node runs from this checkout")
     watches = [seen for node in running if (seen := watch(HOME, node)) is not None]
     for seen in watches:
-        # It cannot be a stranger's: the process of that id holds the lock of the node's file.
+        # The PID cannot have been reused: its process still holds the node's lock.
         with contextlib.suppress(ProcessLookupError):
             os.kill(seen.running.pid, signal.SIGTERM)
     deadline = time.monotonic() + STOP_S
@@ -214,7 +214,7 @@ def _ended(seen: Watch, deadline: float) -> int:
         node = seen.running
         while not seen.ended():
             if time.monotonic() > deadline:
-                return _error(f"{node.name} (pid {node.pid}) has not ended after {STOP_S:.0f} s")
+                return _error(f"{node.name} (pid {node.pid}) did not stop within {STOP_S:.0f} s")
             time.sleep(POLL_S)
         _pid_file(Path(node.data_dir)).unlink(missing_ok=True)
         print(f"{node.name} stopped")
@@ -250,7 +250,7 @@ def status(*, as_json: bool) -> int:
 
 
 def _missing(clusters: list[dict[str, Any]]) -> list[Running]:
-    """Nodes of this checkout that were killed, and are members of a cluster that goes on."""
+    """Killed nodes of this checkout that a running cluster still lists as members."""
     named = {
         member["name"]
         for cluster in clusters
@@ -261,7 +261,7 @@ def _missing(clusters: list[dict[str, Any]]) -> list[Running]:
 
 
 def _part(cluster: dict[str, Any]) -> str:
-    """A node's part in its cluster, in a few words."""
+    """Format a node's role and cluster size."""
     members = cluster.get("members")
     if not members:
         return "-"
@@ -269,7 +269,7 @@ def _part(cluster: dict[str, Any]) -> str:
 
 
 def _cluster(node: Running) -> dict[str, Any]:
-    """What the node says of its cluster, as `/api/cluster/status`; nothing when it does not."""
+    """Fetch the node's status, in the format of `/api/cluster/status`; empty on failure."""
     try:
         _, value = control_socket.ask(Path(node.data_dir), "GET", "/cluster", timeout_s=PROBE_S)
     except (OSError, ValueError):
@@ -278,7 +278,7 @@ def _cluster(node: Running) -> dict[str, Any]:
 
 
 def _health(node: Running) -> str:
-    """`healthy`, `not ready` (it lives, but cannot do its work now) or `no answer`."""
+    """Return `healthy`, `not ready` or `no answer`, based on the readiness probe."""
     ready = _answer(node, "/health/ready")
     if ready is None:
         return "no answer"
@@ -286,7 +286,7 @@ def _health(node: Running) -> str:
 
 
 def _answer(node: Running, path: str) -> int | None:
-    """The status that the node gives for `path`; None when it gives none."""
+    """The HTTP status of a GET request; None if the request fails."""
     host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(node.host, node.host)
     connection = http.client.HTTPConnection(host, node.port, timeout=PROBE_S)
     try:
@@ -302,9 +302,9 @@ def _answer(node: Running, path: str) -> int | None:
 
 
 def join(config: Config, target: str, *, discard: str | None) -> int:
-    """Have nodes of this checkout join the cluster of `target`, one by one.
+    """Join nodes of this checkout to the cluster of `target`, one at a time.
 
-    The node of NODE_NAME or PORT; with neither, every one that is not yet a member there.
+    NODE_NAME or PORT selects a node. By default, every node that is not yet a member joins.
     """
     chosen, told = _chosen(config)
     if not chosen:
@@ -326,21 +326,21 @@ def join(config: Config, target: str, *, discard: str | None) -> int:
 
 
 def _until_counted(node: Running) -> int:
-    """Wait until the node has opened again with the cluster's data, and counts as a member."""
+    """Wait until the node has restarted with the cluster's data and has become a member."""
     deadline = time.monotonic() + JOIN_S
     while time.monotonic() < deadline:
         state = _cluster(node)
         if state.get("quorum") and state["role"] != "joining" and len(state["members"]) > 1:
             return 0
         time.sleep(POLL_S)
-    return _error(f"{node.name} has the data, but is not counted as a member yet")
+    return _error(f"{node.name} copied the data, but has not become a member yet")
 
 
 def leave(config: Config) -> int:
-    """Have the node of NODE_NAME or PORT leave its cluster."""
+    """Remove the node selected by NODE_NAME or PORT from its cluster."""
     chosen, told = _chosen(config)
     if len(chosen) > 1:
-        return _error("several nodes run here: say which by NODE_NAME", code=2)
+        return _error("several nodes are running: select one with NODE_NAME", code=2)
     if not chosen:
         return _error("no such node runs from this checkout" if told else NOBODY)
     (node,) = chosen
@@ -363,7 +363,7 @@ NOBODY = "no node runs from this checkout: start one first"
 
 
 def _chosen(config: Config) -> tuple[list[Running], bool]:
-    """The nodes that the environment names, and whether it names any: else all of this checkout."""
+    """Return the nodes selected by the environment (default: all), and whether it set a filter."""
     named = {name for name, source in config.sources.items() if source != DEFAULT}
     wanted = [
         node
@@ -382,11 +382,11 @@ def _members(node: Running) -> list[str]:
 
 
 def _do(node: Running, path: str, body: dict[str, Any]) -> int:
-    """Ask a node to do something; say what came of it."""
+    """POST to a node's control socket, print any error, and return an exit code."""
     try:
         code, value = control_socket.ask(Path(node.data_dir), "POST", path, body, timeout_s=JOIN_S)
     except (OSError, ValueError) as error:
-        return _error(f"{node.name} does not answer: {error}")
+        return _error(f"{node.name} is not responding: {error}")
     if code >= 400:
         return _error(f"{node.name}: {_said(value) or code}")
     return 0

@@ -10,8 +10,8 @@ set -euo pipefail
 # shellcheck source=scripts/test_programs.sh
 . "$ROOT/scripts/test_programs.sh"
 
-# Tests sync thousands of small files, which takes no time in memory. There a kill -9 spares them as
-# it does on a disk.
+# Tests fsync thousands of small files, so use tmpfs if there is enough memory. Files there survive
+# kill -9 as they do on a disk.
 use_memory() {
   [ -z "${TMPDIR:-}" ] && [ -w /dev/shm ] && [ -r /proc/meminfo ] && command -v df >/dev/null || return 0
   local name free room at options
@@ -39,9 +39,9 @@ ensure_installed dev
 install_test_programs
 cd -- "$ROOT"
 use_memory
-unset PYTHONDONTWRITEBYTECODE # hundreds of nodes start, in half the time when compiled once
-# Two processes, because much of a test's time is waiting for nodes to come and go; tests of a file
-# stay together, for they share what its fixtures start. The last -n wins: `-n 0` for a debugger.
-# A process that died would begin its file anew, and die again: twice is enough to know.
+unset PYTHONDONTWRITEBYTECODE # cached bytecode halves the startup time of test nodes
+# Two workers, because tests mostly wait for nodes to start and stop. Each file stays on one worker
+# to share its fixtures. The last -n wins: pass `-n 0` to debug. A crashed worker restarts only
+# once, because it reruns its file and would crash again.
 exec "$VENV/bin/python" -m pytest -n 2 --dist loadfile --no-loadscope-reorder --max-worker-restart 1 \
   ${options[@]+"${options[@]}"} "$@"

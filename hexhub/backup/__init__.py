@@ -1,13 +1,13 @@
-"""A hub in one file: everything of one moment, checked by hashes, restored into an empty node.
+"""Backup and restore: a point-in-time, checksummed archive of a hub.
 
 A backup is a gzipped tar, written and read as a stream:
 
-    header.json        what this is, of which hub, which key signs; the wrapped keys (Header)
-    secret             the root secret under the passphrase; absent with `--without-secrets`
+    header.json        versions, origin, signing key fingerprint and encrypted keys (Header)
+    secret             the root secret, encrypted with the passphrase; not with `--without-secrets`
     tables/META, tables/snap-….mdb     a snapshot of the tables
-    objects/HEX        tarballs and docs by SHA-256; absent with `--tables-only`
-    manifest.json      SHA-256 and size of every member before it (Manifest): the last, so a file
-                       that was cut off is never taken for a whole one
+    objects/HEX        tarballs and docs by SHA-256; not with `--tables-only`
+    manifest.json      SHA-256 and size of every other member (Manifest); written last, so that a
+                       truncated archive is detected
 """
 
 from __future__ import annotations
@@ -28,15 +28,15 @@ MEMBER = re.compile(
 )
 """The only names that a backup may hold."""
 SMALL_MAX = 64 << 20
-"""Bytes of a header or a manifest at most."""
+"""The maximum size of a header or manifest, in bytes."""
 
 
 class NotWhole(HubError):
-    """A backup that is cut off, was changed, or is none; or a secret that does not open it."""
+    """A backup is truncated, modified or invalid, or cannot be decrypted or restored."""
 
 
 class Header(msgspec.Struct, frozen=True, kw_only=True):
-    """What a backup is. `keys` are the wrapped values of the tables, by name."""
+    """Backup metadata. `keys` holds the encrypted signing and hashing keys by setting name."""
 
     format: int
     version: str
@@ -60,7 +60,7 @@ class FileSum(msgspec.Struct, frozen=True):
 
 
 class Manifest(msgspec.Struct, frozen=True, kw_only=True):
-    """Every file before this one; `missing` are objects that could not be read, in hex."""
+    """The checksums of all other members. `missing` lists unreadable objects in hex."""
 
     members: dict[str, FileSum]
     missing: tuple[str, ...] = ()

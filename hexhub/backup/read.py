@@ -52,15 +52,15 @@ class Checked:
 
 
 def verify(path: Path) -> Checked:
-    """Read all of it and check every hash. Raises NotWhole."""
+    """Read the whole backup and verify every checksum. Raises InvalidBackup."""
     return walk(path, lambda name, pieces: None)
 
 
 def walk(path: Path, take: Callable[[str, Iterator[bytes]], None]) -> Checked:
     """Pass each member of tables and objects to `take`, and check all of them.
 
-    What `take` received is valid only when this returns, since an error may be found at the very
-    end. Objects are also checked against their names. Raises NotWhole.
+    The data passed to `take` is valid only once this returns, because the manifest comes last.
+    Objects are also checked against their names. Raises InvalidBackup.
     """
     seen: dict[str, FileSum] = {}
     header: Header | None = None
@@ -71,7 +71,7 @@ def walk(path: Path, take: Callable[[str, Iterator[bytes]], None]) -> Checked:
             if not info.isreg() or not MEMBER.fullmatch(info.name) or info.name in seen:
                 raise NotWhole(f"{path}: {info.name[:80]!r} does not belong in a backup")
             if manifest is not None:
-                raise NotWhole(f"{path}: something follows the manifest")
+                raise NotWhole(f"{path}: unexpected data follows the manifest")
             if (header is None) != (info.name == HEADER):
                 raise NotWhole(f"{path} is not a backup")
             file = archive.extractfile(info)
@@ -91,9 +91,9 @@ def walk(path: Path, take: Callable[[str, Iterator[bytes]], None]) -> Checked:
                 info.name.startswith(OBJECTS)
                 and info.name[len(OBJECTS) :] != seen[info.name].sha256
             ):
-                raise NotWhole(f"{path}: {info.name} has another checksum")
+                raise NotWhole(f"{path}: {info.name} does not match its checksum")
     if header is None or manifest is None:
-        raise NotWhole(f"{path} is cut off: it has no manifest")
+        raise NotWhole(f"{path} is truncated: it has no manifest")
     if manifest.members != seen:
         wrong = {
             name
@@ -105,7 +105,7 @@ def walk(path: Path, take: Callable[[str, Iterator[bytes]], None]) -> Checked:
 
 
 def beginning(path: Path) -> tuple[Header, bytes | None]:
-    """Header and locked secret, without reading the rest. Raises NotWhole."""
+    """Read only the header and the encrypted root secret. Raises InvalidBackup."""
     with _opened(path) as archive:
         header: Header | None = None
         for info in archive:
@@ -122,8 +122,9 @@ def beginning(path: Path) -> tuple[Header, bytes | None]:
 
 
 def prove(header: Header, root: bytes) -> None:
-    """Check that this root secret opens the keys of the backup, and that the signing key has the
-    fingerprint in the header. Raises NotWhole.
+    """Verify that `root` decrypts the backup's keys, and check the signing key's fingerprint.
+
+    Raises InvalidBackup.
     """
     try:
         pem = sealed.unwrap(root, settings.SIGNING_KEY, header.keys[settings.SIGNING_KEY])
@@ -133,34 +134,34 @@ def prove(header: Header, root: bytes) -> None:
         raise NotWhole("the backup has no signing key") from None
     except Malformed:
         raise NotWhole(
-            "the secret does not open the signing key of this backup: give the SECRET_KEY_BASE "
-            "that its hub had"
+            "the secret cannot decrypt the signing key of this backup: set the SECRET_KEY_BASE "
+            "of the original hub"
         ) from None
     if found != header.fingerprint:
-        raise NotWhole(f"the signing key is {found}, the backup says {header.fingerprint}")
+        raise NotWhole(f"the signing key is {found}, but the header lists {header.fingerprint}")
 
 
 def root_of(header: Header, secret: bytes | None, passphrase: str | None) -> bytes | None:
-    """The root secret in a backup; None when it has none. Raises NotWhole."""
+    """Decrypt the backup's root secret; None if it has none. Raises InvalidBackup."""
     if header.secrets == "none" or secret is None:
         return None
     if passphrase is None:
-        raise NotWhole("the secrets of this backup are encrypted: give --passphrase-file")
+        raise NotWhole("the secrets of this backup are encrypted: use --passphrase-file")
     return locked.unlock(secret, passphrase)
 
 
 def known(header: Header) -> Header:
-    """The header, if this version can read the backup. Raises NotWhole."""
+    """Return the header if its format and schema are supported. Raises InvalidBackup."""
     if header.format > FORMAT or header.schema > schema.number:
         raise NotWhole(
-            f"this backup is of a newer HexHub ({header.version}): format {header.format}, "
-            f"schema {header.schema}; this one knows {FORMAT} and {schema.number}"
+            f"this backup is from a newer HexHub ({header.version}): format {header.format}, "
+            f"schema {header.schema}; this version supports format {FORMAT}, schema {schema.number}"
         )
     return header
 
 
 class _Pieces:
-    """A member that is read once and hashed meanwhile."""
+    """Hashes an archive member while it is read."""
 
     def __init__(self, file: IO[bytes]) -> None:
         self._file = file

@@ -1,9 +1,8 @@
-"""Restores a backup into an empty data directory, while no node runs.
+"""Offline restore of a backup into an empty data directory.
 
-While a restore runs, the data directory has the folder `restoring/`: a node refuses to start beside
-it, and the next restore begins again. Objects are stored first, and the tables are moved into place
-last. If it is interrupted after that, the restore is complete, and the next start removes the rest
-of the folder.
+The `restoring/` directory marks a restore in progress: a node refuses to start while it exists, and
+the next restore starts over. Objects are stored first. Moving the tables into place is the commit
+point; after a crash beyond it, the next start only removes the leftover directory.
 """
 
 from __future__ import annotations
@@ -44,7 +43,7 @@ class Target:
 def unfinished(data_dir: Path) -> bool:
     """Whether a restore into this directory was interrupted.
 
-    Remains of a complete one are removed.
+    Also removes the leftovers of a completed restore.
     """
     made = data_dir / RESTORING
     if made.exists() and _has_tables(data_dir):
@@ -53,7 +52,7 @@ def unfinished(data_dir: Path) -> bool:
 
 
 def check_empty(data_dir: Path) -> None:
-    """Raise NotWhole when there are tables already."""
+    """Raise InvalidBackup if the data directory already has tables."""
     if _has_tables(data_dir):
         raise NotWhole(
             f"{data_dir} already holds a hub: restore into an empty DATA_DIR, or move it away first"
@@ -61,7 +60,7 @@ def check_empty(data_dir: Path) -> None:
 
 
 def begin(data_dir: Path) -> Path:
-    """Mark that a restore is running: no node starts here until it is done. Raises NotWhole."""
+    """Create the staging directory, which blocks node startup. Raises InvalidBackup."""
     check_empty(data_dir)
     made = data_dir / RESTORING
     shutil.rmtree(made, ignore_errors=True)
@@ -78,9 +77,9 @@ def _has_tables(data_dir: Path) -> bool:
 async def restore(
     path: Path, header: Header, old: bytes, target: Target, progress: Callable[[int], None]
 ) -> read.Checked:
-    """Restore a verified backup. `old` is the root secret that opens its keys.
+    """Restore a verified backup. `old` is the root secret that decrypts its keys.
 
-    `progress` gets the size of each member. Raises NotWhole, ClusterError, StorageFull.
+    `progress` receives the size of each member. Raises InvalidBackup, ClusterError, StorageFull.
     """
     read.prove(header, old)
     made = begin(target.data_dir)
@@ -116,7 +115,7 @@ async def _unpack(
             return
         spooled = _write(made / "object", pieces)
         if spooled.checksum.hex() != name.removeprefix(OBJECTS):
-            raise NotWhole(f"{path}: {name} has another checksum")
+            raise NotWhole(f"{path}: {name} does not match its checksum")
         asyncio.run_coroutine_threadsafe(storage.keep(spooled), loop).result()
         progress(spooled.size)
 
@@ -134,8 +133,9 @@ def _write(path: Path, pieces: Iterator[bytes]) -> Spooled:
 
 
 async def _own(folder: Path, target: Target, header: Header, old: bytes) -> str:
-    """Open the restored tables once, to check that they match
-    the header and open with the new root. Returns the new cluster ID.
+    """Check the restored tables against the header, and re-encrypt them if the secret differs.
+
+    Returns the new cluster ID.
     """
     node = await Node.open(
         NodeSettings(name=target.node, directory=folder, version=__version__), schema
@@ -144,7 +144,7 @@ async def _own(folder: Path, target: Target, header: Header, old: bytes) -> str:
         with node.store.view() as view:
             found = settings.get(view, settings.SIGNING_KEY)
         if found != header.keys[settings.SIGNING_KEY]:
-            raise NotWhole("the tables hold another signing key than the header of the backup")
+            raise NotWhole("the signing key in the tables does not match the backup header")
         if old != target.root:
             await reencryption.rotate(node.store, old, target.root)
         return node.status().cluster

@@ -1,4 +1,4 @@
-"""Makes backups at fixed times into a folder, and keeps the newest ones."""
+"""Scheduled backups to a directory, with a retention count."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ Note = Callable[[Outcome], Awaitable[None]]
 
 
 def _nothing(count: int) -> None:
-    """Ignores the progress."""
+    """The default progress callback."""
 
 
 @dataclass(kw_only=True)
 class Schedule:
-    """When and where; `last` is the start of the newest complete backup, `failures` counts."""
+    """The backup schedule and its state. `last` is the start of the newest complete backup."""
 
     folder: Path
     every: timedelta
@@ -41,12 +41,12 @@ class Schedule:
     _turn: asyncio.Lock = field(default_factory=asyncio.Lock)
 
     def due(self, now: datetime) -> bool:
-        """Whether a backup is due; after a restart the files in the folder count."""
+        """Whether a backup is due, based on the newest file in the directory."""
         self.last = max((moment for moment, _ in self.kept()), default=None)
         return self.last is None or now - self.last >= self.every
 
     async def once(self, source: write.Source, progress: Callable[[int], None] = _nothing) -> Path:
-        """Make a backup now and delete those beyond `keep`. Raises OSError, ClusterError.
+        """Create a backup now and delete all but the newest `keep`. Raises OSError, ClusterError.
 
         `progress` gets the size of each piece that is written.
         """
@@ -77,7 +77,7 @@ class Schedule:
                 self.failures += 1
                 await note(Outcome(at=source.now(), error=describe(error)))
                 raise
-            structlog.get_logger().info("backup made", path=str(path))
+            structlog.get_logger().info("backup created", path=str(path))
             await note(outcome)
 
         return Task("backup", step, LOOK_EVERY_S, initial_delay_s=0, leader_only=True)
@@ -86,7 +86,7 @@ class Schedule:
         """The backup with this file name. Raises NotFound for every other name."""
         path = self.folder / name
         if NAME.fullmatch(name) is None or not path.is_file():
-            raise NotFound("There is no such backup here.")
+            raise NotFound("Backup not found on this node.")
         return path
 
     def kept(self) -> list[tuple[datetime, Path]]:

@@ -1,4 +1,4 @@
-"""The root secret of a hub under a passphrase: scrypt, then AES-256-GCM."""
+"""Encrypts the root secret with a passphrase, using scrypt and AES-256-GCM."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ PASSPHRASE_MIN = 12
 
 
 def lock(root: bytes, passphrase: str, salt: bytes, nonce: bytes) -> bytes:
-    """The salt, and the root secret wrapped. `salt` and `nonce` are fresh random bytes."""
+    """Return the salt followed by the encrypted secret. `salt` and `nonce` must be random."""
     key = _stretched(passphrase, salt)
     return salt + sealed.wrap(key, PURPOSE, root, nonce, schema.number)
 
 
 def unlock(locked: bytes, passphrase: str) -> bytes:
-    """The root secret. Raises NotWhole when the passphrase is another."""
+    """Decrypt the root secret. Raises InvalidBackup if the passphrase is wrong."""
     salt, wrapped = locked[:SALT_SIZE], locked[SALT_SIZE:]
     try:
         return sealed.unwrap(_stretched(passphrase, salt), PURPOSE, wrapped)
     except Malformed:
-        raise NotWhole("the passphrase does not open this backup") from None
+        raise NotWhole("the passphrase for this backup is incorrect") from None
 
 
 def _stretched(passphrase: str, salt: bytes) -> bytes:

@@ -56,10 +56,10 @@ class Source:
 async def stream(
     source: Source, *, passphrase: str | None, tables_only: bool = False
 ) -> AsyncIterator[bytes]:
-    """The bytes of a backup. Without a passphrase it has no secrets.
+    """Stream a backup. Without a passphrase, the root secret is omitted.
 
     Raises ClusterError when no snapshot could be taken. An object that cannot be read is listed in
-    the manifest as missing, and the backup goes on.
+    the manifest as missing, and the backup continues.
     """
     writer = _Writer()
     with ExitStack() as opened:
@@ -134,13 +134,13 @@ async def _read(descriptor: int, size: int) -> AsyncIterator[bytes]:
     while start < size:
         piece = await asyncio.to_thread(os.pread, descriptor, CHUNK, start)
         if not piece:
-            raise OSError("a file of the snapshot ended early")
+            raise OSError("a snapshot file is truncated")
         start += len(piece)
         yield piece
 
 
 class _Writer:
-    """A gzipped tar, piece by piece."""
+    """Produces a gzipped tar in chunks, and records the checksum of each member."""
 
     def __init__(self) -> None:
         self.members: dict[str, FileSum] = {}
@@ -170,7 +170,7 @@ class _Writer:
             sent += len(chunk)
             yield await asyncio.to_thread(self._gzip.compress, chunk)
         if sent != size:
-            raise OSError(f"{name} has another length than announced")
+            raise OSError(f"{name} does not have the expected size")
         yield self._gzip.compress(bytes(-size % tarfile.BLOCKSIZE))
         self.members[name] = FileSum(size, digest.hexdigest())
 
@@ -179,7 +179,7 @@ class _Writer:
 
 
 async def to_file(path: Path, pieces: AsyncIterator[bytes]) -> int:
-    """Write a stream to a new file, which gets its name when it is complete.
+    """Write a stream to a temporary file, and rename it to `path` when it is complete.
 
     Returns the bytes written.
     """

@@ -1,4 +1,4 @@
-"""Objects by name, bytes only: what every storage can do. Names are SHA-256 checksums."""
+"""The storage protocol: immutable objects addressed by SHA-256. This is a public API."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from hexhub.storage.damage import Damage, Damaged
 
 @dataclass(frozen=True, slots=True)
 class Spooled:
-    """A body on its way in: a private file, its size in bytes and its SHA-256.
+    """A received body: its temporary file, size in bytes and SHA-256.
 
-    A small one may be in `data` alone; then there is no file at `path` yet.
+    A small body may be held only in `data`. In that case no file exists at `path` yet.
     """
 
     path: Path
@@ -25,28 +25,28 @@ class Spooled:
     data: bytes | None = None
 
     def read(self) -> bytes:
-        """All of it. Blocks when it is in a file."""
+        """Return the whole body. Blocks if it is in a file."""
         return self.path.read_bytes() if self.data is None else self.data
 
 
 class Blob(Protocol):
-    """An object that is there and was verified."""
+    """A stored object, opened for reading."""
 
     size: int
     path: Path | None
-    """The file that holds it, where it is one of this machine."""
+    """The object's local file; None for remote storage."""
 
     async def read(self) -> bytes:
-        """All of it, for small objects."""
+        """Read the whole object into memory. Use only for small objects."""
         ...
 
     def chunks(self, start: int, end: int) -> AsyncIterator[bytes]:
-        """The bytes from `start` up to `end`, in pieces of at most a megabyte."""
+        """Stream the bytes in [start, end), in chunks of at most 1 MiB."""
         ...
 
 
 class Storage(Protocol):
-    """Immutable objects under their own SHA-256."""
+    """A content-addressed store of immutable objects."""
 
     @property
     def damage(self) -> Damage:
@@ -55,29 +55,28 @@ class Storage(Protocol):
 
     @property
     def damaged(self) -> int:
-        """Objects found damaged and not replaced since."""
+        """The number of damaged objects that have not been repaired."""
         ...
 
     @property
     def repaired(self) -> int:
-        """Damaged objects that gave way to a good copy since this node was started."""
+        """The number of objects repaired since this node started."""
         ...
 
     @property
     def behind(self) -> int:
-        """Objects that the tables point to and that this node has still to fetch."""
+        """The number of referenced objects that this node has not yet replicated."""
         ...
 
     async def put(self, spooled: Spooled) -> None:
-        """Keep a spooled file, durably on a quorum, before this returns.
+        """Store an object, and return once it is durable on a quorum. Idempotent.
 
-        The file is moved; putting what is there already changes nothing. Raises StorageFull, and
-        NoQuorum where there are several nodes.
+        The spooled file may be moved. Raises StorageFull, and NoQuorum in a cluster.
         """
         ...
 
     async def keep(self, spooled: Spooled) -> None:
-        """As `put`, for what can be had again from elsewhere: one node is enough."""
+        """Like `put`, but without a quorum. For objects that can be fetched again."""
         ...
 
     async def open(self, checksum: bytes) -> Blob:
@@ -85,29 +84,29 @@ class Storage(Protocol):
         ...
 
     def names(self) -> AsyncIterator[tuple[bytes, int, datetime]]:
-        """Checksum, size in bytes and time of every object."""
+        """List the checksum, size in bytes and modification time of every object."""
         ...
 
     async def redirect(self, checksum: bytes) -> str | None:
-        """An address elsewhere that gives this object to anybody who has it; None: ask here."""
+        """Return a presigned download URL, or None if this node must serve the object."""
         ...
 
     async def sweep(self, keep: Iterable[bytes], *, older_than_s: float, applied: int = 0) -> int:
-        """Delete objects that are not to be kept and not young; returns how many.
+        """Delete objects that are not in `keep` and are older than the limit. Returns the count.
 
-        `applied` is the log index at which `keep` was read: nothing is deleted while a member has
-        not come that far. Raises DeletionRefused unless this cluster owns the storage.
+        `applied` is the log index at which `keep` was read. Nothing is deleted until every member
+        has applied it. Raises DeletionRefused unless this cluster owns the storage.
         """
         ...
 
     async def writable(self) -> bool:
-        """Whether a put could succeed now, as far as a cheap look tells; bounded by seconds."""
+        """Check cheaply whether a put could succeed. Takes a few seconds at most."""
         ...
 
     async def erase(self, checksum: bytes) -> None:
-        """Delete this object here, and in the bucket where there is one; no error when it is gone.
+        """Permanently delete an object from this node and from the bucket, if any. Idempotent.
 
-        Only for what the tables no longer point to, for good. Raises DeletionRefused, as `sweep`.
+        The tables must no longer reference the object. Raises DeletionRefused, like `sweep`.
         """
         ...
 

@@ -1,4 +1,4 @@
-"""Fetches, in the background, the objects that the tables point to and this node does not hold."""
+"""Background replication of referenced objects that this node is missing."""
 
 from __future__ import annotations
 
@@ -14,17 +14,18 @@ from hexhub.storage.peers import PeerStorage
 from hexhub.task_runner import Task
 
 SETTLE_S = 0.5
-"""The publishing node is most likely sending a new object here already."""
+"""Delay before fetching a new object, which the publishing node is probably already sending."""
 AGAIN_S = 2.0
 AGAIN_MOST_S = 60.0
 LOOK_EVERY_S = 600.0
-"""How often everything is compared, in case an object went away here."""
+"""Interval of the full comparison, which detects objects that were lost locally."""
 
 
 class Backfill:
-    """Keeps one node's objects complete.
+    """Fetches missing objects from peers.
 
-    `pointed_to` names every checksum in the tables, `of` those of one record of `carriers`.
+    `pointed_to` lists all referenced checksums. `carriers` are the record types that reference
+    objects, and `of` returns the checksums in one such record.
     """
 
     def __init__(

@@ -1,4 +1,4 @@
-"""Makes everything that was written to a file system durable, in one step."""
+"""Flushes a whole file system with `syncfs`."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import os
 from pathlib import Path
 
 _libc = ctypes.CDLL(None, use_errno=True)
-_syncfs = getattr(_libc, "syncfs", None)  # Linux alone has it
+_syncfs = getattr(_libc, "syncfs", None)  # Linux only
 
 WHOLE = {
     0x01021994: "tmpfs",
@@ -19,22 +19,22 @@ WHOLE = {
     0xEF53: "ext",
     0xF2F52010: "f2fs",
 }
-"""File systems by their number in `statfs`. Of others (NFS, SMB, FUSE) a server or a program may
-still hold in memory what `syncfs` has passed on."""
+"""The `statfs` types on which `syncfs` guarantees durability. On others (NFS, SMB, FUSE), a server
+or daemon may still buffer the data."""
 
 
 class FileSystem:
-    """The one on which a folder lies."""
+    """The file system that contains a directory."""
 
     def __init__(self, folder: Path) -> None:
-        # Kept open: the system tells of a failed write who had a file open before it failed.
+        # Kept open: the kernel reports a write error only to descriptors opened before it.
         self._descriptor = os.open(folder, os.O_RDONLY | os.O_CLOEXEC)
         self.syncs_as_a_whole = _syncfs is not None and _kind(self._descriptor) in WHOLE
 
     def sync(self) -> None:
-        """Return when everything is durable.
+        """Block until all written data is durable.
 
-        Raises OSError when something could not be written; Linux tells so since 5.8.
+        Raises OSError after a failed write, which Linux reports since 5.8.
         """
         if _syncfs is None:
             os.sync()
@@ -47,6 +47,6 @@ class FileSystem:
 
 
 def _kind(descriptor: int) -> int:
-    """The number of the kind of file system; 0 when it is unknown."""
-    found = (ctypes.c_ulong * 64)()  # longer than a `struct statfs`, which begins with it
+    """The `statfs` type of the file system; 0 if unknown."""
+    found = (ctypes.c_ulong * 64)()  # larger than `struct statfs`, whose first field is the type
     return 0 if _libc.fstatfs(descriptor, found) else int(found[0]) & 0xFFFFFFFF

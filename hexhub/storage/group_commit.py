@@ -1,9 +1,8 @@
-"""Small objects that arrive together are made durable together.
+"""Group commit: concurrent small objects share one fsync.
 
-One thread appends all that wait to a journal, syncs it once, and gives each object its own file
-without syncing that. When the journal is full, or nothing has arrived for some seconds, the whole
-file system is synced and the journal deleted. So it is read only after a crash, and an object that
-has its file is durable.
+One thread appends all queued objects to a write-ahead journal, syncs it once, and then writes each
+object's file without syncing. When the journal is full or idle, the whole file system is synced and
+the journal is deleted. The journal is read only for recovery. Any object that has a file is durable.
 """
 
 from __future__ import annotations
@@ -31,8 +30,8 @@ OBJECT_MAX = 256 * 1024
 TOGETHER_MAX = 4 << 20
 JOURNAL_MAX = 16 << 20
 JOURNAL_OBJECTS_MAX = 2000
-"""There are two journals at most: one that is written, and one whose objects are being synced. A
-start after a crash writes again what they hold, in about a second."""
+"""At most two journals exist: the active one and one being checkpointed. Replaying both after a
+crash takes about a second."""
 REST_S = 5.0
 
 
@@ -44,11 +43,11 @@ class _Arrival:
 
 
 class GroupCommit:
-    """`place` writes an object's own file, `sound` tells whether that is there and whole.
+    """Stores small objects through a write-ahead journal.
 
-    Both are called on threads; the file need not be durable. `lost` is told of an object that the
-    journal should have brought back after a crash. Raises DataInUse where a process has these
-    journals already.
+    `place` writes an object's file and need not sync it. `sound` checks that the file is intact.
+    `lost` receives each object that recovery could not restore. All three may run on worker
+    threads. Raises DataInUse if another process uses the journal directory.
     """
 
     def __init__(
@@ -73,7 +72,7 @@ class GroupCommit:
         self._emptier = ThreadPoolExecutor(1, "journal")
         self._file_system = FileSystem(objects)
         self.works = self._file_system.syncs_as_a_whole
-        """Whether objects are taken. If not, each must be made durable by itself."""
+        """Whether group commit is available. If not, callers must sync each object."""
         left = self._journals()
         self._names = itertools.count(int(left[-1].name) + 1 if left else 1)
         for path in left:
@@ -96,16 +95,16 @@ class GroupCommit:
         await stored
 
     def erase(self, checksum: bytes) -> None:
-        """Leave nothing of this object in a journal."""
+        """Overwrite this object in every journal."""
         for path in self._journals():
-            with suppress(FileNotFoundError):  # emptied meanwhile
+            with suppress(FileNotFoundError):  # checkpointed concurrently
                 journal.erase(path, checksum)
 
     def _journals(self) -> list[Path]:
         return sorted(path for path in self._folder.iterdir() if path.name.isdecimal())
 
     def close(self) -> None:
-        """Store what has arrived, and empty the journal. Blocks."""
+        """Store the queued objects and checkpoint the journal. Blocks."""
         self._arrivals.put(None)
         self._thread.join()
         self._emptier.shutdown(wait=True)
@@ -132,7 +131,7 @@ class GroupCommit:
                     break
             ended = first is None
             if together and (not self._store(together) or self._journal_is_full()):
-                self._begin_emptying()  # on a full disk that makes room
+                self._begin_emptying()  # also frees space on a full disk
         self._begin_emptying(closing=True)
 
     def _journal_is_full(self) -> bool:
@@ -142,23 +141,23 @@ class GroupCommit:
         )
 
     def _store(self, together: list[_Arrival]) -> bool:
-        """Whether all are stored. Those who wait are told in any case."""
+        """Store a batch and resolve all of its futures. Returns whether every object was stored."""
         objects = {arrival.checksum: arrival.data for arrival in together}
         outcomes: dict[bytes, Exception | None] = {}
         try:
             if self._journal is None:
                 self._journal = Journal(self._folder / f"{next(self._names):08}")
             self._journal.append(objects)
-        except Exception as error:  # whatever it is, those who wait must know
+        except Exception as error:  # every failure must reach the waiting callers
             outcomes = dict.fromkeys(objects, error)
         else:
             for checksum, data in objects.items():
                 try:
                     self._place(checksum, data)
                 except Exception as error:
-                    # After a crash the journal brings it back, and a sweep takes it.
+                    # Recovery may restore the object; garbage collection then deletes it.
                     outcomes[checksum] = error
-        with suppress(RuntimeError):  # the loop has ended, so nobody waits
+        with suppress(RuntimeError):  # the event loop is closed
             together[0].stored.get_loop().call_soon_threadsafe(_tell, together, outcomes)
         return not outcomes
 
@@ -172,13 +171,13 @@ class GroupCommit:
         self._emptying = self._emptier.submit(self._empty, full.path)
 
     def _empty(self, path: Path) -> None:
-        """Delete a journal once its objects are durable. If they cannot be, it stays."""
+        """Sync the file system and delete the journal. The journal is retained if that fails."""
         try:
             try:
                 self._file_system.sync()
             except OSError:
-                # A lost write is told once, and what was lost may still be read from memory. So
-                # everything is written again; what was swept meanwhile is swept again.
+                # A write error is reported only once, and the page cache may hide the loss. Rewrite
+                # every object; garbage collection removes those that were deleted in the meantime.
                 self._restore(path)
                 self._file_system.sync()
             path.unlink(missing_ok=True)
@@ -186,12 +185,12 @@ class GroupCommit:
             self._give_up(path, error)
 
     def _empty_after_crash(self, path: Path) -> None:
-        """As `_empty`, after bringing back what the crash took.
+        """Replay a journal left by a crash, then checkpoint it.
 
         Every object is rewritten: after a failed sync, a file can be readable from the page cache
         without being on the disk.
 
-        What was swept or dropped while the journal had it comes back too, young, and goes again.
+        Replay also restores deleted objects, which a later garbage collection removes.
         """
         try:
             self._restore(path)
@@ -204,20 +203,20 @@ class GroupCommit:
         for record in journal.read(path):
             checksum, data = record.checksum, record.data
             if checksum is None:
-                self._log.warning("a part of a journal of small objects is damaged", at=record.at)
+                self._log.warning("corrupt record in the object journal", at=record.at)
             elif data is not None:
                 self._place(checksum, data)
             elif not self._sound(checksum):
                 self._log.warning(
-                    "a small object is lost: its journal is damaged", object=checksum.hex()
+                    "object lost: its journal record is corrupt", object=checksum.hex()
                 )
                 self._lost(checksum)
 
     def _give_up(self, path: Path, error: OSError) -> None:
         self.works = False
         self._log.error(
-            "small objects could not be synced; their journal is kept for the next start, and each "
-            "new one is synced by itself",
+            "object journal checkpoint failed; the journal is retained for the next start, and "
+            "group commit is disabled",
             journal=str(path),
             reason=error.strerror or str(error),
         )
@@ -226,7 +225,7 @@ class GroupCommit:
 def _tell(together: list[_Arrival], outcomes: dict[bytes, Exception | None]) -> None:
     for arrival in together:
         if arrival.stored.done():
-            continue  # who waited was cancelled
+            continue  # the caller was canceled
         error = outcomes.get(arrival.checksum)
         if error is None:
             arrival.stored.set_result(None)

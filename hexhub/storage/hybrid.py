@@ -1,4 +1,4 @@
-"""A bucket that holds everything, and a bounded folder of what was asked for last in front of it."""
+"""S3 storage with a local LRU disk cache."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from hexhub.storage.spool import Spool
 
 
 class HybridStorage:
-    """The bucket decides; a copy here only saves the way. `size_max` bounds the copies, in bytes."""
+    """The bucket is authoritative. `size_max` limits the cache, in bytes."""
 
     def __init__(self, bucket: S3Storage, local: LocalStorage, spool: Spool, size_max: int) -> None:
         self.bucket = bucket
@@ -31,7 +31,7 @@ class HybridStorage:
         self.misses = 0
 
     async def begin(self) -> None:
-        """Take up the copies of an earlier run, the oldest first."""
+        """Index the objects cached by an earlier run, oldest first."""
         there = sorted([each async for each in self._local.names()], key=lambda each: each[2])
         for checksum, size, _ in there:
             self._note(checksum, size)
@@ -51,11 +51,10 @@ class HybridStorage:
 
     @property
     def cached_bytes(self) -> int:
-        """Bytes of the copies here."""
         return self._size
 
     async def put(self, spooled: Spooled) -> None:
-        """Into the bucket first; the copy here may fail."""
+        """Upload to the bucket, then cache the object on a best-effort basis."""
         await self.bucket.put(spooled)
         await self._copy(spooled)
 
@@ -74,7 +73,7 @@ class HybridStorage:
         return blob
 
     async def _brought(self, checksum: bytes) -> Blob:
-        """A copy made now, once however many ask; without room here, the bucket's own."""
+        """Fill the cache with one shared download. Read from the bucket if it does not fit."""
         task = self._fetching.get(checksum)
         if task is None:
             task = asyncio.create_task(self._fetch(checksum))
@@ -89,7 +88,7 @@ class HybridStorage:
     async def _fetch(self, checksum: bytes) -> None:
         blob = await self.bucket.open(checksum)
         if blob.size > self.size_max // 2:
-            raise StorageFull("larger than what is kept here")
+            raise StorageFull("the object is too large for the cache")
         async with self._spool.take(blob.chunks(0, blob.size), blob.size) as spooled:
             await self._local.put(spooled)
         self._note(checksum, blob.size)
@@ -136,7 +135,7 @@ class HybridStorage:
             await self._local.erase(checksum)
 
     def names(self) -> AsyncIterator[tuple[bytes, int, datetime]]:
-        """As of the bucket."""
+        """List the objects in the bucket."""
         return self.bucket.names()
 
     async def writable(self) -> bool:

@@ -1,6 +1,6 @@
-"""The file that holds small objects durably until their own files are durable.
+"""The file format of the write-ahead journal for small objects.
 
-Its records follow one another: a mark, the size, the checksum, a check of these three, the bytes.
+Each record holds a magic number, the size, the SHA-256, a CRC32 of these three, and the data.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from cluster.files import sync_directory
 from hexhub.formats.checksum import sha256
 
 MARK = b"HxO\x01"
-"""What a record begins with. The last byte is the format."""
+"""The magic number of a record. The last byte is the format version."""
 FIELDS = struct.Struct(">4sI32s")
 CHECK = struct.Struct(">I")
 HEAD = FIELDS.size + CHECK.size
@@ -47,7 +47,7 @@ class Journal:
         parts: list[bytes] = []
         for checksum, data in objects.items():
             parts += (_head(checksum, len(data)), data)
-        joined = memoryview(b"".join(parts))  # one call of the system, however many they are
+        joined = memoryview(b"".join(parts))  # one system call for the whole batch
         written = 0
         try:
             while written < len(joined):
@@ -66,7 +66,7 @@ class Journal:
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """An object in a journal; without `data` it is damaged, and perhaps its checksum is unknown."""
+    """A journal record. If it is corrupt, `data` is None and `checksum` may be None too."""
 
     at: int
     checksum: bytes | None
@@ -75,10 +75,9 @@ class Record:
 
 
 def read(path: Path) -> Iterator[Record]:
-    """What a journal holds, without erased objects, whatever a crash or a bad disk made of it.
+    """Yield the records of a journal, including corrupt ones but not erased ones.
 
-    A damaged end is what was being written at the crash, so nobody was told that it is stored. It
-    is left out.
+    A corrupt tail is skipped: it is a write that a crash interrupted, and was never acknowledged.
     """
     damaged: list[Record] = []
     for record in _records(path):
@@ -121,7 +120,7 @@ def _records(path: Path) -> Iterator[Record]:
                 start = at + HEAD
                 check = CHECK.unpack(content[start - CHECK.size : start])[0]
                 if mark != MARK or check != zlib.crc32(fields):
-                    # Where the next record begins is unknown: look for its mark.
+                    # The size cannot be trusted, so search for the next magic number.
                     found = content.find(MARK, at + 1)
                     yield Record(at, None, 0, None)
                     if found < 0:

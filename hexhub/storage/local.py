@@ -1,7 +1,7 @@
-"""Objects in a local folder: `ab/abcd…` by hex checksum, each written once and verified.
+"""Local disk storage. Objects are stored at `ab/abcd…` by hex checksum and verified on first read.
 
-Durable before it counts: a small object is in a journal before it has its file (`group_commit.py`);
-a larger file is synced, renamed into place, and its folder synced.
+Writes are durable before they return. A small object is journaled first (`group_commit.py`). A
+larger file is synced and renamed into place, and then its directory is synced.
 """
 
 from __future__ import annotations
@@ -39,9 +39,9 @@ OBJECT_NAME = re.compile(r"[0-9a-f]{64}")
 MARKERS = ".hexhub"
 """The directory or key prefix of the ownership markers."""
 PARTIAL = ".partial"
-"""What the name of an object ends with while it is copied from another file system."""
+"""Suffix of an object that is being copied from another file system."""
 ARRIVING = ".arriving"
-"""What it ends with while a small object is written."""
+"""Suffix of a small object that is being written."""
 VERIFIED_MAX = 100_000
 """How many checksums are remembered as verified by this process."""
 
@@ -74,16 +74,17 @@ class LocalBlob:
 
 
 class LocalStorage:
-    """`journals` is a folder for small objects on their way in.
+    """Stores objects in a directory.
 
-    Without it each object is made durable by itself. Blocks while it brings back what a crash took.
+    `journals` is the directory for group commit; without it each object is synced separately. The
+    constructor blocks while it replays journals left by a crash.
     """
 
     def __init__(self, folder: Path, *, threads: int = 12, journals: Path | None = None) -> None:
         self._folder = folder
         self._executor = ThreadPoolExecutor(threads, "storage")
         self._verified: OrderedDict[bytes, None] = OrderedDict()
-        # A sweep must not take an object between "it is here already" and its first reference.
+        # Keeps garbage collection from deleting an old object that a put has just reused.
         self._lock = threading.Lock()
         self.damage = Damage()
         self.guard = Guard()
@@ -93,7 +94,7 @@ class LocalStorage:
         folder.mkdir(parents=True, exist_ok=True)
         self._together: GroupCommit | None = None
         if journals is not None:
-            with suppress(DataInUse):  # by a running node: here each is made durable by itself
+            with suppress(DataInUse):  # a running node owns the journals: sync each object instead
                 self._together = GroupCommit(
                     journals,
                     folder,
@@ -125,7 +126,7 @@ class LocalStorage:
         await self.put(spooled)
 
     async def renew(self, checksum: bytes, size: int) -> bool:
-        """Whether this object is here and sound; if so it is young again."""
+        """Restart an object's garbage collection grace period. Returns whether it is intact."""
         await self.guard.before_write(checksum)
         return await self._run(self._renew, checksum, size)
 
@@ -136,7 +137,7 @@ class LocalStorage:
         return self._touch(path, size) and self._sound(path, checksum)
 
     async def missing(self, checksums: Iterable[bytes]) -> list[bytes]:
-        """Which of these objects are not here."""
+        """Return the checksums that are not stored locally."""
         return await self._run(self._missing, list(checksums))
 
     def _missing(self, checksums: list[bytes]) -> list[bytes]:
@@ -150,19 +151,19 @@ class LocalStorage:
         if spooled.data is None:
             _sync(spooled.path)
         else:
-            # Few calls of the system: after each this thread waits for the interpreter's lock.
+            # Minimize system calls: this thread must reacquire the GIL after each.
             _write(spooled.path, spooled.data, os.O_EXCL | os.O_SYNC)
         self._moving.add(spooled.checksum)
         try:
             self._move(spooled.path, target)
             sync_folder(target.parent)
-            sync_folder(self._folder)  # a small object may have made the folder, without a sync
+            sync_folder(self._folder)  # group commit may have created the subdirectory unsynced
         finally:
             self._moving.discard(spooled.checksum)
         self.damage.mark_intact(spooled.checksum)
 
     def _move(self, path: Path, target: Path) -> None:
-        """Give a file its place, on another file system too."""
+        """Move a file into place, copying it if it is on another file system."""
         target.parent.mkdir(exist_ok=True)
         try:
             self._rename(path, target)
@@ -173,11 +174,11 @@ class LocalStorage:
             path.unlink()
 
     def _rename(self, path: str | Path, target: str | Path) -> None:
-        with self._lock:  # or a sweep that has seen an old file here would take this one
+        with self._lock:  # or garbage collection could stat the old file and delete the new one
             os.rename(path, target)
 
     def _place(self, checksum: bytes, data: bytes) -> None:
-        """Give a small object its file, in place of any other, without syncing it."""
+        """Write or replace a small object's file without syncing it."""
         name = checksum.hex()
         target = f"{self._folder}/{name[:2]}/{name}"
         arriving = target + ARRIVING
@@ -194,7 +195,7 @@ class LocalStorage:
         self.damage.mark_intact(checksum)
 
     def _touch(self, target: Path, size: int) -> bool:
-        """Whether an object is here; it counts as young again, so that no sweep takes it now."""
+        """Update the modification time if the file exists with this size. True if it does."""
         with self._lock:
             try:
                 if target.stat().st_size != size:
@@ -225,7 +226,7 @@ class LocalStorage:
         return (await self.open(checksum)).size
 
     def _sound(self, path: Path, checksum: bytes) -> bool:
-        """Whether what is here may stay: a damaged object gives way to a good copy."""
+        """Whether the file exists and matches its checksum."""
         try:
             if checksum not in self._verified:
                 self._verify(path, checksum)
@@ -237,7 +238,7 @@ class LocalStorage:
         with path.open("rb") as file:
             if hashlib.file_digest(file, "sha256").digest() != checksum:
                 self.damage.record(checksum, "corrupt")
-                raise Damaged(f"{path.name} does not have its checksum any more")
+                raise Damaged(f"{path.name} does not match its checksum")
         self.damage.mark_intact(checksum)
         self._verified[checksum] = None
         while len(self._verified) > VERIFIED_MAX:
@@ -251,11 +252,11 @@ class LocalStorage:
         deleted = 0
         oldest = time.time() - older_than_s
         for path in self._folder.glob("??/*"):
-            # What has another name is none of ours: `lost+found`, what a backup left.
+            # Never delete foreign files, such as `lost+found` or those of a backup tool.
             name = path.name.removesuffix(PARTIAL).removesuffix(ARRIVING)
             if path.name in keep or not OBJECT_NAME.fullmatch(name):
                 continue
-            # Missing: it has its final name now, or was dropped.
+            # The file may have been renamed or deleted since it was listed.
             with self._lock, suppress(FileNotFoundError):
                 if path.stat().st_mtime < oldest:
                     path.unlink()
@@ -268,7 +269,6 @@ class LocalStorage:
         return None
 
     async def names(self) -> AsyncIterator[tuple[bytes, int, datetime]]:
-        """Checksum, size and time of every object here."""
         for folder in await self._run(lambda: list(self._folder.glob("??"))):
             for found in await self._run(self._names, folder):
                 yield found
@@ -322,7 +322,7 @@ class LocalStorage:
         await self._run(self._drop, checksum)
 
     async def drop(self, checksum: bytes) -> None:
-        """Delete an object that can be had again; a file that is being read stays readable."""
+        """Evict a cached object. Readers that have the file open are unaffected."""
         await self.guard.before_erase(checksum)
         await self._run(self._drop, checksum)
 
@@ -357,7 +357,7 @@ def _sync(path: Path) -> None:
 
 
 def _write(path: str | Path, data: bytes, flags: int) -> None:
-    """Make a private file of these bytes; none when that fails."""
+    """Write a file with mode 0600, and delete it if the write fails."""
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC | flags, 0o600)
     try:
         view = memoryview(data)
@@ -371,7 +371,7 @@ def _write(path: str | Path, data: bytes, flags: int) -> None:
 
 
 def _copied(path: Path, target: Path) -> Path:
-    """A copy beside the target: STORAGE_PATH need not lie on the file system of DATA_DIR."""
+    """Copy a file next to `target`. STORAGE_PATH and DATA_DIR may be on different file systems."""
     copy = target.with_name(target.name + PARTIAL)
     try:
         shutil.copyfile(path, copy)
@@ -392,17 +392,17 @@ def sync_folder(folder: Path) -> None:
 
 
 def full_or(error: OSError) -> Exception:
-    """The error to raise for a failed write: StorageFull when there is no room."""
+    """Map a full disk to StorageFull and a read-only disk to Unavailable."""
     if error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG):
-        return StorageFull("no space left to store this")
+        return StorageFull("no space left to store the object")
     if error.errno == errno.EROFS:
         return Unavailable("the disk is read-only")
     return error
 
 
 def is_read_only(folder: Path) -> bool:
-    """Whether no file can be made in a folder, because of its file system or because it is gone."""
-    without_name = getattr(os, "O_TMPFILE", None)  # Linux alone has files without a name
+    """Whether the directory is missing or does not allow creating files."""
+    without_name = getattr(os, "O_TMPFILE", None)  # Linux only
     if without_name is not None:
         try:
             os.close(os.open(folder, without_name | os.O_WRONLY | os.O_CLOEXEC, 0o600))

@@ -1,5 +1,4 @@
-"""Copies every object from one storage to another while both
-are in use. Can be repeated to continue.
+"""Online, resumable migration of all objects from one storage to another.
 
 Existing objects are skipped; copied ones are read back from the target and compared.
 """
@@ -17,10 +16,10 @@ from hexhub.storage.spool import Spool
 
 
 class Asked(Storage, Protocol):
-    """A storage that can tell which objects it does not have."""
+    """A storage that can report which objects it is missing."""
 
     async def missing(self, checksums: Iterable[bytes]) -> list[bytes]:
-        """Which of these are missing."""
+        """Return the checksums that are not stored."""
         ...
 
 
@@ -43,7 +42,7 @@ async def migrate(
     *,
     read_back: bool = True,
 ) -> Report:
-    """Copy everything; a failing object does not stop the others."""
+    """Copy all objects. A failure is recorded in the report and does not stop the run."""
     names = sorted([each async for each in source.names()])
     report = Report(wanted=len(names))
     for checksum, size, _ in names:
@@ -72,4 +71,4 @@ async def _compare(target: Storage, checksum: bytes) -> None:
     async for chunk in blob.chunks(0, blob.size):
         digest.update(chunk)
     if digest.digest() != checksum:
-        raise HubError("the target returns other bytes")
+        raise HubError("the copy in the target does not match its checksum")

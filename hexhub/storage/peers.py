@@ -1,11 +1,11 @@
-"""Objects on several nodes: a quorum holds one before anything points to it, the others fetch it.
+"""Replicated local storage. A quorum stores an object before any row references it.
 
-Nodes exchange objects over a stream of the cluster port, each checked by its SHA-256 on arrival:
+The remaining members fetch it later. Transfers use the cluster port and are verified by SHA-256:
 
-    asks   Get(checksum)          answered by the size, -1 when it is not here, and the pieces
-    gives  Put(checksum, size)    answered `have` or `send`; then the pieces, and `kept` or `full`
+    Get(checksum)          response: the size (-1 if missing), then the chunks
+    Put(checksum, size)    response: `have`, or `send` and after the chunks `kept` or `full`
 
-A small object comes with its Put; who knows nothing of that answers `send` and gets it again.
+A Put carries a small object inline. Older members ignore that field and respond with `send`.
 """
 
 from __future__ import annotations
@@ -37,23 +37,23 @@ SERVICE = "objects"
 PIECE = 512 * 1024
 SIZE_MAX = 1 << 30
 STEP_S = 4.0
-"""How long another node may keep us waiting for its next word."""
+"""The timeout for sending or receiving one frame."""
 EARLY_READ_S = 7.0
-"""How long a read waits for an object that is on its way from another node."""
+"""How long a read waits for an object to be fetched from a peer."""
 
 HAVE, SEND, KEPT, FULL = b"have", b"send", b"kept", b"full"
 
 
 class Get(msgspec.Struct, frozen=True, tag=True):
-    """Asks for an object."""
+    """Requests an object. The class name is its wire tag."""
 
     checksum: bytes
     carried: dict[str, str] = {}
-    """What names the request that this is done for."""
+    """The request ID and trace context."""
 
 
 class Put(msgspec.Struct, frozen=True, tag=True):
-    """Offers an object of `size` bytes; a small one comes with it."""
+    """Offers an object, inline in `data` if it is small. The class name is its wire tag."""
 
     checksum: bytes
     size: int
@@ -70,7 +70,7 @@ Members: TypeAlias = Callable[[], Sequence[Member]]
 
 
 class PeerStorage:
-    """A node's own objects, and those of its peers behind them."""
+    """Local storage that replicates writes to peers and fetches missing objects from them."""
 
     def __init__(
         self, local: LocalStorage, spool: Spool, streams: Streams, me: str, members: Members
@@ -86,7 +86,7 @@ class PeerStorage:
         self._serving: set[asyncio.Task[object]] = set()
         self._closed = False
         self.wanted: dict[bytes, None] = {}
-        """Objects that the tables point to and that are still to be fetched."""
+        """Referenced objects that have not been fetched yet."""
         self._log = structlog.get_logger()
         self._pool = StreamPool(streams, SERVICE)
         streams.serve(SERVICE, self._serve)
@@ -110,9 +110,9 @@ class PeerStorage:
     # writing
 
     async def put(self, spooled: Spooled) -> None:
-        """Keep a file here and on enough members that any minority of disks may be lost.
+        """Store an object on a majority of members, including this one.
 
-        Raises NoQuorum when too few members take it, StorageFull when one of them has no room.
+        Without a majority, raises StorageFull if a member's disk was full, and NoQuorum otherwise.
         """
         if spooled.data is None:
             await self._local.put(spooled)
@@ -126,7 +126,7 @@ class PeerStorage:
         if spooled.data is not None:  # a small one is written here while it is sent
             await self._local.put(spooled)
         full: StorageFull | None = None
-        # Those that are slower than the quorum go on behind the caller's back.
+        # Transfers to slower members continue in the background.
         while needed > 0 and sends:
             done, sends = await asyncio.wait(sends, return_when=asyncio.FIRST_COMPLETED)
             for send in done:
@@ -137,14 +137,14 @@ class PeerStorage:
         if needed > 0 and full is not None:
             raise full
         if needed > 0:
-            raise NoQuorum("too few members could take the object; nothing was changed")
+            raise NoQuorum("too few members could store the object; nothing was changed")
 
     async def keep(self, spooled: Spooled) -> None:
-        """Keep a file that can be had again from elsewhere: here now, at the peers later."""
+        """Store an object locally. Peers fetch it later through backfill."""
         await self._local.put(spooled)
 
     async def _send(self, name: str, spooled: Spooled) -> bool:
-        """Whether that member now holds the object durably. Raises StorageFull."""
+        """Send an object. Returns whether the member stored it durably. Raises StorageFull."""
 
         async def offered(reader: FrameReader, writer: FrameWriter) -> bytes:
             data = spooled.data or b""
@@ -154,11 +154,11 @@ class PeerStorage:
             if answer == SEND:
                 if spooled.data is None:
                     await _pour(await self._local.open(spooled.checksum), writer)
-                elif data:  # of an empty one there is nothing to send, nor perhaps a file yet
+                elif data:  # an empty object has no chunks
                     await _soon(writer.write(data))
                 answer = await _soon(reader.read())
             if answer not in (HAVE, KEPT, FULL):
-                raise ConnectionResetError("the member hung up")
+                raise ConnectionResetError("the member closed the connection")
             return answer
 
         try:
@@ -167,13 +167,13 @@ class PeerStorage:
             self._log.info("object not sent", member=name, reason=_words(error))
             return False
         if answer == FULL:
-            raise StorageFull(f"{name} has no space left to store this")
+            raise StorageFull(f"{name} has no space left to store the object")
         return True
 
     # reading
 
     async def open(self, checksum: bytes) -> LocalBlob:
-        """An object; one that is missing or damaged here is first fetched from a peer."""
+        """Open an object, first fetching it from a peer if it is missing or damaged here."""
         try:
             return await self._local.open(checksum)
         except (NotFound, Damaged) as error:
@@ -191,14 +191,14 @@ class PeerStorage:
         except NotFound:
             raise error from None
         except TimeoutError:
-            raise Unavailable("this object is on its way from another node") from None
+            raise Unavailable("this object is still being replicated; try again") from None
 
     async def fetch(self, checksum: bytes) -> None:
-        """Bring an object here from any peer. Raises NotFound when none has it, StorageFull."""
+        """Fetch an object from any peer. Raises NotFound if none has it, StorageFull."""
         await asyncio.shield(self._fetch_once(checksum))
 
     def _fetch_once(self, checksum: bytes) -> asyncio.Task[None]:
-        """One fetch of an object at a time, whoever asks for it."""
+        """Return the running fetch of this object, or start one."""
         task = self._fetching.get(checksum)
         if task is None:
             task = asyncio.create_task(self._fetch(checksum))
@@ -209,7 +209,7 @@ class PeerStorage:
     def _fetched(self, checksum: bytes, task: asyncio.Task[None]) -> None:
         self._fetching.pop(checksum, None)
         if not task.cancelled():
-            task.exception()  # whoever asked may be gone
+            task.exception()  # mark it as retrieved; every caller may have been canceled
 
     async def _fetch(self, checksum: bytes) -> None:
         others = self._others()
@@ -220,7 +220,7 @@ class PeerStorage:
                     return
             except (OSError, TimeoutError, ClusterError, Malformed) as error:
                 self._log.info("object not fetched", member=name, reason=_words(error))
-        raise NotFound("no node that answers has this object")
+        raise NotFound("no reachable node has this object")
 
     async def _fetch_from(self, name: str, checksum: bytes) -> bool:
         async with self._streams.open(name, SERVICE) as (reader, writer):
@@ -231,35 +231,31 @@ class PeerStorage:
                 return False
             async with self._spool.take(_pieces(reader, size), size) as spooled:
                 if spooled.checksum != checksum:
-                    raise Malformed("what came is another object")
+                    raise Malformed("the received object does not match its checksum")
                 await self._local.put(spooled)
         return True
 
     async def missing(self, checksums: Iterable[bytes]) -> list[bytes]:
-        """Which of these are not here."""
+        """Return the checksums that are not stored locally."""
         return await self._local.missing(checksums)
 
     def names(self) -> AsyncIterator[tuple[bytes, int, datetime]]:
-        """As of this node's own."""
+        """List this node's objects."""
         return self._local.names()
 
     async def redirect(self, checksum: bytes) -> str | None:
         return None
 
-    # sweeping
+    # garbage collection
 
     async def sweep(self, keep: Iterable[bytes], *, older_than_s: float, applied: int = 0) -> int:
-        """Delete what is not to be kept, unless some member may still point to it.
-
-        `applied` is the log index at which `keep` was read. While a member is away, or has not
-        come that far, nothing is deleted.
-        """
+        """Collect garbage, unless a member is unreachable or has not applied index `applied`."""
         if any(not member.reachable or member.applied < applied for member in self._members()):
             return 0
         return await self._local.sweep(keep, older_than_s=older_than_s)
 
     async def erase(self, checksum: bytes) -> None:
-        """Of this member: each one erases what it holds."""
+        """Erase the local copy. Each member erases its own."""
         await self._local.erase(checksum)
 
     async def writable(self) -> bool:
@@ -274,7 +270,7 @@ class PeerStorage:
         await self._pool.close()
         await self._local.close()
 
-    # answering peers
+    # serving peers
 
     async def _serve(self, peer: Hello, reader: FrameReader, writer: FrameWriter) -> None:
         task = asyncio.current_task()
@@ -284,7 +280,7 @@ class PeerStorage:
             greeted = True
             while not self._closed and (frame := await reader.read()) is not None:
                 if not greeted and not self._is_member(peer.name):
-                    return  # it was when it greeted us
+                    return  # the peer was removed after the handshake
                 greeted = False
                 request = _decoded(_request, frame)
                 with tracing.adopted(request.carried, "object for a peer"):
@@ -294,14 +290,14 @@ class PeerStorage:
                     else:
                         await self._take(request, reader, writer)
         except HubError as error:
-            self._log.warning("a peer was not answered", peer=peer.name, reason=_words(error))
+            self._log.warning("peer request failed", peer=peer.name, reason=_words(error))
         finally:
             self._serving.discard(task)
 
     def _note(self, peer: str, request: Get | Put) -> None:
-        """Of what is done for a client's request there is a line on both nodes."""
+        """Log a transfer made for a client request, so that its ID appears on both nodes."""
         if tracing.request_id():
-            event = "a peer asks" if isinstance(request, Get) else "a peer gives"
+            event = "peer requested object" if isinstance(request, Get) else "peer offered object"
             self._log.info(event, peer=peer, object=request.checksum.hex())
 
     def _is_member(self, name: str) -> bool:
@@ -318,7 +314,7 @@ class PeerStorage:
 
     async def _take(self, request: Put, reader: FrameReader, writer: FrameWriter) -> None:
         if not 0 <= request.size <= SIZE_MAX or len(request.checksum) != 32:
-            raise Malformed(f"an object of {request.size} bytes")
+            raise Malformed(f"invalid checksum or object size ({request.size} bytes)")
         if request.data:
             await self._take_whole(request, writer)
             return
@@ -330,10 +326,10 @@ class PeerStorage:
         try:
             async with self._spool.take(pieces, request.size) as spooled:
                 if spooled.checksum != request.checksum:
-                    raise Malformed("what came is another object")
+                    raise Malformed("the received object does not match its checksum")
                 await self._local.put(spooled)
         except StorageFull:
-            async for _ in pieces:  # the answer is read only behind the last piece
+            async for _ in pieces:  # the sender reads the response only after its last chunk
                 pass
             await _soon(writer.write(FULL))
             return
@@ -341,10 +337,10 @@ class PeerStorage:
         await _soon(writer.write(KEPT))
 
     async def _take_whole(self, request: Put, writer: FrameWriter) -> None:
-        """A small object that came with its offer."""
+        """Store an object that was sent inline."""
         spooled = self._spool.small(request.data)
         if spooled.checksum != request.checksum or spooled.size != request.size:
-            raise Malformed("what came is another object")
+            raise Malformed("the received object does not match its checksum")
         try:
             await self._local.put(spooled)
         except StorageFull:
@@ -364,11 +360,11 @@ async def _pour(blob: LocalBlob, writer: FrameWriter) -> None:
 
 
 async def _pieces(reader: FrameReader, size: int) -> AsyncGenerator[bytes, None]:
-    """What comes, until it is `size` bytes. Raises Malformed when it ends before, or goes on."""
+    """Yield chunks that total `size` bytes. Raises Malformed for any other length."""
     while size > 0:
         piece = await _soon(reader.read())
         if not piece or len(piece) > size:
-            raise Malformed("an object that is not as long as was said")
+            raise Malformed("the received object does not have the declared size")
         size -= len(piece)
         yield piece
 

@@ -18,7 +18,7 @@ from hexhub.storage.spool import Spool
 
 STEP_S = 20.0
 SIZE = 1024
-MARK = b"HexHub tries its storage. This object may be deleted.\n"
+MARK = b"HexHub storage test object. Safe to delete.\n"
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +59,7 @@ async def _round_trip(real: Storage, spool: Spool, body: bytes) -> list[Step]:
 async def _read(storage: Storage, checksum: bytes, body: bytes) -> None:
     blob = await storage.open(checksum)
     if await blob.read() != body:
-        raise HubError("other bytes were read than written")
+        raise HubError("the data read back differs from the data written")
 
 
 async def _tried(steps: list[Step], name: str, work: Awaitable[None]) -> bool:
@@ -69,7 +69,7 @@ async def _tried(steps: list[Step], name: str, work: Awaitable[None]) -> bool:
         async with asyncio.timeout(STEP_S):
             await work
     except TimeoutError:
-        wrong = f"no answer within {STEP_S:.0f} seconds"
+        wrong = f"timed out after {STEP_S:.0f} seconds"
     except (HubError, ClusterError, OSError) as error:
         wrong = _words(error)
     steps.append(Step(name, time.monotonic() - began, wrong))

@@ -1,7 +1,7 @@
-"""Objects in a bucket: `PREFIX/ab/abcd…` by hex checksum. Memory stays flat, whatever their size.
+"""S3 storage. Objects are stored at `PREFIX/ab/abcd…` by hex checksum, and streamed.
 
-Uploads carry Content-MD5, so that the server refuses what was changed on the way; downloads are
-hashed, and their last bytes are given out only when the whole is right.
+Uploads include Content-MD5, so that the server rejects corrupted data. Downloads are hashed, and
+the last chunk is withheld until the checksum is verified.
 """
 
 from __future__ import annotations
@@ -30,16 +30,16 @@ T = TypeVar("T")
 
 CHUNK = 1 << 20
 PART = 8 << 20
-"""Bytes of one upload; larger objects go in parts of this size."""
+"""The part size. Larger objects use multipart uploads."""
 UPLOADS = 4
-"""Uploads at one time; with PART it bounds their memory."""
+"""The maximum number of concurrent uploads. With PART, it limits their memory use."""
 READ_TRIES = 4
 LOOK_AGAIN_S, LOOK_S = 3.0, 2.0
 OUTAGE_WAIT_S = 4.0
 """During an outage, a load balancer can try three nodes within the 15 s that Hex waits."""
 RETRY_S = 0.2
 YOUNG = timedelta(minutes=30)
-"""An object at least this old is put again, so that no sweep takes it before it is pointed to."""
+"""An older object is uploaded again, which restarts its garbage collection grace period."""
 URL_GOOD_FOR_S = 300
 DELETE_AT_ONCE = 100
 """A sweep checks ownership again after this many objects."""
@@ -49,7 +49,7 @@ NOBODYS = bytes(32)
 
 
 class S3Blob:
-    """An object that was there a moment ago."""
+    """An S3 object that existed when it was opened."""
 
     path: Path | None = None
 
@@ -62,7 +62,7 @@ class S3Blob:
         return b"".join([chunk async for chunk in self.chunks(0, self.size)])
 
     async def chunks(self, start: int, end: int) -> AsyncIterator[bytes]:
-        """The bytes from `start` up to `end`. Raises Damaged before the end of a wrong object."""
+        """Stream [start, end). A corrupt full read raises Damaged before the last chunk."""
         whole = (start, end) == (0, self.size)
         digest, held = hashlib.sha256(), b""
         async for chunk in self._storage.pieces(self._checksum, start, end):
@@ -77,14 +77,14 @@ class S3Blob:
             return
         if digest.digest() != self._checksum:
             self._storage.damage.record(self._checksum, "corrupt")
-            raise Damaged(f"{self._checksum.hex()} does not have its checksum any more")
+            raise Damaged(f"{self._checksum.hex()} does not match its checksum")
         self._storage.damage.mark_intact(self._checksum)
         if held:
             yield held
 
 
 class S3Storage:
-    """A bucket. Make it with `await S3Storage.connect(bucket)`, close it at the end."""
+    """Stores objects in a bucket. Create it with `await S3Storage.connect(bucket)`."""
 
     def __init__(self, bucket: Bucket, client: Any, stack: AsyncExitStack) -> None:
         self._bucket = bucket
@@ -96,27 +96,26 @@ class S3Storage:
         self._uploads = asyncio.Semaphore(UPLOADS)
         self.bucket_name = bucket.name
         self.may_sweep: Callable[[int], bool] = lambda applied: True
-        """Whether no member can still point to what was pointed to before that log index."""
+        """Whether garbage collection is safe for references read at a given log index."""
         self.redirects = False
-        """Whether `redirect` gives addresses."""
+        """Whether `redirect` returns presigned URLs."""
         self.removes_for_good = True
-        """Whether `erase` leaves nothing behind, as far as `check` could tell."""
+        """False if `check` found that old object versions cannot be deleted."""
         self.behind = 0
         self._looked_at = float("-inf")
         self.last_error: str | None = None
-        """What the last request failed with; None after one that did not."""
+        """The error of the last request; None if it succeeded."""
 
     @classmethod
     async def connect(cls, bucket: Bucket) -> S3Storage:
-        """A client of the bucket; nothing is asked yet."""
+        """Create the client, without sending a request."""
         stack = AsyncExitStack()
         return cls(bucket, await stack.enter_async_context(new_client(bucket)), stack)
 
     async def check(self) -> None:
-        """Put, read and delete a small object, and look for one that is not there: what a node
-        needs, and no right beyond.
+        """Verify the required permissions: write, read, delete and look up a missing object.
 
-        Raises CannotStart when that can never work, Unavailable when the server does not answer.
+        Raises CannotStart for a configuration error, Unavailable for a transient one.
         """
         key = self._key_of(f"check-{hashlib.sha256(str(id(self)).encode()).hexdigest()[:12]}")
         where = f"bucket {self._bucket.name}" + (
@@ -148,7 +147,7 @@ class S3Storage:
                 self.removes_for_good = False
 
     async def _check_missing(self) -> None:
-        """Every upload begins so. Without s3:ListBucket the answer is 403 instead of 404."""
+        """Check that HEAD on a missing key returns 404. Without s3:ListBucket it returns 403."""
         try:
             await self._client.head_object(**self._named(self._key(NOBODYS)))
         except Exception as error:
@@ -172,7 +171,7 @@ class S3Storage:
     # writing
 
     async def put(self, spooled: Spooled) -> None:
-        """Upload a file, which stays where it is; the spool deletes it."""
+        """Upload an object. The spooled file is left for the spool to delete."""
         try:
             await self._fail_fast_during_outage()
             await self.guard.before_write(spooled.checksum)
@@ -197,7 +196,9 @@ class S3Storage:
                 await self._put_parts(spooled, head)
         head = await self._head(spooled.checksum)
         if head is None or head["ContentLength"] != spooled.size:
-            raise Unavailable("the bucket does not hold what was put into it")
+            raise Unavailable(
+                "the uploaded object is missing from the bucket or has the wrong size"
+            )
         self._write_failed = False
         self.damage.mark_intact(spooled.checksum)
 
@@ -217,7 +218,7 @@ class S3Storage:
         )
 
     async def _put_parts(self, spooled: Spooled, before: dict[str, Any] | None) -> None:
-        """`before`: what the bucket had under this name."""
+        """Run a multipart upload. `before` is the key's previous HEAD response."""
         named = self._named(self._key(spooled.checksum))
         begun = await self._do(
             lambda: self._client.create_multipart_upload(
@@ -238,17 +239,16 @@ class S3Storage:
                     )
                 )
             except Unavailable:
-                # Where the answer was lost, and the SDK asked again, the upload is unknown by now.
+                # If the response was lost, the SDK's retry fails although the upload completed.
                 if not await self._is_new(spooled, before):
                     raise
         except BaseException:
-            # Parts that are never completed cost money; what cannot be aborted now, a lifecycle
-            # rule of the bucket ends.
+            # Incomplete parts are billed. If the abort fails, a lifecycle rule must remove them.
             await asyncio.shield(self._abort(upload))
             raise
 
     async def _is_new(self, spooled: Spooled, before: dict[str, Any] | None) -> bool:
-        """Whether the bucket holds this object, and not just what it had before."""
+        """Whether the object has the expected size and was modified since `before`."""
         head = await self._head(spooled.checksum)
         return (
             head is not None
@@ -287,7 +287,7 @@ class S3Storage:
         return blob.size
 
     async def pieces(self, checksum: bytes, start: int, end: int) -> AsyncIterator[bytes]:
-        """The bytes of a range, taken up again where a connection broke. Raises Unavailable."""
+        """Stream a byte range, resuming after connection failures. Raises Unavailable."""
         failed = 0
         while start < end:
             try:
@@ -297,11 +297,11 @@ class S3Storage:
                 async with found["Body"] as body:
                     async for chunk in body.iter_chunks(CHUNK):
                         if len(chunk) > end - start:
-                            raise Damaged(f"{checksum.hex()} is longer than was said")
+                            raise Damaged(f"{checksum.hex()} is longer than its reported size")
                         start += len(chunk)
                         yield chunk
                 if start < end:
-                    raise ConnectionError("the answer ended early")
+                    raise ConnectionError("the response was truncated")
             except (NotFound, Damaged, GeneratorExit, asyncio.CancelledError):
                 raise
             except Exception as error:
@@ -315,7 +315,7 @@ class S3Storage:
         self.last_error = None
 
     async def redirect(self, checksum: bytes) -> str | None:
-        """An address at which anybody can fetch this object for five minutes; None without them."""
+        """Return a five-minute presigned URL, unless redirects are off or the object is damaged."""
         if not self.redirects or checksum in self.damage:
             return None
         url: str = await self._client.generate_presigned_url(
@@ -326,11 +326,10 @@ class S3Storage:
         return url
 
     async def missing(self, checksums: Iterable[bytes]) -> list[bytes]:
-        """Which of these objects are not in the bucket."""
+        """Return the checksums that are not in the bucket."""
         return [each for each in checksums if await self._head(each) is None]
 
     async def names(self) -> AsyncGenerator[tuple[bytes, int, datetime]]:
-        """Checksum, size and time of every object."""
         async with aclosing(self._list(self._prefix)) as items:
             async for item in items:
                 name = item["Key"].rpartition("/")[2]
@@ -409,14 +408,14 @@ class S3Storage:
         return deleted
 
     async def _delete(self, checksum: bytes) -> dict[str, Any]:
-        """Delete an object; a bucket that keeps versions keeps it as an older one."""
+        """Delete an object. A versioned bucket retains it as a noncurrent version."""
         named = self._named(self._key(checksum))
         deleted: dict[str, Any] = await self._do(lambda: self._client.delete_object(**named))
         self.damage.discard(checksum)
         return deleted
 
     async def erase(self, checksum: bytes) -> None:
-        """Raises CannotStart when the bucket keeps an older version that may not be deleted."""
+        """Delete an object and all its versions. Raises CannotStart if that is not permitted."""
         await self.guard.before_erase(checksum)
         key = self._key(checksum)
         try:
@@ -424,7 +423,7 @@ class S3Storage:
         except Exception as error:
             if code_of(error) not in MISSING:
                 raise self._error(error) from error
-            marked = is_delete_marker(error)  # another one would be a version more
+            marked = is_delete_marker(error)  # deleting again would add another marker
         else:
             marked = bool((await self._delete(checksum)).get("DeleteMarker"))
         if marked:
@@ -464,7 +463,7 @@ class S3Storage:
     async def close(self) -> None:
         await self._stack.aclose()
 
-    # one request
+    # request helpers
 
     async def _head(self, checksum: bytes) -> dict[str, Any] | None:
         try:
@@ -496,11 +495,11 @@ class S3Storage:
             raise self._error(error) from error
 
     def _error(self, error: Exception) -> Exception:
-        """The error to raise for a failed request; no word of it holds a secret."""
+        """Translate an SDK error. Only its code is used, because its text may contain secrets."""
         if isinstance(error, (NotFound, Unavailable, CannotStart)):
             return error
         self.last_error = code_of(error) or type(error).__name__
-        return Unavailable(f"the bucket does not answer ({self.last_error})", 5)
+        return Unavailable(f"the bucket is unavailable ({self.last_error})", 5)
 
     @property
     def _prefix(self) -> str:

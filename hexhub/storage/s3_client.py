@@ -1,4 +1,4 @@
-"""The client of an S3 server: where the bucket is, how it is asked, and what its refusals mean."""
+"""S3 client configuration and error classification."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ MISSING = frozenset({"404", "NoSuchKey", "NotFound"})
 HOPELESS = {
     "403": "the credentials do not allow it",
     "AccessDenied": "the credentials do not allow it",
-    "InvalidAccessKeyId": "AWS_ACCESS_KEY_ID is not known there",
+    "InvalidAccessKeyId": "AWS_ACCESS_KEY_ID is not known to the server",
     "SignatureDoesNotMatch": "AWS_SECRET_ACCESS_KEY is wrong",
     "InvalidToken": "AWS_SESSION_TOKEN does not belong to AWS_ACCESS_KEY_ID",
     "ExpiredToken": "AWS_SESSION_TOKEN has expired",
@@ -28,7 +28,7 @@ HOPELESS = {
     "301": "the bucket is in another region: set AWS_REGION",
     "AuthorizationHeaderMalformed": "the bucket is in another region: set AWS_REGION",
 }
-"""Codes of refusals that trying again will not change."""
+"""Error codes that a retry cannot fix, with their explanations."""
 NEEDS_EXTRA = (
     "S3 needs the extra s3, which is not installed: install hexhub[s3] instead of hexhub, "
     "or aiobotocore beside it"
@@ -37,7 +37,7 @@ NEEDS_EXTRA = (
 
 @dataclass(frozen=True, kw_only=True)
 class Bucket:
-    """Where the objects are. Without credentials those of the machine are used."""
+    """Bucket settings. Without credentials, the SDK's default credential chain is used."""
 
     name: str
     prefix: str = ""
@@ -47,21 +47,21 @@ class Bucket:
     access_key_id: str | None = None
     secret_access_key: str | None = field(default=None, repr=False)
     session_token: str | None = field(default=None, repr=False)
-    """What temporary credentials have beside the two keys."""
+    """Required with temporary credentials."""
     encryption: str = "none"
     kms_key: str | None = None
     ca_file: Path | None = None
 
 
 def check_extra(storage_type: str) -> None:
-    """Raises CannotStart where objects are in S3 and what talks to it is not installed."""
+    """Raise CannotStart if the storage type needs the `s3` extra and it is not installed."""
     if storage_type != "local" and find_spec("aiobotocore") is None:
         raise CannotStart(NEEDS_EXTRA)
 
 
 def new_client(bucket: Bucket) -> Any:
-    """A context manager of a client; nothing is asked yet. Raises CannotStart without the extra s3."""
-    # Imported here: only nodes with a bucket pay for it.
+    """Return an async context manager for a client. Raises CannotStart without the `s3` extra."""
+    # Imported lazily: the SDK is optional and slow to load.
     try:
         from aiobotocore.config import AioConfig
         from aiobotocore.httpsession import AIOHTTPSession
@@ -81,10 +81,10 @@ def new_client(bucket: Bucket) -> Any:
         max_pool_connections=32,
         retries={"mode": "standard", "total_max_attempts": TRIES},
         s3={"addressing_style": "path" if bucket.path_style else "virtual"},
-        # For presigned addresses the SDK would take version 2 in the older regions. Buckets made
-        # since June 2020, encryption by KMS and most other servers refuse that.
+        # The SDK would presign URLs with version 2 in older regions. Buckets created since June
+        # 2020, KMS encryption and most other servers reject that.
         signature_version="s3v4",
-        # Not every server knows the newer checksums; Content-MD5 is known to all.
+        # Not every server supports the newer checksums; all support Content-MD5.
         request_checksum_calculation="when_required",
         response_checksum_validation="when_required",
     )
@@ -101,13 +101,13 @@ def new_client(bucket: Bucket) -> Any:
 
 @cache
 def _session() -> Any:
-    """What has read the description of S3, which takes longer than all the rest of a client."""
+    """The shared SDK session. Loading the service model is the slowest part of creating a client."""
     from aiobotocore.session import get_session
 
     return get_session()
 
 
 def code_of(error: Exception) -> str:
-    """The server's code for a failure; empty when it was no answer of the server."""
+    """The S3 error code of an exception; empty if the server did not respond."""
     response = getattr(error, "response", None)
     return str(response.get("Error", {}).get("Code", "")) if isinstance(response, dict) else ""

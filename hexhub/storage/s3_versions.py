@@ -1,4 +1,4 @@
-"""Buckets that keep versions: a deletion only marks an object there, and everything stays readable."""
+"""Permanent deletion in versioned buckets, where a plain delete only adds a delete marker."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ from hexhub.storage.s3_client import HOPELESS, code_of
 
 
 def is_delete_marker(error: Exception) -> bool:
-    """Whether what is missing was deleted in a bucket that keeps versions."""
+    """Whether a 404 response was caused by a delete marker."""
     response = getattr(error, "response", None) or {}
     headers = response.get("ResponseMetadata", {}).get("HTTPHeaders", {})
     return str(headers.get("x-amz-delete-marker", "")).lower() == "true"
 
 
 async def erase_versions(client: Any, bucket: str, key: str) -> None:
-    """Delete every version of a deleted object, and the marks that say so.
+    """Delete every version and delete marker of a key.
 
-    Raises CannotStart where that is not allowed, and the client's errors.
+    Raises CannotStart if permission is denied. Other client errors propagate.
     """
     start: dict[str, str] = {}
     try:
@@ -37,6 +37,6 @@ async def erase_versions(client: Any, bucket: str, key: str) -> None:
         if code_of(error) not in HOPELESS:
             raise
         raise CannotStart(
-            f"the bucket {bucket} keeps older versions of what is removed, and they cannot be "
+            f"the bucket {bucket} keeps older versions of removed objects, and they cannot be "
             "deleted: allow s3:ListBucketVersions and s3:DeleteObjectVersion"
         ) from None

@@ -1,6 +1,4 @@
-"""Uploads in progress: each in a private file in the data
-directory, hashed and limited while it grows.
-"""
+"""Buffers incoming bodies in temporary files, hashing them and enforcing size limits."""
 
 from __future__ import annotations
 
@@ -22,13 +20,13 @@ from hexhub.storage.local import full_or
 
 FLUSH_AT = 1 << 20
 TAKEN_MAX = 128
-"""Uploads at once; each may use a megabyte of memory and twenty of disk."""
+"""The limit on concurrent uploads. Each may use 1 MB of memory and 20 MB of disk."""
 TAKEN_FROM_ONE_MAX = 32
-"""Uploads at once of one sender, so that a slow one does not keep all others out."""
+"""The limit per sender, so that one slow client cannot block all others."""
 
 
 class Spool:
-    """The folder for uploads. What an earlier run left in it is deleted."""
+    """The temporary upload directory. It is emptied at startup."""
 
     def __init__(self, folder: Path) -> None:
         shutil.rmtree(folder, ignore_errors=True)
@@ -39,7 +37,7 @@ class Spool:
         self._names = itertools.count()
 
     def small(self, data: bytes) -> Spooled:
-        """An upload in memory, and where its file will be once it is stored."""
+        """Wrap an in-memory body, and reserve a temporary path for it."""
         path = self._folder / f"{next(self._names):x}"
         return Spooled(path, len(data), sha256(data), data)
 
@@ -59,9 +57,9 @@ class Spool:
         uploads, in all or from this sender.
         """
         if self._taken >= TAKEN_MAX:
-            raise Unavailable("too many uploads at once")
+            raise Unavailable("too many uploads in progress")
         if sender is not None and self._taken_from[sender] >= TAKEN_FROM_ONE_MAX:
-            raise Unavailable(f"too many uploads of {sender} at once")
+            raise Unavailable(f"too many uploads in progress for {sender}")
         self._taken += 1
         if sender is not None:
             self._taken_from[sender] += 1

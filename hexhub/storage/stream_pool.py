@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 KEPT_MAX = 8
-"""Idle streams to one member."""
+"""The maximum number of idle streams per member."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,10 +37,9 @@ class StreamPool:
     async def talk(
         self, name: str, exchange: Callable[[FrameReader, FrameWriter], Awaitable[T]]
     ) -> T:
-        """Exchange something with a member; the stream is kept unless that raises.
+        """Run `exchange` on a pooled stream to a member. The stream is reused unless it raises.
 
-        It may run twice, the second time on a new stream, when an idle one has ended meanwhile.
-        Exceptions of the exchange, and of opening a stream, are passed on.
+        `exchange` must be idempotent: after a failure on an idle stream, it runs again on a new one.
         """
         idle = self._idle.setdefault(name, [])
         if idle:
@@ -81,7 +80,7 @@ class StreamPool:
             await stream.opened.aclose()
 
     async def close(self) -> None:
-        """Close all, and keep none from now on."""
+        """Close all idle streams and stop pooling."""
         self._closed = True
         for name in self._idle:
             await self._end(name)

@@ -111,7 +111,7 @@ def test_the_id_of_a_request_is_in_the_logs_of_every_node_that_worked_for_it(
 
     for event, id, nodes in (
         ("request", published, (first,)),
-        ("a peer gives", published, (second, third)),
+        ("peer offered object", published, (second, third)),
         ("request", asked, (third,)),
         ("a peer asks", asked, (first, second)),
     ):

@@ -201,7 +201,7 @@ def test_a_node_that_ends_at_once_shows_why(checkout: Checkout) -> None:
     code, output, errors = checkout.run("cluster.sh", "start", "--detach", FAKE_FAILS="1")
     assert (code, output) == (1, "")
     assert errors.splitlines()[-2] == "the data do not fit the secret"
-    assert errors.splitlines()[-1].startswith("error: hex_hub1 ended with exit code 1; its log is ")
+    assert errors.splitlines()[-1].startswith("error: hex_hub1 exited with code 1; its log is ")
 
 
 def test_a_killed_node_does_not_count_and_can_be_started_again(checkout: Checkout) -> None:
@@ -290,7 +290,7 @@ def test_leave_asks_the_one_that_is_meant(bare: Checkout) -> None:
     assert bare.run("cluster.sh", "leave") == (0, "b left its cluster\n", "")
     _start(bare, "c")
     code, _, errors = bare.run("cluster.sh", "leave")
-    assert (code, errors) == (2, "error: several nodes run here: say which by NODE_NAME\n")
+    assert (code, errors) == (2, "error: several nodes are running: select one with NODE_NAME\n")
     assert bare.run("cluster.sh", "leave", NODE_NAME="c")[:2] == (0, "c left its cluster\n")
     assert [path for path, _ in _asked(bare, "b")] == ["/cluster/leave"]
 

@@ -122,7 +122,7 @@ def test_every_number_can_be_raised(tmp_path: Path) -> None:
     assert "format 2, this program knows 1" in refused.text
     node.environment["DATA_DIR"] = str(tmp_path / "restored")
     restore = ("backup", "restore", str(tmp_path / "made"), "--passphrase-file", str(passphrase))
-    assert "is of a newer HexHub" in node.try_command(*restore).text
+    assert "is from a newer HexHub" in node.try_command(*restore).text
     node.root = tomorrow
     old = str(HERE / f"backup-{FORMATS[-1]}.tar.gz")
     node.command("backup", "restore", old, *restore[3:])

@@ -113,7 +113,7 @@ async def test_an_early_read_gives_up_with_a_typed_error(
     monkeypatch.setattr(peers, "EARLY_READ_S", 0.1)
     async with several(tmp_path, 2) as nodes:
         nodes[1].streams.serve(peers.SERVICE, lambda *_: asyncio.sleep(30))
-        with pytest.raises(Unavailable, match="on its way"):
+        with pytest.raises(Unavailable, match="still being replicated"):
             await nodes[0].storage.open(NAME)
 
 

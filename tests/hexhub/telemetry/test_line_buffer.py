@@ -63,7 +63,11 @@ def said(end: str, wait: str = "pass") -> tuple[int, list[dict[str, object]]]:
 
 @pytest.mark.parametrize(
     ("end", "status", "last"),
-    [("pass", 0, None), ("sys.exit(3)", 3, None), ("crash('no')", 70, "fatal Raft error, exiting: no")],
+    [
+        ("pass", 0, None),
+        ("sys.exit(3)", 3, None),
+        ("crash('no')", 70, "fatal Raft error, exiting: no"),
+    ],
 )
 def test_no_line_is_lost_at_an_end(end: str, status: int, last: str | None) -> None:
     code, lines = said(end)

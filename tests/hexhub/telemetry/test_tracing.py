@@ -161,7 +161,7 @@ async def test_what_a_peer_does_for_a_request_is_logged_there_with_its_id(
         two.path(spooled.checksum).unlink()
         await two.storage.fetch(spooled.checksum)  # of its own accord
     told = [(line["event"], line["peer"], line.get("request_id")) for line in lines]
-    assert told == [("a peer gives", "n1", ID), ("a peer asks", "n2", "f" * 32)]
+    assert told == [("peer offered object", "n1", ID), ("peer requested object", "n2", "f" * 32)]
     spans = exported.get_finished_spans()
     at_peer = [span for span in spans if span.name == "object for a peer"]
     requests = {span.context.span_id for span in spans if span.name == "request"}
