@@ -1,4 +1,4 @@
-"""Commands about security advisories."""
+"""Commands for security advisories."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ PARTIAL = 10
 
 @click.group("advisory")
 def advisory() -> None:
-    """Security advisories, shown with the packages they are about."""
+    """Import security advisories and accept known risks."""
 
 
 @advisory.command("import")
@@ -40,7 +40,7 @@ def import_(options: Options, file: Path, as_json: bool) -> None:
     result = {"read": read, "changed": changed} | ({"problems": problems} if problems else {})
     show(result, as_json, f"{read} read, {changed} new or changed")
     if not about_hex and not changed:
-        click.echo(f"hexhub: {file}: no advisory in it names a Hex package", err=True)
+        click.echo(f"hexhub: {file}: no advisory in this file affects a Hex package", err=True)
     for problem in problems:
         click.echo(for_terminal(f"hexhub: {file}: {problem}"), err=True)
     if problems:

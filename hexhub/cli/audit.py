@@ -1,4 +1,4 @@
-"""Commands about the audit log."""
+"""Commands for the audit log."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ from hexhub.formats.control_characters import json_for_terminal
 
 @click.group("audit")
 def audit() -> None:
-    """The audit log of every change."""
+    """Export and verify the audit log."""
 
 
 @audit.command("export")
-@click.option("--since", metavar="DATE", help="ISO 8601; without it, everything.")
+@click.option("--since", metavar="DATE", help="Start at this ISO 8601 date. [default: all records]")
 @click.pass_obj
 def export(options: Options, since: str | None) -> None:
-    """Print the records in order, one JSON object per line, with their hashes."""
+    """Print the audit log as JSON lines, oldest first, with hashes."""
     after = 0
     while True:
         query = {"after": str(after)} | ({"since": since} if since else {})
@@ -39,7 +39,7 @@ def export(options: Options, since: str | None) -> None:
 @click.argument("file", type=click.File("rb"), default="-")
 @as_json
 def verify(file: BinaryIO, as_json: bool) -> None:
-    """Check an export: no record was changed and none is missing."""
+    """Verify that no record in an export was changed or removed."""
     try:
         count = chain.verify(json.loads(line) for line in text_file.lines(file) if line.strip())
     except (Malformed, ValueError, AttributeError) as error:

@@ -32,20 +32,26 @@ def _passphrase(file: Path | None) -> str | None:
         return None
     text = given_files.text(file).partition("\n")[0].strip()
     if len(text) < locked.PASSPHRASE_MIN:
-        raise Failed(f"{file}: the passphrase must have {locked.PASSPHRASE_MIN} characters", 2)
+        raise Failed(
+            f"{file}: the passphrase must have at least {locked.PASSPHRASE_MIN} characters", 2
+        )
     return text
 
 
 @click.group("backup")
 def backup() -> None:
-    """Back up a hub to a file, and restore it."""
+    """Create, verify and restore backups."""
 
 
 @backup.command("create")
 @click.argument("file", type=path)
 @passphrase_file
-@click.option("--without-secrets", is_flag=True, help="Leave the secrets out.")
-@click.option("--tables-only", is_flag=True, help="Leave tarballs and documentation out.")
+@click.option(
+    "--without-secrets",
+    is_flag=True,
+    help="Omit secrets. Restoring then requires the current SECRET_KEY_BASE.",
+)
+@click.option("--tables-only", is_flag=True, help="Omit tarballs and documentation.")
 @click.option("--force", is_flag=True, help="Replace FILE if it exists.")
 @as_json
 @click.pass_obj
@@ -63,9 +69,9 @@ def create(
     Exit code 10: objects were missing or damaged on the hub and are not in the backup.
     """
     if (passphrase_file is None) == (not without_secrets):
-        raise Failed("give either --passphrase-file or --without-secrets", 2)
+        raise Failed("specify either --passphrase-file or --without-secrets", 2)
     if file.exists() and not force:
-        raise Failed(f"{file} exists already; --force replaces it", 5)
+        raise Failed(f"{file} already exists; use --force to replace it", 5)
     body = {"passphrase": _passphrase(passphrase_file), "tables_only": tables_only}
     began = time.monotonic()
     try:
@@ -73,11 +79,11 @@ def create(
             size = _written(file, pieces)
         checked = read.verify(file)
     except NotWhole as error:
-        raise Failed(f"the backup was not made: {error}", NOT_WHOLE) from None
+        raise Failed(f"backup failed: {error}", NOT_WHOLE) from None
     if without_secrets:
         click.echo(
-            "hexhub: this backup has no secrets: restoring it needs the "
-            "SECRET_KEY_BASE that this hub has now",
+            "hexhub: this backup has no secrets: restoring it requires the "
+            "hub's current SECRET_KEY_BASE",
             err=True,
         )
     value = _described(file, checked) | {
@@ -95,9 +101,9 @@ def _written(file: Path, pieces: Iterator[bytes]) -> int:
     try:
         return asyncio.run(write.to_file(file, _as_they_come(pieces)))
     except (ConnectionError, TimeoutError):
-        raise  # the node's
+        raise  # Options.streamed reports these as an unreachable node.
     except OSError as error:
-        raise Failed(f"the backup was not made: {error.strerror or error}") from None
+        raise Failed(f"backup failed: {error.strerror or error}") from None
 
 
 async def _as_they_come(pieces: Any) -> Any:
@@ -124,7 +130,7 @@ def _described(file: Path, checked: read.Checked) -> dict[str, Any]:
 
 def _sentence(value: dict[str, Any]) -> str:
     return (
-        f"{value['file']}: intact, made at {value['created_at']}, log entry {value['applied']}, "
+        f"{value['file']}: intact, created at {value['created_at']}, log entry {value['applied']}, "
         f"{value['objects']} objects, {value['content_bytes']} bytes, secrets {value['secrets']}, "
         f"signed by {value['fingerprint']}"
     )
@@ -135,7 +141,10 @@ def _sentence(value: dict[str, Any]) -> str:
 @passphrase_file
 @as_json
 def verify(file: Path, passphrase_file: Path | None, as_json: bool) -> None:
-    """Check every byte of FILE; with the passphrase also the keys in it. Exit code 7: damaged."""
+    """Verify the integrity of a backup.
+
+    With --passphrase-file, also verifies its keys. Exit code 7: the backup is corrupt.
+    """
     try:
         checked = read.verify(file)
         if passphrase_file is not None and checked.header.secrets == "wrapped":
@@ -151,15 +160,16 @@ def verify(file: Path, passphrase_file: Path | None, as_json: bool) -> None:
 @backup.command("restore")
 @click.argument("file", type=click.Path(path_type=Path, exists=True, dir_okay=False))
 @passphrase_file
-@click.option("--dry-run", is_flag=True, help="Check everything, write nothing.")
+@click.option("--dry-run", is_flag=True, help="Validate the backup without restoring it.")
 @as_json
 @click.pass_obj
 def restore(
     options: Options, file: Path, passphrase_file: Path | None, dry_run: bool, as_json: bool
 ) -> None:
-    """Restore FILE into the empty DATA_DIR of these settings, while no node runs there.
+    """Restore a backup into an empty DATA_DIR.
 
-    Objects go where STORAGE_TYPE says: a backup of local storage can be restored to S3.
+    The node must be stopped. Objects are written to the configured STORAGE_TYPE, so a backup of
+    local storage can be restored to S3.
     If a bucket or shared STORAGE_PATH already holds objects, the restored hub deletes nothing
     there until you run `hexhub storage claim`.
     """
@@ -168,10 +178,10 @@ def restore(
     except NotWhole as error:
         raise Failed(str(error), NOT_WHOLE) from None
     except (HubError, ClusterError) as error:
-        raise Failed(f"not restored: {error}") from None
+        raise Failed(f"restore failed: {error}") from None
     except OSError as error:
-        raise Failed(f"not restored: {error.strerror or error}") from None
-    word = "could be restored" if dry_run else "restored; start the node"
+        raise Failed(f"restore failed: {error.strerror or error}") from None
+    word = "can be restored" if dry_run else "restored; start the node"
     show(value, as_json, f"{_sentence(value)}\n{word}, data in {value['data_dir']}")
 
 
@@ -186,7 +196,7 @@ async def _restore(
     given = keyring.existing_root_secret(config)
     old = carried or given
     if old is None:
-        raise NotWhole("this backup has no secrets: set the SECRET_KEY_BASE that its hub had")
+        raise NotWhole("this backup has no secrets: set the SECRET_KEY_BASE of the original hub")
     read.prove(header, old)
     restoring.check_empty(config.data_dir)
     checked = read.verify(file)

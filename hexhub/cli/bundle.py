@@ -1,4 +1,4 @@
-"""Commands that export the mirror to a file and import it elsewhere, for networks without internet."""
+"""Commands that export and import the mirror cache, for air-gapped networks."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ from hexhub.cli.mirror import finish, mirror, progress, result, size_text
 from hexhub.cli.node import Failed, Options, as_json, show
 
 FORMAT = 1
-"""Written; every one from 1 on is read."""
+"""The format version of new exports. All earlier versions can be imported."""
 MANIFEST = "hexhub-mirror.json"
 FILES = "files/"
-FILE_SIZE_MAX = 512 * 1024 * 1024  # a build of OTP takes some 100 MB
+FILE_SIZE_MAX = 512 * 1024 * 1024  # an OTP build is about 100 MB
 MANIFEST_SIZE_MAX = 64 * 1024 * 1024
 ORDER = ("names", "versions", "packages", "installs", "builds", "tarballs", "docs")
 """Files that others are checked against come first."""
@@ -29,7 +29,7 @@ ORDER = ("names", "versions", "packages", "installs", "builds", "tarballs", "doc
 @as_json
 @click.pass_obj
 def mirror_export(options: Options, file: str, as_json: bool) -> None:
-    """Export every cached file, with the upstream's signatures, to one FILE."""
+    """Export the cache and its upstream signatures for an air-gapped hub."""
     rows = [
         row for row in options.ask("GET", "/mirror/kept") if row["path"].partition("/")[0] in ORDER
     ]
@@ -53,11 +53,11 @@ def mirror_export(options: Options, file: str, as_json: bool) -> None:
         partial.unlink(missing_ok=True)
     size = sum(row["size"] for row in rows)
     value = {"files": len(rows), "bytes": size}
-    show(value, as_json, f"{len(rows)} files, {size_text(size)}, are in {file}")
+    show(value, as_json, f"Exported {len(rows)} files ({size_text(size)}) to {file}")
 
 
 def _rank(row: Mapping[str, Any]) -> tuple[int, bool, int, str]:
-    """The order of a file in the export: lists of builds come before the builds that they list."""
+    """Sort key for an export. Build indexes precede the builds that they list."""
     path = str(row["path"])
     kind = path.partition("/")[0]
     place = ORDER.index(kind) if kind in ORDER else len(ORDER)
@@ -76,7 +76,10 @@ def _write(bundle: tarfile.TarFile, name: str, data: bytes) -> None:
 @as_json
 @click.pass_obj
 def mirror_import(options: Options, file: str, as_json: bool) -> None:
-    """Import an export of another hub. Everything is verified as if it came from the upstream."""
+    """Import a mirror export from another hub.
+
+    Each file is verified like a download from the upstream.
+    """
     try:
         with tarfile.open(file, "r:") as bundle:
             rows = _manifest(bundle)
@@ -84,7 +87,7 @@ def mirror_import(options: Options, file: str, as_json: bool) -> None:
                 _bring(options, bundle, row) for row in progress(rows, len(rows), "Importing")
             ]
     except (tarfile.TarError, OSError, EOFError) as error:
-        raise Failed(f"{file}: not an export of a mirror: {error}", 2) from None
+        raise Failed(f"{file}: not a mirror export: {error}", 2) from None
     finish(results, as_json)
 
 
@@ -96,11 +99,11 @@ def _manifest(bundle: tarfile.TarFile) -> list[dict[str, Any]]:
         number = manifest["format"]
         known = all(isinstance(row["path"], str) and row["fetched_at"] for row in rows)
     except (ValueError, TypeError, KeyError, RecursionError):
-        raise Failed("not an export of a mirror: its list of files cannot be read", 2) from None
+        raise Failed("not a mirror export: the manifest is missing or invalid", 2) from None
     if number not in range(1, FORMAT + 1):
-        raise Failed(f"this export has the format {number}, this program knows {FORMAT}", 2)
+        raise Failed(f"unsupported export format {number} (supported: {FORMAT}); upgrade HexHub", 2)
     if not known:
-        raise Failed("not an export of a mirror: a file without a path", 2)
+        raise Failed("not a mirror export: a manifest entry is incomplete", 2)
     return sorted(rows, key=_rank)
 
 
@@ -120,7 +123,7 @@ def _bring(options: Options, bundle: tarfile.TarFile, row: dict[str, Any]) -> di
     path = row["path"]
     data = _member(bundle, FILES + path, FILE_SIZE_MAX)
     if data is None:
-        return result(path, "failed", "it is not in the file")
+        return result(path, "failed", "missing from the export")
     query = {"path": path, "at": str(row.get("checked_at") or row["fetched_at"])}
     if isinstance(row.get("etag"), str):
         query["etag"] = row["etag"]

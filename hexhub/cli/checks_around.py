@@ -1,4 +1,4 @@
-"""Checks of `hexhub doctor` over the network: names, the node, other members, bucket, mail server, upstream."""
+"""`hexhub doctor` network checks: DNS, node health, cluster members, S3, SMTP and the upstream."""
 
 from __future__ import annotations
 
@@ -26,11 +26,11 @@ DIAL_S = 3.0
 MAIL_S = 10.0
 SLOW_S = 5
 SKEW_NOTE_S, SKEW_BAD_S = 2.0, 30.0
-SET_CLOCK = "have the time set by NTP (timedatectl set-ntp true)"
+SET_CLOCK = "enable NTP (timedatectl set-ntp true)"
 
 
 def dns(config: Config) -> Iterator[Finding]:
-    """Every host name in the settings."""
+    """Check that every configured host name resolves."""
     names = {urlsplit(config.url).hostname or "": f"of {config.url}"}
     if config.docs_host:
         names[config.docs_host.partition(":")[0]] = "of DOCS_HOST"
@@ -44,16 +44,16 @@ def dns(config: Config) -> Iterator[Finding]:
         except OSError:
             yield Finding("dns", "bad", f"{host} {whence} cannot be resolved", "add it to DNS")
             continue
-        yield Finding("dns", "ok", f"{host} is {', '.join(sorted(map(str, addresses)))}")
+        yield Finding("dns", "ok", f"{host} resolves to {', '.join(sorted(map(str, addresses)))}")
 
 
 def node(options: Options) -> Iterator[Finding]:
-    """The health of the node on this machine."""
+    """Check the health endpoint of the local node."""
     try:
         began = now()
         status, body = health.ask(options, "/health")
     except Failed as error:
-        yield Finding("node", "bad", str(error), "start it; its log says why it ended")
+        yield Finding("node", "bad", str(error), "start the node, or check its log")
         return
     taken = (now() - began).total_seconds()
     value = json.loads(body)
@@ -62,15 +62,15 @@ def node(options: Options) -> Iterator[Finding]:
         level = "ok" if state.get("ok") else "note" if part == "upstream" else "bad"
         words = ", ".join(f"{name} {text}" for name, text in state.items() if name != "ok")
         yield Finding(
-            part, level, words or "well", "" if level == "ok" else "docs/operations/README.md"
+            part, level, words or "healthy", "" if level == "ok" else "docs/operations/README.md"
         )
-    yield Finding("node", "ok" if status == 200 else "bad", f"/health answers {status}")
+    yield Finding("node", "ok" if status == 200 else "bad", f"/health returned {status}")
     if taken > SLOW_S:
-        yield Finding("node", "note", f"took {taken:.1f} s to answer", "check its load")
+        yield Finding("node", "note", f"took {taken:.1f} s to respond", "check its load")
 
 
 def signing(options: Options) -> Iterator[Finding]:
-    """The key that the node signs with, compared with SIGNING_KEY_FILE."""
+    """Check that SIGNING_KEY_FILE matches the hub's signing key."""
     from hexhub.formats import signing_key
 
     try:
@@ -87,11 +87,11 @@ def signing(options: Options) -> Iterator[Finding]:
         return
     if wanted != seen:
         said = f"SIGNING_KEY_FILE is {wanted}, which is not the hub's key"
-        yield Finding("keys", "bad", said, "unset it: it is read once, before a key exists")
+        yield Finding("keys", "bad", said, "unset it: it is only read when a hub is created")
 
 
 def members(options: Options) -> Iterator[Finding]:
-    """Whether each member answers, how far it is behind, and its clock compared with this one."""
+    """Check each member's reachability, replication lag and clock skew."""
     try:
         seen = read_state(options)
         clocks = options.ask("GET", "/cluster/clocks")
@@ -108,17 +108,17 @@ def members(options: Options) -> Iterator[Finding]:
             if refusal is None:
                 yield Finding(about, "bad", _unreachable(member["address"]), _REACH)
             else:
-                yield Finding(about, "bad", f"no link: {refusal}", _REFUSED)
+                yield Finding(about, "bad", f"handshake failed: {refusal}", _REFUSED)
             continue
         said = f"{member['role']}, {member['lag']} entries behind, version {member['version']}"
         yield Finding(about, "ok", said)
         if clocks.get(name) is not None:
             yield _clock(f"of {name}", clocks[name])
     for address, why in refused.items():
-        yield Finding(f"node at {address}", "bad", f"no link: {why}", _REFUSED)
+        yield Finding(f"node at {address}", "bad", f"handshake failed: {why}", _REFUSED)
 
 
-_REFUSED = "docs/operations/cluster.md, Messages of a node"
+_REFUSED = "see docs/operations/cluster.md"
 _REACH = "start it, or check CLUSTER_PORT, CLUSTER_ADVERTISE and the network between the nodes"
 
 
@@ -128,8 +128,8 @@ def _unreachable(address: str) -> str:
         socket.create_connection((host.strip("[]"), int(port)), DIAL_S).close()
     except (OSError, ValueError) as error:
         reason = getattr(error, "strerror", None) or error
-        return f"does not answer; no connection to {address or 'its address'}: {reason}"
-    return f"does not answer, but something listens at {address}"
+        return f"unreachable; cannot connect to {address or 'its address'}: {reason}"
+    return f"not responding, although {address} accepts connections"
 
 
 def _clock(whose: str, ahead_s: float) -> Finding:
@@ -137,15 +137,15 @@ def _clock(whose: str, ahead_s: float) -> Finding:
     level = "bad" if off > SKEW_BAD_S else "note" if off > SKEW_NOTE_S else "ok"
     way = "ahead of" if ahead_s > 0 else "behind"
     said = (
-        f"the clock {whose} is {off:.1f} s {way} ours"
+        f"the clock {whose} is {off:.1f} s {way} the local clock"
         if off > 0.1
-        else f"agrees with the clock {whose}"
+        else f"in sync with the clock {whose}"
     )
     return Finding("clock", level, said, "" if level == "ok" else SET_CLOCK)
 
 
 def bucket(config: Config) -> Iterator[Finding]:
-    """Put a small object into the bucket, read it and delete it, as a node does."""
+    """Check bucket permissions by writing, reading and deleting a test object."""
     if config.storage_type == "local":
         return
     from hexhub.node import components
@@ -157,13 +157,13 @@ def bucket(config: Config) -> Iterator[Finding]:
             "bucket", "bad", str(error), "see docs/operations/storage.md for the permissions"
         )
         return
-    yield Finding("bucket", "ok", f"{config.s3_bucket} can be written, read and deleted from")
+    yield Finding("bucket", "ok", f"{config.s3_bucket} allows write, read and delete")
     if not removes_for_good:
-        yield Finding("bucket", "note", "removed objects stay readable in it", components.VERSIONS)
+        yield Finding("bucket", "note", "deleted objects remain readable", components.VERSIONS)
 
 
 async def _try_bucket(config: Config) -> bool:
-    """Whether deleted objects are gone for good."""
+    """Probe the bucket and return whether deletions are permanent."""
     from hexhub.node import components
     from hexhub.storage.s3 import S3Storage
 
@@ -176,20 +176,20 @@ async def _try_bucket(config: Config) -> bool:
 
 
 def mail(config: Config) -> Iterator[Finding]:
-    """Connect to the mail server, with TLS and credentials as for a mail; none is sent."""
+    """Check the SMTP connection, TLS and credentials without sending an email."""
     if config.smtp_url is None:
-        yield Finding("mail", "note", "none is sent", "set SMTP_URL (docs/governing.md)")
+        yield Finding("mail", "note", "email is not configured", "set SMTP_URL")
         return
     server = mail_server.parse(config.smtp_url.reveal())
     failed = asyncio.run(_try_mail(server))
     if failed is None:
-        yield Finding("mail", "ok", f"{server.host} answers")
+        yield Finding("mail", "ok", f"{server.host} is reachable")
     else:
-        yield Finding("mail", "bad", f"{server.host}: {failed}", "see Mail in docs/governing.md")
+        yield Finding("mail", "bad", f"{server.host}: {failed}", "check SMTP_URL")
 
 
 async def _try_mail(server: mail_server.MailServer) -> str | None:
-    """What is wrong."""
+    """Connect to the SMTP server and return the error, if any."""
     from hexhub.mail.delivery import Connection
 
     connection = Connection(server, None)
@@ -197,18 +197,18 @@ async def _try_mail(server: mail_server.MailServer) -> str | None:
         async with asyncio.timeout(MAIL_S):
             failure = await connection.open()
     except TimeoutError:
-        return f"no answer within {MAIL_S:.0f} seconds"
+        return f"timed out after {MAIL_S:.0f} seconds"
     finally:
         await connection.close()
     return failure.text if failure else None
 
 
 def upstream(config: Config) -> Iterator[Finding]:
-    """Whether the upstream answers, through the proxies of the environment, and its clock."""
+    """Check the upstream's reachability (through any configured proxy) and clock skew."""
     if not config.upstream_enabled:
         return
     if config.offline:
-        yield Finding("upstream", "ok", "not asked: OFFLINE=true")
+        yield Finding("upstream", "ok", "not checked: OFFLINE=true")
         return
     if config.upstream_key_unknown:
         from hexhub.repositories.upstream import KEY_LINE, KEY_UNKNOWN
@@ -221,26 +221,26 @@ def upstream(config: Config) -> Iterator[Finding]:
     except (OSError, ValueError) as error:
         reason = getattr(error, "reason", None) or error
         if isinstance(reason, ssl.SSLError):
-            fix = "set HEXHUB_UPSTREAM_CA_FILE to the certificates of its authority"
+            fix = "set HEXHUB_UPSTREAM_CA_FILE to its CA certificates"
         else:
             fix = "allow it in the firewall, set HTTPS_PROXY, or set OFFLINE=true"
         yield Finding("upstream", "note", f"{host} cannot be reached ({reason})", fix)
         return
-    yield Finding("upstream", "ok", f"{host} answers")
+    yield Finding("upstream", "ok", f"{host} is reachable")
     if date is not None:
         between = before + (now() - before) / 2
-        # its Date has no fractions: half a second is the best guess
+        # The Date header is truncated to whole seconds, so add the mean error.
         yield _clock(f"of {host}", (date - between).total_seconds() + 0.5)
 
 
 def _date_of(config: Config) -> datetime | None:
-    """The time at the upstream; None when it does not tell."""
+    """Return the time in the upstream's Date header, if it sends one."""
     request = urllib.request.Request(config.upstream_repo_url + "/", method="HEAD")
     context = trust_store.client_context(config.upstream_ca_file)
     try:
         with urllib.request.urlopen(request, timeout=DIAL_S, context=context) as answer:
             text = answer.headers.get("Date")
-    except urllib.error.HTTPError as error:  # an error status is an answer too
+    except urllib.error.HTTPError as error:  # error responses have a Date header too
         text = error.headers.get("Date")
         error.close()
     found = parsedate_to_datetime(text) if text else None

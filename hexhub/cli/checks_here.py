@@ -21,7 +21,7 @@ CERTIFICATE_WARN_DAYS = 21
 
 
 def now() -> datetime:
-    """The clock of this machine; importing a hub for its clock would be slow."""
+    """Return the system time. Importing the hub for its clock would slow down the CLI."""
     return datetime.now(UTC)  # noqa: TID251 - a command has no hub
 
 
@@ -41,7 +41,7 @@ def settings(config: Config) -> Iterator[Finding]:
     except CannotStart as error:
         yield Finding("settings", "bad", str(error), "see docs/configuration.md")
     else:
-        yield Finding("settings", "ok", "can be started with")
+        yield Finding("settings", "ok", "valid")
     if config.backup_dir is None:
         yield Finding(
             "backups",
@@ -50,7 +50,9 @@ def settings(config: Config) -> Iterator[Finding]:
             "set HEXHUB_BACKUP_DIR (docs/operations/backup.md)",
         )
     elif config.backup_passphrase is None:
-        yield Finding("backups", "note", "hold no secrets", "set HEXHUB_BACKUP_PASSPHRASE_FILE")
+        yield Finding(
+            "backups", "note", "secrets are not included", "set HEXHUB_BACKUP_PASSPHRASE_FILE"
+        )
 
 
 def disk(config: Config, data_dir: Path) -> Iterator[Finding]:
@@ -61,23 +63,27 @@ def disk(config: Config, data_dir: Path) -> Iterator[Finding]:
     free = found.f_bavail * found.f_frsize
     level = "bad" if free < DISK_BAD else "note" if free < DISK_WARN else "ok"
     said = f"{free >> 20} MiB free in {folder}"
-    yield Finding("disk", level, said, "" if level == "ok" else "make room: writes stop at 64 MiB")
+    yield Finding(
+        "disk", level, said, "" if level == "ok" else "free up space: writes stop at 64 MiB"
+    )
     if found.f_flag & os.ST_RDONLY or not os.access(folder, os.W_OK):
-        yield Finding("disk", "bad", f"{folder} cannot be written", "check its owner and its mount")
+        yield Finding(
+            "disk", "bad", f"{folder} is not writable", "check its owner and mount options"
+        )
     if kind := network_file_system(folder):
-        said = f"{folder} is on {kind}, where LMDB's tables can be damaged"
-        yield Finding("disk", "bad", said, "put DATA_DIR on a disk of this machine")
+        message = f"{folder} is on {kind}, which can corrupt the LMDB database"
+        yield Finding("disk", "bad", message, "move DATA_DIR to a local disk")
 
 
 def descriptors() -> Iterator[Finding]:
     import resource
 
-    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)  # up to which a node raises its own
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)  # a node raises its soft limit to this
     enough = hard >= FILES_WARN or hard == resource.RLIM_INFINITY
     yield Finding(
         "files",
         "ok" if enough else "note",
-        f"{hard} descriptors allowed here",
+        f"the open file limit is {hard}",
         "" if enough else "LimitNOFILE=65536 in the unit, or ulimit -Hn 65536",
     )
 
@@ -90,16 +96,16 @@ def secret(config: Config) -> Iterator[Finding]:
     try:
         mode = path.stat().st_mode & 0o777
     except OSError:
-        yield Finding("secret", "note", f"{path} is made at the first start")
+        yield Finding("secret", "note", f"{path} will be generated on first start")
         return
     if mode & 0o077:
-        yield Finding("secret", "bad", f"others can read {path}", f"chmod 600 {path}")
+        yield Finding("secret", "bad", f"other users can read {path}", f"chmod 600 {path}")
     else:
-        yield Finding("secret", "ok", f"in {path}: keep a copy elsewhere")
+        yield Finding("secret", "ok", f"stored in {path}; keep a copy elsewhere")
 
 
 def keys(config: Config) -> Iterator[Finding]:
-    """The key files that the settings name; `SIGNING_KEY_FILE` is compared at the start of a node."""
+    """Check that the configured key files are valid and that the signing key is private."""
     from hexhub.formats import signing_key
 
     for name, path, load in (
@@ -114,15 +120,13 @@ def keys(config: Config) -> Iterator[Finding]:
             yield Finding("keys", "bad", f"{name}: {error}", f"put an RSA key (PEM) into {path}")
             continue
         if name == "SIGNING_KEY_FILE" and path.stat().st_mode & 0o077:
-            yield Finding("keys", "bad", f"others can read {path}", f"chmod 600 {path}")
+            yield Finding("keys", "bad", f"other users can read {path}", f"chmod 600 {path}")
         else:
             yield Finding("keys", "ok", f"{name} is {seen}")
 
 
 def certificate(config: Config) -> Iterator[Finding]:
-    """TLS_CERT and TLS_KEY: whether they belong together, when
-    they expire, and for which name they are.
-    """
+    """Check that TLS_CERT matches TLS_KEY, has not expired and covers the hub's host name."""
     if config.tls_cert is None:
         return
     from cryptography import x509
@@ -140,8 +144,8 @@ def certificate(config: Config) -> Iterator[Finding]:
     names = _names(found)
     if not any(_covers(name, host) for name in names):
         listed = ", ".join(names) or "no name"
-        said = f"is for {listed}, and HEXHUB_URL says {host}"
-        yield Finding("certificate", "bad", said, "renew it for that name, or set HEXHUB_URL")
+        message = f"is for {listed}, but the HEXHUB_URL host is {host}"
+        yield Finding("certificate", "bad", message, "reissue it for that host, or set HEXHUB_URL")
 
 
 def _names(certificate: object) -> list[str]:

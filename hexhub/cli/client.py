@@ -1,4 +1,4 @@
-"""Commands about OAuth clients."""
+"""Commands for OAuth clients."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from hexhub.cli.node import Failed, Options, as_json, segment, show, table
 
 @click.group("client")
 def client() -> None:
-    """OAuth clients: applications that people allow to use their account."""
+    """Manage OAuth clients."""
 
 
 @client.command("list")
 @as_json
 @click.pass_obj
 def client_list(options: Options, as_json: bool) -> None:
-    """List the clients."""
+    """List OAuth clients."""
     value = options.ask("GET", "/clients")
     rows = [
         (
@@ -36,7 +36,7 @@ def client_list(options: Options, as_json: bool) -> None:
 @click.argument("name")
 @click.option("--redirect-uri", "uris", multiple=True, required=True, help="Redirect URI.")
 @click.option("--scope", "scopes", multiple=True, required=True, help="Allowed scope.")
-@click.option("--confidential", is_flag=True, help="The client has a secret and must send it.")
+@click.option("--confidential", is_flag=True, help="Require a client secret.")
 @as_json
 @click.pass_obj
 def client_create(
@@ -47,7 +47,7 @@ def client_create(
     confidential: bool,
     as_json: bool,
 ) -> None:
-    """Create a client for a web application. Its secret is printed once."""
+    """Register an OAuth client. Its secret is shown only once."""
     body = {
         "name": name,
         "redirect_uris": list(uris),
@@ -67,13 +67,13 @@ def client_create(
 @click.pass_obj
 @deletes
 def client_remove(options: Options, client_id: str, as_json: bool, consent: Consent) -> None:
-    """Remove a client and end its sessions."""
+    """Remove an OAuth client and revoke its sessions."""
     if not any(row["client_id"] == client_id.lower() for row in options.ask("GET", "/clients")):
         raise Failed(f"there is no client {client_id}", 3)
     if not consent.given(f"the client {client_id} with its sessions", as_json):
         return
     value = options.ask("POST", f"/clients/{segment(client_id)}/remove")
-    show(value, as_json, f"{client_id} is removed, {value['sessions']} sessions ended")
+    show(value, as_json, f"Removed client {client_id} and revoked {value['sessions']} sessions")
 
 
 COMMANDS = (client,)

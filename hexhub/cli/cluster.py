@@ -1,4 +1,4 @@
-"""Commands about the cluster that this node belongs to."""
+"""Commands for cluster membership and maintenance."""
 
 from __future__ import annotations
 
@@ -11,20 +11,23 @@ from hexhub.cli.node import Failed, Options, as_json, segment, show, table
 from hexhub.local.ownership import give_to_owner
 
 JOIN_S = 300.0
-"""A node that joins first copies the data of the cluster."""
+"""Allows time for a joining node to copy the cluster's data."""
 REOPEN_S = 60.0
 
 
 @click.group("cluster")
 def cluster() -> None:
-    """The nodes of a cluster."""
+    """Manage cluster membership and node maintenance."""
 
 
 @cluster.command("status")
 @as_json
 @click.pass_obj
 def status(options: Options, as_json: bool) -> None:
-    """The members as this node sees them. Exit code 6: this node does not accept writes."""
+    """Show the cluster's members, leader and quorum.
+
+    Exit code 6: this node does not accept writes.
+    """
     value = read_state(options)
     rows = [
         (
@@ -43,15 +46,15 @@ def status(options: Options, as_json: bool) -> None:
         f"{value['blobs_behind']} objects to fetch\n"
     )
     if value.get("removed"):
-        words += "it was removed from its cluster and refuses writes: it must join again\n"
+        words += "this node was removed from its cluster and rejects writes until it rejoins\n"
     if value.get("former_member"):
         words += f"this node is no longer a member and does not serve clients: {REJOIN}\n"
     if value.get("drained"):
         words += "this node is drained: `hexhub cluster undrain` returns it to service\n"
     if value.get("waits_for"):
-        words += f"it waits for {value['waits_for']}\n"
+        words += f"waiting for {value['waits_for']}\n"
     for address, why in value.get("refused", {}).items():
-        words += f"no link with the node at {address}: {why}\n"
+        words += f"handshake failed with the node at {address}: {why}\n"
     show(
         value,
         as_json,
@@ -63,16 +66,16 @@ def status(options: Options, as_json: bool) -> None:
 
 @cluster.command("join")
 @click.argument("target", metavar="NAME@HOST[:CLUSTER_PORT]")
-@click.option("--force", is_flag=True, help="Join although this node has data of its own.")
+@click.option("--force", is_flag=True, help="Join even if this node has data. Requires --discard.")
 @click.option(
-    "--discard", metavar="NODE_NAME", help="The name of this node: its own data will be deleted."
+    "--discard", metavar="NODE_NAME", help="This node's name, to confirm deleting its data."
 )
 @as_json
 @click.pass_obj
 def join(options: Options, target: str, force: bool, discard: str | None, as_json: bool) -> None:
-    """Make this node join the cluster of another, and delete its own data."""
+    """Join an existing cluster, replacing this node's data."""
     if force != (discard is not None):
-        raise click.UsageError("--force and --discard NODE_NAME go together")
+        raise click.UsageError("--force and --discard NODE_NAME must be used together")
     body = {"target": target, "discard": discard}
     value = options.ask("POST", "/cluster/join", body=body, timeout_s=JOIN_S)
     _wait_until_counted(options)
@@ -93,7 +96,7 @@ def _wait_until_counted(options: Options) -> None:
         waits_for = value.get("waits_for") or waits_for
         time.sleep(0.1)
     raise Failed(
-        f"the data was copied, but this node is not a member yet; it waits for: {waits_for}", 6
+        f"the data was copied, but this node is not a member yet; waiting for {waits_for}", 6
     )
 
 
@@ -103,7 +106,7 @@ def _wait_until_counted(options: Options) -> None:
 def leave(options: Options, as_json: bool) -> None:
     """Leave the cluster. This node then serves no clients until `join` or `init`."""
     value = options.ask("POST", "/cluster/leave", timeout_s=JOIN_S)
-    show(value, as_json, f"{value['left']} has left")
+    show(value, as_json, f"{value['left']} has left the cluster")
 
 
 @cluster.command("init")
@@ -160,7 +163,7 @@ def undrain(options: Options, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def remove(options: Options, name: str, as_json: bool) -> None:
-    """Remove a member that is dead and will not come back."""
+    """Remove a permanently failed member."""
     value = options.ask("POST", f"/cluster/members/{segment(name)}/remove", timeout_s=JOIN_S)
     show(value, as_json, f"{name} is no longer a member")
 
@@ -172,26 +175,26 @@ def remove(options: Options, name: str, as_json: bool) -> None:
 def transfer(options: Options, name: str | None, as_json: bool) -> None:
     """Transfer leadership to NAME, or to the most up-to-date member."""
     value = options.ask("POST", "/cluster/transfer", body={"to": name})
-    show(value, as_json, f"{value['leader']} leads")
+    show(value, as_json, f"{value['leader']} is now the leader")
 
 
 @cluster.command("snapshot")
 @as_json
 @click.pass_obj
 def snapshot(options: Options, as_json: bool) -> None:
-    """Take a snapshot of this node's tables now, and truncate its log."""
+    """Take a snapshot and truncate this node's Raft log."""
     value = options.ask("POST", "/cluster/snapshot", timeout_s=JOIN_S)
-    show(value, as_json, f"written to {value['folder']}")
+    show(value, as_json, f"Snapshot written to {value['folder']}")
 
 
 @cluster.command("restart-plan")
 @as_json
 @click.pass_obj
 def restart_plan(options: Options, as_json: bool) -> None:
-    """Print the order in which to restart the members without failing a request."""
+    """Print the steps for a rolling restart without downtime."""
     value = read_state(options)
     names = [m["name"] for m in value["members"] if m["name"] != value["leader"]]
-    # a single node has nobody to hand over to
+    # The leader restarts last. A single node cannot transfer leadership.
     leader = [value["leader"]] if value["leader"] else []
     steps = [
         {
@@ -206,7 +209,7 @@ def restart_plan(options: Options, as_json: bool) -> None:
     ]
     unhealthy = [m["name"] for m in value["members"] if not m["reachable"]]
     if unhealthy:
-        lines.insert(0, f"Not now: {', '.join(unhealthy)} cannot be reached.")
+        lines.insert(0, f"Do not restart yet: {', '.join(unhealthy)} cannot be reached.")
     show({"ready": not unhealthy, "plan": steps}, as_json, "\n".join(lines))
     if unhealthy:
         raise click.exceptions.Exit(6)
@@ -217,7 +220,7 @@ def _steps(name: str, *, leads: bool) -> list[str]:
     return [
         *moved,
         "remove it from the load balancer, or let its health checks do so",
-        "stop it with SIGTERM: it finishes its requests",
+        "stop it gracefully with SIGTERM",
         "start it",
         f"wait until hexhub cluster status shows {name} reachable with lag 0",
     ]
@@ -225,15 +228,19 @@ def _steps(name: str, *, leads: bool) -> list[str]:
 
 @cluster.command("recover")
 @click.option(
-    "--discard-others", is_flag=True, required=True, help="Confirm that they are lost for good."
+    "--discard-others",
+    is_flag=True,
+    required=True,
+    help="Confirm that the other members are permanently lost.",
 )
 @click.argument("names", nargs=-1, required=True, metavar="NAME...")
 @as_json
 @click.pass_obj
 def recover(options: Options, discard_others: bool, names: tuple[str, ...], as_json: bool) -> None:
-    """Make the data of this stopped node a cluster of its own, when a majority is lost for good.
+    """Recover from permanent quorum loss as a single-node cluster.
 
-    NAME...: every other member. Writes that only they acknowledged are lost.
+    Stop this node first, and list every other member as NAME. Writes that were not replicated to
+    this node are lost.
     """
     from cluster import ClusterError, members_on_disk, recover as keep
     from hexhub.backup import copied_tables
@@ -246,7 +253,7 @@ def recover(options: Options, discard_others: bool, names: tuple[str, ...], as_j
         if sorted(set(names)) != others:
             listed = " ".join(others) or "none"
             raise Failed(
-                f"name every other member and nobody else; according to this disk: {listed}", 5
+                f"specify exactly the other members recorded in this node's data: {listed}", 5
             )
         copied_tables.mark(directory)
         index, term = keep(directory, name=me)
@@ -257,8 +264,8 @@ def recover(options: Options, discard_others: bool, names: tuple[str, ...], as_j
     show(
         {"index": index, "term": term, "discarded": others},
         as_json,
-        f"kept everything up to index {index}, term {term}. Writes that only "
-        f"{', '.join(others)} acknowledged are lost. Start this node, and have fresh nodes join. "
+        f"Recovered all data up to index {index}, term {term}. Writes that only "
+        f"{', '.join(others)} acknowledged are lost. Start this node, then join new nodes to it. "
         "With a bucket or a shared STORAGE_PATH, then run `hexhub storage claim`.",
     )
 

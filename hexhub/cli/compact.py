@@ -1,4 +1,4 @@
-"""The command `hexhub compact`, which returns unused space in the tables' files to the disk."""
+"""`hexhub compact`: reclaim unused space in the database files."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ TIMEOUT_S = 3600.0
 @as_json
 @click.pass_obj
 def compact(options: Options, as_json: bool) -> None:
-    """Return unused space in the files of tables and log to the disk.
+    """Reclaim unused disk space in the database and Raft log.
 
-    The node keeps running. It needs free space for a second copy of its tables meanwhile. After a
-    snapshot it compacts by itself when more than half of the tables' file is unused.
+    The node keeps running, and needs free space for a temporary copy of the database. Compaction
+    also runs automatically after a snapshot when more than half of the database file is unused.
     """
     value = options.ask("POST", "/compact", timeout_s=TIMEOUT_S)
     text = f"{value['bytes_before']} bytes on disk before, {value['bytes_after']} after"

@@ -8,7 +8,7 @@ import click
 @click.command("completion")
 @click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
 def completion(shell: str) -> None:
-    """Print the completion script of a shell: eval "$(hexhub completion bash)"."""
+    """Print a shell completion script."""
     from click.shell_completion import get_completion_class
 
     from hexhub.cli import hexhub

@@ -13,7 +13,7 @@ from hexhub.storage.s3_client import check_extra
 
 @click.group()
 def config() -> None:
-    """Settings."""
+    """Show, validate and reload settings."""
 
 
 @config.command("show")
@@ -28,7 +28,7 @@ def config_show(options: Options, as_json: bool) -> None:
 
 @config.command("reference")
 def config_reference() -> None:
-    """Print every setting with its meaning and default, as Markdown."""
+    """Print the settings reference as Markdown."""
     click.echo(reference(), nl=False)
 
 
@@ -36,9 +36,9 @@ def config_reference() -> None:
 @as_json
 @click.pass_obj
 def config_check(options: Options, as_json: bool) -> None:
-    """Check whether a node would start with these settings.
+    """Validate the settings without starting a node.
 
-    Exit code 1: it would not, with the reason.
+    Exit code 1: a setting is invalid.
     """
     check_listening(options.config)
     check_data_dir(options.config)
@@ -55,10 +55,10 @@ def config_check(options: Options, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def config_reload(options: Options, as_json: bool) -> None:
-    """Make the node read its settings file and secret files again, as SIGHUP does.
+    """Reload the settings file and secret files, like SIGHUP.
 
-    Some settings change while it runs; others are listed and need a restart (exit code 10). Invalid
-    settings change nothing (exit code 1).
+    Exit code 10: some changes require a restart. Exit code 1: the settings are invalid and nothing
+    was changed.
     """
     value = options.ask("POST", "/config/reload")
     lines = [f"{name} has changed" for name in value["changed"]]

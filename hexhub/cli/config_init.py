@@ -1,4 +1,4 @@
-"""The command `hexhub config init`, which writes a first settings file."""
+"""`hexhub config init`: create a settings file."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from hexhub.local import private_files
 @click.argument("file", required=False)
 @as_json
 def init(file: str | None, as_json: bool) -> None:
-    """Write a settings file that explains every setting; each is a comment until you change it.
+    """Create a settings file with every setting commented out.
 
-    Without FILE it goes where every command looks for it; with another FILE, name that by --config
-    or HEXHUB_CONFIG. `-` prints it.
+    Without FILE, writes to the default location. Select any other file with --config or
+    HEXHUB_CONFIG. Use `-` to print to standard output.
     """
     if file == "-":
         click.echo(example(), nl=False)
@@ -28,10 +28,10 @@ def init(file: str | None, as_json: bool) -> None:
     path = Path(file) if file else find_home(os.environ) / SETTINGS_FILE
     try:
         path.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-        # for its owner alone, since it may contain passwords
+        # Readable only by its owner, because it may contain passwords.
         private_files.create(path, example())
     except FileExistsError:
-        raise Failed(f"{path} exists already and was not changed", 5) from None
+        raise Failed(f"{path} already exists and was not changed", 5) from None
     except OSError as error:
         raise Failed(f"{path} cannot be written: {error.strerror}") from None
     show({"file": str(path.absolute())}, as_json, f"wrote {path}")

@@ -1,4 +1,4 @@
-"""What commands share that delete for good: a question at a terminal, `--yes` and `--dry-run`."""
+"""Confirmation prompt, `--yes` and `--dry-run` for destructive commands."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ from hexhub.cli.node import Failed, show
 
 @dataclass(frozen=True)
 class Consent:
-    """How far a person wants to go; commands get it as `consent`."""
+    """The `--yes` and `--dry-run` flags, passed to commands as `consent`."""
 
     yes: bool
     dry_run: bool
 
     def given(self, what: str, as_json: bool, *, asks_always: bool = False) -> bool:
-        """Whether to delete `what` now. Raises Failed when the person says no.
+        """Return whether to delete `what`. Raises Failed if the user declines.
 
-        A script, which has no terminal, means what it says; `asks_always`: it has to add --yes.
+        Non-interactive callers are not prompted unless `asks_always` is set.
         """
         if self.dry_run:
             show({"would_delete": what}, as_json, f"would delete {what}")
@@ -36,12 +36,12 @@ class Consent:
 
 
 def at_terminal() -> bool:
-    """Whether somebody is there to answer."""
+    """Return whether the command is running interactively."""
     return sys.stdin.isatty()
 
 
 def deletes(command: Callable[..., None]) -> Callable[..., None]:
-    """Gives a command `--yes` and `--dry-run`, as its argument `consent`."""
+    """Add `--yes` and `--dry-run` to a command, and pass them as `consent`."""
 
     @wraps(command)
     def consented(*arguments: Any, yes: bool, dry_run: bool, **options: Any) -> None:

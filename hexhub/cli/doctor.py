@@ -1,4 +1,4 @@
-"""Finds what is wrong, and says what to do about it: on a node, and on a developer's machine."""
+"""`hexhub doctor`: diagnose problems on a node or a developer's machine."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
 
 
 def examine(options: Options) -> Iterator[Finding]:
-    """Every check, one after the other; nothing is changed."""
+    """Run all checks in order. They do not modify the hub."""
     config = options.config
     yield from here.settings(config)
     yield from here.disk(config, options.node_dir)
@@ -46,21 +46,21 @@ def examine(options: Options) -> Iterator[Finding]:
 
 
 def organization_keys(options: Options) -> Iterator[Finding]:
-    """Keys that administered their organization before an upgrade and are refused now."""
+    """Report organization keys that lost administrative access in an upgrade."""
     try:
         found = options.ask("GET", "/keys/narrowed")
     except Failed:
         return
     for key in found:
         said = (
-            f"{key['name']} of {key['organization']} administered it, by itself or perhaps "
-            "by an access token, and can no longer do so"
+            f"{key['name']} of {key['organization']} can no longer administer the organization, "
+            "but was used for that directly or possibly through an access token"
         )
-        yield Finding("keys", "note", said, f"if it should: {key['allow_again']}")
+        yield Finding("keys", "note", said, f"to restore access: {key['allow_again']}")
 
 
 def grants(options: Options) -> Iterator[Finding]:
-    """Keys, trusted publishers, webhooks and invitations that their creator could not grant today."""
+    """Report grants that their creator is no longer permitted to create."""
     try:
         found = options.ask("GET", "/grants/review")
     except Failed as error:
@@ -73,13 +73,13 @@ def grants(options: Options) -> Iterator[Finding]:
 
 
 def administrators(options: Options) -> Iterator[Finding]:
-    """Organizations, or the hub, whose administrators are all disabled or suspended."""
+    """Report organizations, or the hub, whose administrators are all disabled or suspended."""
     try:
         found = options.ask("GET", "/unattended")
     except Failed:
         return
     for row in found:
-        said = f"nobody who can sign in administers {row['name']}"
+        said = f"{row['name']} has no active administrator"
         give = f"hexhub org member add {row['name']} NAME --role admin"
         if row["hub"]:
             give = "hexhub user admin NAME"
@@ -87,13 +87,13 @@ def administrators(options: Options) -> Iterator[Finding]:
 
 
 def set_up_file(options: Options) -> Iterator[Finding]:
-    """Whether what HEXHUB_APPLY names is applied."""
+    """Check that the configuration in HEXHUB_APPLY has been applied."""
     try:
         found = options.ask("GET", "/setup/file")
     except Failed:
         return
     if found is not None:
-        fix = f"hexhub apply -f {found['path']} --plan shows what is missing"
+        fix = f"run `hexhub apply -f {found['path']} --plan` to list pending changes"
         yield Finding("set-up", found["level"], f"{found['path']}: {found['state']}", fix)
 
 
@@ -101,10 +101,10 @@ def set_up_file(options: Options) -> Iterator[Finding]:
 @as_json
 @click.pass_context
 def doctor(context: click.Context, as_json: bool) -> None:
-    """Look at everything that a node depends on, and say what to do about what is wrong.
+    """Diagnose problems and suggest fixes.
 
-    Settings, disk, descriptors, secret, keys, certificate, DNS, node, storage, members, clocks,
-    bucket, mail server and upstream. Nothing is changed. Exit codes: 0 nothing is bad, 1 something is.
+    Checks settings, disk space, file limits, secrets, keys, TLS, DNS, storage, cluster members,
+    clocks, background tasks, SMTP and the upstream. Makes no changes. Exit code 1: a check failed.
     """
     if context.invoked_subcommand is not None:
         return
@@ -122,7 +122,7 @@ def doctor(context: click.Context, as_json: bool) -> None:
 
 
 @doctor.command("client")
-@click.option("--url", help="The address of the hub for developers.", show_default="HEXHUB_URL")
+@click.option("--url", help="The hub URL that developers use.", show_default="HEXHUB_URL")
 @click.pass_obj
 def client(options: Options, url: str | None) -> None:
     """Print a POSIX script that checks a developer's machine against this hub."""
@@ -130,7 +130,7 @@ def client(options: Options, url: str | None) -> None:
     text = (files("hexhub.cli") / "generated" / "doctor_client.txt").read_text("utf-8")
     given = (url or options.config.url).rstrip("/")
     if "'" in given:
-        raise Failed("the address must not contain a quote", 2)
+        raise Failed("the URL must not contain a quote", 2)
     mirrors = "yes" if options.config.upstream_enabled else "no"
     add = snippets.render("mix-repository", snippets.Target("$URL", "ORG", "$FINGERPRINT"))
     filled = Template(text).substitute(

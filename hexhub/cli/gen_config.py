@@ -1,4 +1,4 @@
-"""Generates files for what runs beside a node (proxies, systemd, containers) from its settings."""
+"""Generates load balancer and Docker Compose configuration from a node's settings."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def _filled(template: str, **values: str) -> str:
 
 
 def addresses(config: Config, given: Sequence[str]) -> list[str]:
-    """`host:port` of each node: the given ones, else the hosts of CLUSTER_NODES, else this machine."""
+    """Return each node's `host:port` from `given`, CLUSTER_NODES or the local node."""
     if given:
         return [each if ":" in each else f"{each}:{config.port}" for each in given]
     hosts = [member.partition("@")[2].rpartition(":") for member in config.cluster_nodes]
@@ -33,11 +33,15 @@ def addresses(config: Config, given: Sequence[str]) -> list[str]:
 
 @click.group("gen-config")
 def gen_config() -> None:
-    """Print a file for a proxy, systemd or Docker Compose."""
+    """Generate load balancer, systemd or Compose files."""
 
 
 nodes = click.option(
-    "--node", "given", multiple=True, metavar="HOST[:PORT]", help="A node; may be repeated."
+    "--node",
+    "given",
+    multiple=True,
+    metavar="HOST[:PORT]",
+    help="A backend node. Repeatable. [default: the hosts in CLUSTER_NODES]",
 )
 
 
@@ -49,7 +53,7 @@ def _host(config: Config) -> str:
 @nodes
 @click.pass_obj
 def nginx(options: Options, given: tuple[str, ...]) -> None:
-    """A server block for nginx; include it from the http block."""
+    """Print an nginx configuration to include in the http block."""
     config = options.config
     servers = "\n".join(f"    server {each} max_fails=0;" for each in addresses(config, given))
     name = _host(config)
@@ -67,7 +71,7 @@ def nginx(options: Options, given: tuple[str, ...]) -> None:
 @nodes
 @click.pass_obj
 def caddy(options: Options, given: tuple[str, ...]) -> None:
-    """A Caddyfile; Caddy obtains the certificate."""
+    """Print a Caddyfile with automatic TLS."""
     config = options.config
     servers = " ".join(addresses(config, given))
     click.echo(_filled("caddy", name=_host(config), servers=servers), nl=False)
@@ -77,7 +81,7 @@ def caddy(options: Options, given: tuple[str, ...]) -> None:
 @nodes
 @click.pass_obj
 def haproxy(options: Options, given: tuple[str, ...]) -> None:
-    """A complete haproxy.cfg with health checks and separate backends for reads and writes."""
+    """Print a haproxy.cfg with health checks and separate read and write backends."""
     config = options.config
 
     def servers(line: str) -> str:
@@ -98,7 +102,7 @@ def haproxy(options: Options, given: tuple[str, ...]) -> None:
 
 @gen_config.command("compose")
 def compose() -> None:
-    """A docker-compose.yml: one node, and a profile of three behind HAProxy."""
+    """Print a docker-compose.yml for one node, or three behind HAProxy."""
     click.echo(_template("compose"), nl=False)
 
 

@@ -1,4 +1,4 @@
-"""Files that people wrote or saved, as the command line reads them."""
+"""Reads user-supplied input files."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from hexhub.formats import text_file
 
 
 def text(file: Path) -> str:
-    """The text of a small file, in whatever encoding an editor saved it. Raises Failed."""
+    """Read a small text file, detecting its encoding. Raises Failed."""
     try:
         return text_file.decode(file.read_bytes())
     except (Malformed, OSError) as error:
@@ -20,7 +20,7 @@ def text(file: Path) -> str:
 
 
 def json_object(file: BinaryIO) -> dict[str, object]:
-    """The JSON object in a file, or in standard input. Raises Failed."""
+    """Read a JSON object from a file or standard input. Raises Failed."""
     try:
         found = json.loads(text_file.decode(file.read()))
     except (Malformed, ValueError, RecursionError) as error:

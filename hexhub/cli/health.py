@@ -1,4 +1,4 @@
-"""Asks a node for its health over HTTP, as the health check of a container does."""
+"""`hexhub health`: query the local node's health endpoints over HTTP."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ PATHS = {"all": "/health", "live": "/health/live", "read": "/health/read", "read
 
 
 def ask(options: Options, path: str) -> tuple[int, bytes]:
-    """Status and body of a GET at the node on this machine. Raises Failed when none answers."""
+    """GET a path on the local node and return status and body. Raises Failed if unreachable."""
     config, (host, port) = options.config, options.listening
     host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)
     connection: http.client.HTTPConnection
     if config.tls_cert is not None:
-        # a node of this machine: its certificate names the public host, not the loopback
+        # The certificate is for the public host name, so it cannot be verified on loopback.
         context = ssl._create_unverified_context()
         connection = http.client.HTTPSConnection(host, port, timeout=TIMEOUT_S, context=context)
     else:
@@ -30,7 +30,7 @@ def ask(options: Options, path: str) -> tuple[int, bytes]:
         response = connection.getresponse()
         return response.status, response.read()
     except (OSError, http.client.HTTPException) as error:
-        raise Failed(f"no node answers on {host}, port {port}: {error}", 6) from None
+        raise Failed(f"cannot reach a node on {host}, port {port}: {error}", 6) from None
     finally:
         connection.close()
 
@@ -40,15 +40,18 @@ def ask(options: Options, path: str) -> tuple[int, bytes]:
 @as_json
 @click.pass_obj
 def health(options: Options, part: str, as_json: bool) -> None:
-    """Show the health of the node on this machine. Exit code 6: not healthy."""
+    """Check the health of the local node.
+
+    Exit code 6: the node is unhealthy or unreachable.
+    """
     status, body = ask(options, PATHS[part])
     try:
         value = json.loads(body)
-    except ValueError:  # an answer without a body, or from a proxy
+    except ValueError:  # an empty body, or a proxy's error page
         value = {}
     show(value, as_json, str(value.get("status", status)))
     if status != 200:
-        raise Failed(f"{PATHS[part]} answers {status}", 6)
+        raise Failed(f"{PATHS[part]} returned {status}", 6)
 
 
 COMMANDS = (health,)

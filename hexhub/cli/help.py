@@ -9,7 +9,7 @@ import click
 @click.argument("words", nargs=-1, metavar="[COMMAND]...")
 @click.pass_context
 def help_(context: click.Context, words: tuple[str, ...]) -> None:
-    """Show the help of a command: `hexhub help user create` is `hexhub user create --help`."""
+    """Show help for a command."""
     about = context.find_root()
     for word in words:
         command = about.command

@@ -1,4 +1,4 @@
-"""Commands about webhooks: of the hub, or with --org of an organization."""
+"""Commands for hub and organization webhooks."""
 
 from __future__ import annotations
 
@@ -14,7 +14,10 @@ FORMATS = ("json", "slack", "teams", "discord")
 TEST_S = 15.0
 
 of_organization = click.option(
-    "--org", default="", metavar="NAME", help="An organization. [default: the whole hub]"
+    "--org",
+    default="",
+    metavar="NAME",
+    help="Use this organization's webhooks. [default: the hub's]",
 )
 
 
@@ -24,7 +27,7 @@ def _where(org: str) -> dict[str, str]:
 
 @click.group("hook")
 def hook() -> None:
-    """Webhooks: addresses that are told of every change."""
+    """Manage webhooks."""
 
 
 @hook.command("add")
@@ -37,10 +40,10 @@ def hook() -> None:
     default=("*",),
     show_default=True,
     metavar="KIND",
-    help="What to tell, such as release.publish or 'release.*'.",
+    help="An event type, such as release.publish or 'release.*'. Repeatable.",
 )
 @click.option(
-    "--format", type=click.Choice(FORMATS), help="What URL takes. [default: as its host says]"
+    "--format", type=click.Choice(FORMATS), help="Payload format. [default: detected from the URL]"
 )
 @as_json
 @click.pass_obj
@@ -52,7 +55,7 @@ def add(
     format: str | None,
     as_json: bool,
 ) -> None:
-    """Tell URL of events. Prints the secret that signs them, which is not shown again."""
+    """Create a webhook. Its signing secret is shown only once."""
     body = {"url": url, "format": format, "events": list(events)}
     value = options.ask("POST", "/hooks", query=_where(org), body=body)
     if as_json:
@@ -60,7 +63,7 @@ def add(
         return
     click.echo(value["secret"])
     line = f"hexhub hook test {value['id']}" + (f" --org {org}" if org else "")
-    click.echo(f"webhook {value['id']} is made; try it: {line}", err=True)
+    click.echo(f"Created webhook {value['id']}. To test it, run: {line}", err=True)
 
 
 @hook.command("list")
@@ -68,7 +71,7 @@ def add(
 @as_json
 @click.pass_obj
 def list_hooks(options: Options, org: str, as_json: bool) -> None:
-    """The webhooks."""
+    """List webhooks."""
     value = options.ask("GET", "/hooks", query=_where(org))
     rows = [
         (
@@ -80,7 +83,7 @@ def list_hooks(options: Options, org: str, as_json: bool) -> None:
         )
         for row in value
     ]
-    show(value, as_json, table(rows, ("ID", "ADDRESS", "FORMAT", "EVENTS", "STATE")))
+    show(value, as_json, table(rows, ("ID", "URL", "FORMAT", "EVENTS", "STATE")))
 
 
 @hook.command("test")
@@ -89,7 +92,10 @@ def list_hooks(options: Options, org: str, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def test(options: Options, id: str, org: str, as_json: bool) -> None:
-    """Send a test event; ends with 1 when the receiver does not take it."""
+    """Send a test event.
+
+    Exit code 1: the delivery failed.
+    """
     sent = options.ask("POST", f"/hooks/{segment(id)}/test", query=_where(org))
     until = time.monotonic() + TEST_S
     value = sent
@@ -97,11 +103,13 @@ def test(options: Options, id: str, org: str, as_json: bool) -> None:
         time.sleep(0.2)
         rows = options.ask("GET", f"/hooks/{segment(id)}/deliveries", query=_where(org))
         value = next((row for row in rows if row["id"] == sent["id"]), value)
-    said = value["error"] or f"the receiver answered {value['status']}"
+    outcome = value["error"] or f"the endpoint returned {value['status']}"
     if value["state"] != "delivered":
         show(value, as_json, "")
-        raise Failed(said if value["attempts"] else "it was not sent yet: hexhub hook log tells")
-    show(value, as_json, f"{said} within {value['duration_ms']} ms")
+        raise Failed(
+            outcome if value["attempts"] else "the event is still queued; see `hexhub hook log`"
+        )
+    show(value, as_json, f"{outcome} in {value['duration_ms']} ms")
 
 
 @hook.command("log")
@@ -110,7 +118,7 @@ def test(options: Options, id: str, org: str, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def log(options: Options, id: str, org: str, as_json: bool) -> None:
-    """The last events that were sent or wait."""
+    """List recent and pending deliveries."""
     value = options.ask("GET", f"/hooks/{segment(id)}/deliveries", query=_where(org))
     rows = [
         (
@@ -122,7 +130,7 @@ def log(options: Options, id: str, org: str, as_json: bool) -> None:
         )
         for row in value
     ]
-    show(value, as_json, table(rows, ("ID", "EVENT", "STATE", "TRIES", "ANSWER")))
+    show(value, as_json, table(rows, ("ID", "EVENT", "STATE", "ATTEMPTS", "RESPONSE")))
 
 
 @hook.command("resend")
@@ -132,10 +140,10 @@ def log(options: Options, id: str, org: str, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def resend(options: Options, id: str, delivery: str, org: str, as_json: bool) -> None:
-    """Send an event again, with the same id."""
+    """Redeliver an event with its original ID."""
     path = f"/hooks/{segment(id)}/deliveries/{segment(delivery)}/redeliver"
     value = options.ask("POST", path, query=_where(org))
-    show(value, as_json, f"{delivery} is sent again")
+    show(value, as_json, f"Queued {delivery} for redelivery")
 
 
 @hook.command("switch")
@@ -145,7 +153,7 @@ def resend(options: Options, id: str, delivery: str, org: str, as_json: bool) ->
 @as_json
 @click.pass_obj
 def switch(options: Options, id: str, state: str, org: str, as_json: bool) -> None:
-    """Switch a webhook on or off."""
+    """Enable or disable a webhook."""
     path, body = f"/hooks/{segment(id)}/active", {"active": state == "on"}
     value = options.ask("POST", path, query=_where(org), body=body)
     show(value, as_json, f"webhook {id} is {state}")
@@ -157,7 +165,10 @@ def switch(options: Options, id: str, state: str, org: str, as_json: bool) -> No
 @as_json
 @click.pass_obj
 def secret(options: Options, id: str, org: str, as_json: bool) -> None:
-    """Make a new secret and print it; for a day the former one signs too."""
+    """Rotate the signing secret and print the new one.
+
+    For one day, deliveries are signed with both the old and the new secret.
+    """
     value = options.ask("POST", f"/hooks/{segment(id)}/secret", query=_where(org))
     click.echo(json.dumps(value, indent=2) if as_json else value["secret"])
 
@@ -173,12 +184,12 @@ def remove(options: Options, id: str, org: str, as_json: bool, consent: Consent)
     there = options.ask("GET", "/hooks", query=_where(org))
     found = next((row for row in there if row["id"] == id), None)
     if found is None:
-        where = org or "the hub itself (--org names an organization)"
+        where = org or "the hub (use --org for an organization's webhook)"
         raise Failed(f"there is no webhook {id} of {where}", 3)
     if not consent.given(f"the webhook to {found['address']}", as_json):
         return
     value = options.ask("DELETE", f"/hooks/{segment(id)}", query=_where(org))
-    show(value, as_json, f"webhook {id} is removed")
+    show(value, as_json, f"Removed webhook {id}")
 
 
 COMMANDS = (hook,)

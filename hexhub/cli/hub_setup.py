@@ -21,9 +21,10 @@ MANY_S = 600.0
 @as_json
 @click.pass_obj
 def export(options: Options, as_json: bool) -> None:
-    """Print organizations, members, rules, policies, publishers and webhooks as a file for `hexhub apply`.
+    """Print the hub's configuration as YAML for `apply`.
 
-    Accounts, passwords, keys and secrets are not in it.
+    Includes organizations, members, rules, policies, trusted publishers and webhooks. Excludes
+    accounts, passwords, keys and secrets.
     """
     value = options.ask("GET", "/setup")
     show(value, as_json, hub_file.written(msgspec.convert(value, hub_file.HubFile)).rstrip())
@@ -37,7 +38,7 @@ def export(options: Options, as_json: bool) -> None:
     required=True,
     multiple=True,
     type=click.Path(exists=True, path_type=Path),
-    help="A YAML or JSON file, or a folder of them; may be given several times.",
+    help="A YAML or JSON file, or a directory of them. Repeatable.",
 )
 @click.option("--plan", "--dry-run", "plan", is_flag=True, help="Only show what would change.")
 @click.option("--prune", is_flag=True, help="Delete managed items that the files no longer name.")
@@ -52,9 +53,10 @@ def apply(
     exit_code: bool,
     as_json: bool,
 ) -> None:
-    """Apply configuration files. If any item is invalid, nothing changes.
+    """Apply configuration files (configuration as code).
 
-    Every item that a file names becomes managed, and a later --prune can delete it.
+    If any item is invalid, nothing changes. Every item in a file becomes managed, and a later
+    --prune can delete it.
     """
     try:
         read = [file for each in files for file in hub_files.read(each)]

@@ -1,6 +1,4 @@
-"""The command `hexhub import hub`: imports a repository of
-another Hex server; verified, and resumable.
-"""
+"""`hexhub import hub`: a verified, resumable import from another Hex server."""
 
 from __future__ import annotations
 
@@ -29,7 +27,7 @@ UNVERIFIED = 7
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """What to import; an empty `packages` means all."""
+    """The scope of an import. An empty `packages` selects all packages."""
 
     packages: tuple[str, ...]
     docs: bool
@@ -38,12 +36,14 @@ class Wanted:
 
 @import_.command("hub")
 @click.argument("url")
-@click.option("--api", "api_url", metavar="URL", help="The URL of its API.", show_default="URL/api")
-@click.option("--organization", metavar="ORG", help="A private organization on that server.")
+@click.option(
+    "--api", "api_url", metavar="URL", help="The source's API URL.", show_default="URL/api"
+)
+@click.option("--organization", metavar="ORG", help="The source organization.")
 @click.option(
     "--key-file",
     type=click.Path(path_type=Path, exists=True, dir_okay=False, allow_dash=True),
-    help="File with an API key of that server; - is standard input.",
+    help="A file with an API key for the source, or - for standard input.",
 )
 @click.option(
     "--public-key",
@@ -51,14 +51,18 @@ class Wanted:
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
     help="The repository's public key (PEM).",
 )
-@click.option("--fingerprint", metavar="SHA256:…", help="That key's fingerprint.")
-@click.option("--ca-file", type=click.Path(path_type=Path, exists=True, dir_okay=False))
+@click.option("--fingerprint", metavar="SHA256:…", help="The expected public key fingerprint.")
+@click.option(
+    "--ca-file",
+    type=click.Path(path_type=Path, exists=True, dir_okay=False),
+    help="CA certificates (PEM) for the source's TLS certificate.",
+)
 @click.option(
     "--package",
     "packages",
     multiple=True,
     metavar="NAME",
-    help="Only this package; may be repeated.",
+    help="Import only this package. Repeatable.",
 )
 @click.option("--docs/--no-docs", default=True, show_default=True, help="Import documentation too.")
 @click.option("--owners/--no-owners", default=True, show_default=True, help="Import owners too.")
@@ -84,16 +88,17 @@ def hub(
     dry_run: bool,
     as_json: bool,
 ) -> None:
-    """Import from the repository at URL of another Hex server, verified with its public key.
+    """Import a repository from another Hex server.
 
-    Names, versions, checksums and retirements are taken as signed; owners where accounts of their
-    names exist here. --public-key or --fingerprint says which key to trust. A HexHub that mirrors
-    an upstream has its own packages, merged with the upstream's, at URL/repo. What exists here is
-    not fetched again, so a second run continues the first. Exit codes: 7 not as signed, 10 partly
-    done.
+    Names, versions, checksums and retirements are verified with the key that --public-key or
+    --fingerprint specifies. Owners are imported if a local account has the same username. A HexHub
+    that mirrors an upstream serves its own packages, merged with the upstream's, at URL/repo.
+
+    Existing releases are skipped, so rerunning the command resumes the import.
+    Exit codes: 7 signature verification failed, 10 partial success.
     """
     if pem_file is None and fingerprint is None:
-        raise click.UsageError("say which key to trust: --public-key FILE or --fingerprint")
+        raise click.UsageError("specify the key to trust with --public-key FILE or --fingerprint")
     place = _place(url, api_url, organization, _key(key_file))
     importer = Importer(options, repository, user, dry_run)
     wanted = Wanted(packages, docs, owners)
@@ -120,7 +125,7 @@ def _place(url: str, api_url: str | None, organization: str | None, key: str | N
         registry_url = checked_url(url, key=key is not None)
         api = checked_url(api_url or f"{registry_url.removesuffix('/repo')}/api", key=bool(key))
     except ValueError as error:
-        raise Failed(f"the address {error}", 2) from None
+        raise Failed(f"the URL {error}", 2) from None
     return Place(registry_url, api, organization or PUBLIC, organization, key)
 
 
@@ -132,7 +137,7 @@ async def _run(
     fingerprint: str | None,
     ca_file: Path | None,
 ) -> str | None:
-    """Import what is wanted. Returns why it was interrupted, None when it was not."""
+    """Run the import. Returns the error that interrupted it, or None if it completed."""
     from hexhub.cli.other_hub import Away, connected
 
     async with connected(place, ca_file) as source:
@@ -158,7 +163,7 @@ async def _ask(importer: Importer, method: str, path: str, **more: Any) -> Any:
 
 
 class Transfer:
-    """Import package by package, a few at once; a refused one does not stop the others."""
+    """Imports packages concurrently. A rejected package does not stop the others."""
 
     def __init__(
         self, importer: Importer, source: Any, wanted: Wanted, users: frozenset[str]
@@ -171,7 +176,7 @@ class Transfer:
         self._bar = Progress("packages")
 
     async def all(self, names: list[str]) -> None:
-        """Raises Away when the server stops answering, Failed when the node does."""
+        """Import the packages. Raises SourceUnavailable, or Failed if the local node fails."""
         waiting = iter(names)
 
         async def work() -> None:
@@ -212,7 +217,7 @@ class Transfer:
         return {row["version"]: row for row in rows}
 
     async def _owners(self, name: str) -> list[tuple[str, str]]:
-        """The owners that have an account here."""
+        """Return the package's owners who have a local account."""
         if not self._wanted.owners:
             return []
         told = await self._source.owners(name)
@@ -236,7 +241,7 @@ class Transfer:
         here: dict[str, Any] | None,
         owner: str | None,
     ) -> bool:
-        """Import one release and its documentation. Returns whether it is here now."""
+        """Import a release and its documentation. Returns whether the hub now has the release."""
         importer, version = self._importer, release.version
         outer = release.outer_checksum.hex() if release.outer_checksum else None
         if here is not None and here["outer"] == outer:
@@ -294,7 +299,7 @@ def _problem(body: bytes | None, outer: str | None) -> str:
     if body is None:
         return "the registry lists it, but the server does not have it"
     if outer is not None and hashlib.sha256(body).hexdigest() != outer:
-        return "does not have the checksum in its registry"
+        return "the checksum does not match the source registry"
     return ""
 
 

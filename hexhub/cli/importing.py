@@ -1,4 +1,4 @@
-"""Imports packages from elsewhere: a static registry folder, a backup of the Phoenix HexHub."""
+"""Imports packages from a static registry or a Phoenix HexHub backup."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Report:
 
 
 class Importer:
-    """Sends files to the node and collects the results. A refused file does not stop the others."""
+    """Sends files to the node and collects results. A rejected file does not stop the others."""
 
     def __init__(self, options: Options, repository: str, user: str, dry_run: bool) -> None:
         self.options = options
@@ -79,25 +79,26 @@ class Importer:
     def finish(self, as_json: bool) -> None:
         """Print the results. Raises Failed with 10 when something was skipped."""
         lines = [f"{count} {what}" for what, count in sorted(self.report.counts.items())]
-        lines += [f"left out {name}: {reason}" for name, reason in self.report.skipped.items()]
+        lines += [f"skipped {name}: {reason}" for name, reason in self.report.skipped.items()]
         value = {"counts": dict(self.report.counts), "skipped": self.report.skipped}
         show(value, as_json, "\n".join(lines) or "nothing found")
         if self.report.skipped:
-            raise Failed(f"{len(self.report.skipped)} were left out", PARTIAL)
+            raise Failed(f"the import is incomplete: {len(self.report.skipped)} skipped", PARTIAL)
 
 
 @click.group("import")
 def import_() -> None:
-    """Import packages from elsewhere, byte for byte. Run it again to continue."""
+    """Import packages from another registry or a backup.
+
+    Tarballs are imported unchanged. Rerun an interrupted import to resume it.
+    """
 
 
 into = click.option(
     "--repository", default="hexpm", show_default=True, help="The repository to import into."
 )
-by = click.option(
-    "--user", required=True, help="The publisher of packages that have no owner here."
-)
-dry_run = click.option("--dry-run", is_flag=True, help="Read and check everything, change nothing.")
+by = click.option("--user", required=True, help="The publisher for packages without a local owner.")
+dry_run = click.option("--dry-run", is_flag=True, help="Validate without importing.")
 
 
 @import_.command("static")
@@ -110,7 +111,10 @@ dry_run = click.option("--dry-run", is_flag=True, help="Read and check everythin
 def static(
     options: Options, folder: Path, repository: str, user: str, dry_run: bool, as_json: bool
 ) -> None:
-    """Import FOLDER, made by `mix hex.registry build`: tarballs/, packages/, public_key."""
+    """Import a static registry built by `mix hex.registry build`.
+
+    FOLDER contains tarballs/, packages/ and public_key.
+    """
     tarballs = folder / "tarballs"
     if not tarballs.is_dir():
         raise Failed(f"{folder} has no tarballs/: it is not a static registry", 2)
@@ -139,7 +143,7 @@ def static(
 
 
 def said_of(name: str, release: RegistryRelease) -> dict[str, str]:
-    """What the node compares a tarball with, and its publication date."""
+    """Return the signed fields that the node verifies a tarball against, and its publish date."""
     more = {"package": name, "version": release.version, "inner": release.inner_checksum.hex()}
     if release.outer_checksum is not None:
         more["outer"] = release.outer_checksum.hex()
@@ -157,7 +161,7 @@ def reason_of(number: int) -> str:
 
 
 def _registry(folder: Path, report: Report) -> Iterator[tuple[tuple[str, str], RegistryRelease]]:
-    """The signed data of each release, where there is some to check."""
+    """Yield each release in the signed registry. Yields nothing without a public key."""
     key_file = folder / "public_key"
     if not key_file.is_file():
         return
@@ -186,9 +190,9 @@ def _registry(folder: Path, report: Report) -> Iterator[tuple[tuple[str, str], R
 def phoenix(
     options: Options, file: Path, repository: str, user: str, dry_run: bool, as_json: bool
 ) -> None:
-    """Import FILE, a backup of the Phoenix HexHub: users, owners, releases, documentation.
+    """Import users, owners, releases and docs from a Phoenix HexHub backup.
 
-    Accounts have no passwords afterwards: `hexhub user password NAME` makes a link for each.
+    Passwords are not imported. Create a reset link for each user with `hexhub user password NAME`.
     """
     importer = Importer(options, repository, user, dry_run)
     try:
@@ -211,7 +215,7 @@ def _from_phoenix(archive: tarfile.TarFile, importer: Importer, options: Options
         if row.get("level") == "full"
     }
     names = [name for name in members if ARCHIVE_NAME.fullmatch(name)]
-    # there `.tar.gz` may be a plain tarball too, so the content decides
+    # In these backups a `.tar.gz` file may be uncompressed, so the content decides.
     tarballs = sorted((n for n in names if n.startswith("packages/")), key=_order)
     for name in progress.each(tarballs, "tarballs"):
         package = _named(name)[0]
@@ -285,7 +289,7 @@ def _named(file: str) -> tuple[str, str]:
 
 
 def _order(file: str) -> tuple[str, bool, Any]:
-    """The order by package and version; invalid versions come last."""
+    """Sort key: package, then version, with invalid versions last."""
     name, version = _named(file)
     try:
         return name, False, Version.parse(version)

@@ -1,4 +1,4 @@
-"""Commands about invitations to organizations."""
+"""Commands for organization invitations."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hexhub.cli.org import org
 
 @org.group("invitation")
 def invitation() -> None:
-    """People who are invited to an organization by e-mail."""
+    """Manage email invitations."""
 
 
 @invitation.command("send")
@@ -21,10 +21,13 @@ def invitation() -> None:
 @as_json
 @click.pass_obj
 def send(options: Options, organization: str, email: str, role: str, as_json: bool) -> None:
-    """Invite somebody, or send a new link; prints the link where no mail can be sent."""
+    """Send or resend an invitation.
+
+    Prints the invitation link if email is not configured.
+    """
     path, body = f"/orgs/{segment(organization)}/invitations", {"email": email, "role": role}
     value = options.ask("POST", path, body=body)
-    show(value, as_json, value.get("link") or f"{email} is invited to {organization}")
+    show(value, as_json, value.get("link") or f"Invited {email} to {organization}")
 
 
 @invitation.command("list")
@@ -32,7 +35,7 @@ def send(options: Options, organization: str, email: str, role: str, as_json: bo
 @as_json
 @click.pass_obj
 def list_invitations(options: Options, organization: str, as_json: bool) -> None:
-    """Invitations that are still valid."""
+    """List pending invitations."""
     value = options.ask("GET", f"/orgs/{segment(organization)}/invitations")
     rows = [(row["email"], row["role"], row["expires_at"]) for row in value]
     show(value, as_json, table(rows, ("EMAIL", "ROLE", "EXPIRES")))
@@ -44,7 +47,7 @@ def list_invitations(options: Options, organization: str, as_json: bool) -> None
 @as_json
 @click.pass_obj
 def withdraw(options: Options, organization: str, email: str, as_json: bool) -> None:
-    """Make an invitation void."""
+    """Cancel an invitation."""
     path = f"/orgs/{segment(organization)}/invitations/{segment(email)}"
     value = options.ask("DELETE", path)
     show(value, as_json, f"{email} is no longer invited to {organization}")

@@ -1,4 +1,4 @@
-"""Commands about API keys."""
+"""Commands for API keys."""
 
 from __future__ import annotations
 
@@ -14,18 +14,18 @@ UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 
 @click.group("key")
 def key() -> None:
-    """API keys."""
+    """Manage API keys."""
 
 
 owner_options = (
-    click.option("--user", "user_name", help="The user whose key it is."),
-    click.option("--org", help="The organization whose key it is."),
+    click.option("--user", "user_name", help="The user who owns the key."),
+    click.option("--org", help="The organization that owns the key."),
 )
 
 
 def _owner(user_name: str | None, org: str | None) -> dict[str, str]:
     if (user_name is None) == (org is None):
-        raise click.UsageError("give the owner of the key: --user NAME or --org NAME")
+        raise click.UsageError("specify the key's owner: --user NAME or --org NAME")
     return {"user": user_name} if user_name else {"org": str(org)}
 
 
@@ -39,10 +39,10 @@ def _owner(user_name: str | None, org: str | None) -> dict[str, str]:
     multiple=True,
     metavar="DOMAIN[:RESOURCE]",
     help="api, api:read, api:write, package:NAME, repositories, repository:ORG, docs:ORG, "
-    "project:ORG/NAME to send its lock file, mcp for a coding assistant, hub for the set-up of the hub; for a key of an organization "
-    "also organization, to administer it. May be given more than once. Default: api.",
+    "project:ORG/NAME (upload a lock file), mcp (coding assistants), hub (hub configuration), or "
+    "organization (administer the organization that owns the key). Repeatable. [default: api]",
 )
-@click.option("--expires", metavar="90d", help="How long the key is valid: a number and s m h d w.")
+@click.option("--expires", metavar="DURATION", help="Lifetime, such as 90d. Units: s, m, h, d, w.")
 @as_json
 @click.pass_obj
 def key_create(
@@ -54,7 +54,7 @@ def key_create(
     expires: str | None,
     as_json: bool,
 ) -> None:
-    """Create a key. Prints only its secret on standard output."""
+    """Create an API key and print its secret."""
     body: dict[str, object] = {
         "name": name,
         "permissions": [_permission(text) for text in permissions],
@@ -82,7 +82,7 @@ def _seconds(text: str) -> int:
 @as_json
 @click.pass_obj
 def key_list(options: Options, user_name: str | None, org: str | None, as_json: bool) -> None:
-    """List the valid keys of an owner."""
+    """List the active API keys of a user or organization."""
     value = options.ask("GET", "/keys", query=_owner(user_name, org))
     rows = [
         (
@@ -113,15 +113,15 @@ def key_grant(
     remove: bool,
     as_json: bool,
 ) -> None:
-    """Give a key another permission, named as in `key create`.
+    """Add or remove a key permission.
 
-    With `organization` a key of an organization can administer it: members, settings, policies,
-    owners and its other keys.
+    Permissions are the same as for `key create`. The `organization` permission lets an
+    organization key manage members, settings, policies, owners and other keys.
     """
     body: dict[str, object] = {"permission": _permission(permission), "remove": remove}
     path = f"/keys/{segment(name)}/permissions"
     value = options.ask("POST", path, body=body | _owner(user_name, org))
-    show(value, as_json, f"{name} may: {' '.join(value['key']['permissions'])}")
+    show(value, as_json, f"Permissions of {name}: {' '.join(value['key']['permissions'])}")
 
 
 @key.command("revoke")
@@ -146,7 +146,7 @@ def key_revoke(
     if not consent.given(f"the key {name} of {user_name or org}", as_json):
         return
     value = options.ask("DELETE", f"/keys/{segment(name)}", query=owner)
-    show(value, as_json, f"{name} is revoked")
+    show(value, as_json, f"Revoked key {name}")
 
 
 COMMANDS = (key,)

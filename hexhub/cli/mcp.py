@@ -1,4 +1,4 @@
-"""`hexhub mcp`: the tools of a hub over standard input and output, for clients that start a command."""
+"""`hexhub mcp`: a stdio proxy for a hub's Model Context Protocol endpoint."""
 
 from __future__ import annotations
 
@@ -23,15 +23,16 @@ FAILED = -32603
 
 @click.command("mcp")
 @click.option(
-    "--hub", envvar="HEX_API_URL", metavar="URL", help="The address of the hub.  [env: HEX_API_URL]"
+    "--hub", envvar="HEX_API_URL", metavar="URL", help="The hub's URL.  [env: HEX_API_URL]"
 )
 def mcp(hub: str | None) -> None:
-    """Speak the Model Context Protocol over standard input, for a coding assistant.
+    """Run an MCP server over stdio for a coding assistant.
 
-    Each message goes to the hub. HEX_API_KEY holds a key with the permission mcp.
+    Forwards Model Context Protocol messages to the hub. Set HEX_API_KEY to a key with the `mcp`
+    permission.
     """
     if not hub:
-        raise Failed("which hub? Name it with --hub URL, or in HEX_API_URL", 2)
+        raise Failed("no hub specified: use --hub URL or set HEX_API_URL", 2)
     asyncio.run(_serve(hub.rstrip("/").removesuffix("/api")))
 
 
@@ -47,7 +48,7 @@ async def _serve(url: str) -> None:
 
 
 async def _answer(client: Client, url: str, line: str) -> str:
-    """The hub's answer on one line; empty for a notification."""
+    """Forward a message and return the response as one line, or "" for a notification."""
     try:
         message = msgspec.json.decode(line, type=dict[str, Any])
     except msgspec.DecodeError:
@@ -60,17 +61,17 @@ async def _answer(client: Client, url: str, line: str) -> str:
             body = (await read(answer, ANSWER_MAX)).decode()
             status = answer.status
     except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
-        text = f"{url} does not answer: {str(error) or type(error).__name__}"
+        text = f"cannot reach {url}: {str(error) or type(error).__name__}"
         return _error(message.get("id"), FAILED, text)
     if "id" not in message:
         return ""
     if '"jsonrpc"' not in body:  # refused before the message was read
-        return _error(message["id"], FAILED, f"{url} answered {status}: {_said(body)}")
+        return _error(message["id"], FAILED, f"{url} returned {status}: {_said(body)}")
     return body.replace("\n", " ")
 
 
 def _headers(message: dict[str, Any]) -> dict[str, str]:
-    """What the stateless revision repeats in headers over HTTP."""
+    """Build the HTTP headers that the stateless protocol revision requires."""
     params = message.get("params")
     meta = params.get("_meta") if isinstance(params, dict) else None
     version = meta.get(protocol.VERSION_KEY) if isinstance(meta, dict) else None

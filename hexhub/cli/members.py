@@ -1,4 +1,4 @@
-"""Commands about the members of organizations."""
+"""Commands for organization members."""
 
 from __future__ import annotations
 
@@ -12,13 +12,17 @@ from hexhub.formats.control_characters import for_terminal
 from hexhub.formats.shell import word
 
 role_option = click.option(
-    "--role", type=click.Choice(["read", "write", "admin"]), default="read", show_default=True
+    "--role",
+    type=click.Choice(["read", "write", "admin"]),
+    default="read",
+    show_default=True,
+    help="The role in the organization.",
 )
 
 
 @org.group("member")
 def member() -> None:
-    """The members of an organization and their roles."""
+    """Manage members and their roles."""
 
 
 @member.command("add")
@@ -31,7 +35,7 @@ def add(options: Options, organization: str, username: str, role: str, as_json: 
     """Add a member."""
     body = {"name": username, "role": role}
     value = options.ask("POST", f"/orgs/{segment(organization)}/members", body=body)
-    show(value, as_json, f"{value['username']} may {value['role']} in {organization}")
+    show(value, as_json, f"{value['username']} has the {value['role']} role in {organization}")
 
 
 @member.command("role")
@@ -44,7 +48,7 @@ def set_role(options: Options, organization: str, username: str, role: str, as_j
     """Change the role of a member."""
     path = f"/orgs/{segment(organization)}/members/{segment(username)}"
     value = options.ask("POST", path, body={"role": role})
-    show(value, as_json, f"{value['username']} may {value['role']} in {organization}")
+    show(value, as_json, f"{value['username']} has the {value['role']} role in {organization}")
 
 
 @member.command("remove")
@@ -53,10 +57,13 @@ def set_role(options: Options, organization: str, username: str, role: str, as_j
 @as_json
 @click.pass_obj
 def remove(options: Options, organization: str, username: str, as_json: bool) -> None:
-    """Remove a member. Cancels their invitations and approvals, and lists their remaining grants."""
+    """Remove a member.
+
+    Cancels their invitations and approvals, and lists their remaining grants.
+    """
     path = f"/orgs/{segment(organization)}/members/{segment(username)}"
     value = options.ask("DELETE", path)
-    text = f"{username} is not a member of {organization}"
+    text = f"Removed {username} from {organization}"
     commands = [grant["command"] for grant in value.get("remaining_grants", ())] or [
         f"hexhub key revoke {word(name)} --org {organization}"
         for name in value.get("keys_left", ())  # all that a node of an earlier release reports
@@ -78,13 +85,13 @@ def list_members(options: Options, organization: str, as_json: bool) -> None:
     """List the members with their roles."""
     value = options.ask("GET", f"/orgs/{segment(organization)}/members")
     rows = [(row["username"], row["role"], ", ".join(row["groups"])) for row in value]
-    text = table(rows, ("NAME", "ROLE", "BY GROUPS"))
+    text = table(rows, ("NAME", "ROLE", "SSO GROUPS"))
     expected = ()
-    with suppress(Failed):  # a node that still runs an older version expects nobody
+    with suppress(Failed):  # older nodes have no pending members
         expected = options.ask("GET", f"/orgs/{segment(organization)}/expected")
     if expected:
         rows = [(row["name"], row["role"]) for row in expected]
-        text += "\n\n" + table(rows, ("EXPECTED", "ROLE"))
+        text += "\n\n" + table(rows, ("PENDING", "ROLE"))
     show(value, as_json, text)
 
 

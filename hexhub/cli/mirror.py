@@ -1,4 +1,4 @@
-"""Commands about the mirror: fetch packages for projects, list, verify and evict cached files."""
+"""Commands that prefetch, list, verify and evict files in the mirror cache."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ AT_ONCE = 8
 
 @click.group("mirror")
 def mirror() -> None:
-    """Cached packages of the upstream."""
+    """Manage the cache of upstream packages."""
 
 
 @mirror.command("add")
@@ -34,13 +34,13 @@ def mirror() -> None:
     multiple=True,
     required=True,
     type=click.Path(exists=True, dir_okay=False),
-    help="mix.lock, rebar.lock or manifest.toml; may be given more than once.",
+    help="A mix.lock, rebar.lock or manifest.toml. Repeatable.",
 )
 @click.option("--with-docs", is_flag=True, help="Fetch documentation too.")
 @as_json
 @click.pass_obj
 def mirror_add(options: Options, locks: tuple[str, ...], with_docs: bool, as_json: bool) -> None:
-    """Fetch everything that projects need and that is not cached yet."""
+    """Prefetch the releases in one or more lock files."""
     wanted, results = _wanted(locks)
     results += options.ask("POST", "/mirror/lists")
 
@@ -68,7 +68,7 @@ def mirror_add(options: Options, locks: tuple[str, ...], with_docs: bool, as_jso
 
 
 def _wanted(locks: Iterable[str]) -> tuple[list[Locked], list[dict[str, Any]]]:
-    """Every release once, and the entries of the lock files that the mirror cannot serve."""
+    """Return the distinct releases to fetch, and the entries that the mirror cannot serve."""
     wanted: dict[tuple[str, str], Locked] = {}
     skipped = []
     for path in locks:
@@ -88,7 +88,7 @@ def result(path: str, status: str, why: str = "") -> dict[str, Any]:
 
 
 def progress(items: Iterable[Any], length: int, label: str) -> Iterator[Any]:
-    """The items, with a progress bar on a terminal."""
+    """Yield the items, showing a progress bar on a terminal."""
     if not sys.stderr.isatty():
         yield from items
         return
@@ -102,9 +102,9 @@ def finish(results: list[dict[str, Any]], as_json: bool) -> None:
     told = [row for row in results if row["status"] not in ("had", "fetched")]
     lines = [(row["path"], row["status"], row["why"]) for row in told]
     sums = ", ".join(f"{counts[each]} {each}" for each in sorted(counts))
-    text = f"{len(results)} files wanted: {sums or 'nothing'}"
+    text = f"{len(results)} files requested: {sums or 'nothing'}"
     if lines:
-        text = table(lines, ("FILE", "RESULT", "WHY")) + "\n\n" + text
+        text = table(lines, ("FILE", "RESULT", "REASON")) + "\n\n" + text
     show({"wanted": len(results), **counts, "files": results}, as_json, text)
     if counts["failed"] or counts["missing"]:
         raise Failed(f"{counts['failed'] + counts['missing']} files are not cached", 1)
@@ -125,17 +125,17 @@ def finish(results: list[dict[str, Any]], as_json: bool) -> None:
 def mirror_key(
     options: Options, fingerprint: str | None, output: Path | None, as_json: bool
 ) -> None:
-    """Fetch the upstream's public key, if it has this fingerprint, and show what to set.
+    """Download and verify the upstream's public key.
 
-    Ask the operator of the upstream for the fingerprint (a HexHub shows it at /setup). Without
-    one the fingerprint of the offered key is printed, and nothing is written.
+    Get the fingerprint from the upstream's operator (HexHub shows it at /setup). Without a
+    fingerprint, the command prints the upstream's and saves nothing.
     """
     config = options.config
     seen, pem = asyncio.run(_upstream_key(config, fingerprint))
     if fingerprint is None:
         text = (
-            f"{config.upstream_repo_url} shows the key {seen}\nCompare it with what its operator "
-            f"says, and run this again with it: hexhub mirror key {seen}"
+            f"{config.upstream_repo_url} serves the key {seen}\nConfirm the fingerprint with its "
+            f"operator, then run: hexhub mirror key {seen}"
         )
         show({"fingerprint": seen, "file": None}, as_json, text)
         return
@@ -145,7 +145,7 @@ def mirror_key(
         file.write_bytes(pem)
     except OSError as error:
         raise Failed(f"{file} cannot be written: {error.strerror}") from None
-    text = f"set UPSTREAM_PUBLIC_KEY_FILE={file} and start the node again"
+    text = f"set UPSTREAM_PUBLIC_KEY_FILE={file} and restart the node"
     show({"fingerprint": seen, "file": str(file)}, as_json, text)
 
 
@@ -206,7 +206,7 @@ def mirror_show(options: Options, package: str, as_json: bool) -> None:
     """List the cached files of a package."""
     value = options.ask("GET", "/mirror/kept", query={"package": package})
     if not value:
-        raise Failed(f"nothing of {package} is cached", 3)
+        raise Failed(f"{package} has no cached files", 3)
     rows = [
         (
             row["path"],
@@ -225,22 +225,22 @@ def mirror_show(options: Options, package: str, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def mirror_stats(options: Options, as_json: bool) -> None:
-    """Show the size of the cache, how requests were answered, and the state of the upstream."""
+    """Show the cache size, request counts and upstream status."""
     value = options.ask("GET", "/mirror/stats")
     upstream = value["upstream"]
     rows = [
         (kind, str(sums["files"]), size_text(sums["bytes"])) for kind, sums in value["kept"].items()
     ]
-    state = "offline by intention" if upstream["offline"] else f"circuit {upstream['circuit']}"
+    state = "offline mode" if upstream["offline"] else f"circuit {upstream['circuit']}"
     if upstream.get("key_unknown"):
-        state = "its key is unknown (hexhub mirror key)"
+        state = "public key not configured (hexhub mirror key)"
     lines = [
         table(rows, ("KIND", "FILES", "SIZE")),
         "",
         f"upstream  {upstream['url']}, {state}"
         + (f", last error: {upstream['last_error']}" if upstream["last_error"] else ""),
         f"requests  {_sums(upstream['requests'])}",
-        f"answers   {_sums(value['answers'])}",
+        f"responses {_sums(value['answers'])}",
         f"refused   {_sums(value['refused'])}",
         f"removed   {value.get('removed_upstream', 0)} cached tarballs, by the upstream",
     ]
@@ -263,7 +263,10 @@ def size_text(size: float) -> str:
 @as_json
 @click.pass_obj
 def mirror_verify(options: Options, as_json: bool) -> None:
-    """Check the hash of every cached file. Exit code 1: some are damaged."""
+    """Verify the checksum of every cached file.
+
+    Exit code 1: some files are damaged.
+    """
     rows = options.ask("GET", "/mirror/kept")
 
     def check(row: dict[str, Any]) -> Any:
@@ -274,10 +277,10 @@ def mirror_verify(options: Options, as_json: bool) -> None:
     text = f"{len(results)} files, {len(bad)} damaged"
     if bad:
         lines = [(row["path"], row["why"]) for row in bad]
-        text = table(lines, ("FILE", "WHY")) + "\n\n" + text
+        text = table(lines, ("FILE", "REASON")) + "\n\n" + text
     show(results, as_json, text)
     if bad:
-        raise Failed("evict what is damaged; it is fetched again when it is needed", 1)
+        raise Failed("evict the damaged files; they will be fetched again on demand", 1)
 
 
 @mirror.command("evict")
@@ -287,7 +290,7 @@ def mirror_verify(options: Options, as_json: bool) -> None:
     "--quota",
     type=click.IntRange(min=0),
     metavar="BYTES",
-    help="Evict what exceeds this size in bytes.",
+    help="Evict the least recently used files until the cache fits this size.",
 )
 @click.option("--dry-run", is_flag=True, help="Only show what would be evicted.")
 @as_json
@@ -300,17 +303,17 @@ def mirror_evict(
     dry_run: bool,
     as_json: bool,
 ) -> None:
-    """Evict cached files: of a PACKAGE, one file, or the least recently used.
+    """Evict a package, one file or the least recently used files.
 
-    Packages published here stay.
+    Packages published to this hub are not affected.
     """
     if sum(each is not None for each in (package, path, quota)) != 1:
-        raise Failed("give a PACKAGE, --path, or --quota", 2)
+        raise Failed("specify exactly one of PACKAGE, --path and --quota", 2)
     body = {"package": package, "path": path, "quota": quota, "dry_run": dry_run}
     value = options.ask("POST", "/mirror/evict", body=body)
     rows = [(row["path"], size_text(row["size"]), row["used_at"][:16]) for row in value]
     size = size_text(sum(row["size"] for row in value))
-    verb = "would go" if dry_run else "went"
+    verb = "would be evicted" if dry_run else "evicted"
     show(
         value,
         as_json,

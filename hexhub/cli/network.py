@@ -1,4 +1,4 @@
-"""Commands about blocked and unlimited networks."""
+"""Commands for IP blocking and rate limit exemptions."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from hexhub.cli.node import Options, as_json, show, table
 
 @click.group("network")
 def network() -> None:
-    """Networks that are blocked, or have no rate limit."""
+    """Block IP addresses or exempt them from rate limits."""
 
 
 def _put(options: Options, address: str, rule: str, reason: str, as_json: bool) -> None:
@@ -24,7 +24,7 @@ def _put(options: Options, address: str, rule: str, reason: str, as_json: bool) 
 @as_json
 @click.pass_obj
 def block(options: Options, address: str, reason: str, as_json: bool) -> None:
-    """Answer an address or a network with 403 only."""
+    """Block an IP address or CIDR range with HTTP 403."""
     _put(options, address, "blocked", reason, as_json)
 
 
@@ -34,7 +34,7 @@ def block(options: Options, address: str, reason: str, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def unlimit(options: Options, address: str, reason: str, as_json: bool) -> None:
-    """Do not limit the requests of an address or a network."""
+    """Exempt an IP address or CIDR range from rate limits."""
     _put(options, address, "unlimited", reason, as_json)
 
 
@@ -43,16 +43,16 @@ def unlimit(options: Options, address: str, reason: str, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def forget(options: Options, address: str, as_json: bool) -> None:
-    """Remove the rule for an address or a network."""
+    """Remove the rule for an IP address or CIDR range."""
     value = options.ask("POST", "/networks/forget", body={"network": address})
-    show(value, as_json, f"{address} has no special rule any more")
+    show(value, as_json, f"Removed the rule for {address}")
 
 
 @network.command("list")
 @as_json
 @click.pass_obj
 def list_networks(options: Options, as_json: bool) -> None:
-    """List the rules for networks."""
+    """List network rules."""
     value = options.ask("GET", "/networks")
     rows = [(row["network"], row["rule"], row["reason"]) for row in value]
     show(value, as_json, table(rows, ("NETWORK", "RULE", "REASON")))

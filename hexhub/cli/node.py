@@ -1,4 +1,4 @@
-"""Talks to a running node: finds its data directory, asks over its socket, prints the answer."""
+"""Shared by all commands: locates the running node, sends requests and prints results."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ EXIT_CODES = {401: 4, 403: 4, 404: 3, 409: 5, 422: 5, 503: 6, 504: 6}
 
 
 class Failed(Exception):
-    """A command that failed; the text is for the operator."""
+    """A command failure, with a message for the operator and an exit code."""
 
     def __init__(self, text: str, exit_code: int = 1) -> None:
         super().__init__(for_terminal(text, lines=True))
@@ -31,9 +31,9 @@ class Failed(Exception):
 
 
 def _typed(path: str) -> str:
-    """A path as a shell means it: from the current directory.
+    """Resolve a command-line path against the current directory.
 
-    Only what is not there is looked for in the checkout, where former versions took all paths from.
+    A path that exists only in the checkout is resolved there, as in earlier versions.
     """
     if os.path.exists(path) or not os.path.exists(find_checkout() / path):
         return os.path.abspath(path)
@@ -53,7 +53,7 @@ class Options:
         return self.read_config()
 
     def read_config(self) -> Config:
-        """The settings, read again."""
+        """Load the settings, bypassing the cache."""
         flags = ({"data_dir": self.data_dir} if self.data_dir else {}) | self.flags
         if "data_dir" in flags:
             flags["data_dir"] = _typed(flags["data_dir"])
@@ -63,7 +63,7 @@ class Options:
 
     @property
     def listening(self) -> tuple[str, int]:
-        """Where the node listens: as it announced itself, unless a port is set here."""
+        """The node's host and port. An explicit PORT overrides the registered one."""
         config = self.config
         if config.sources.get("port", DEFAULT) == DEFAULT:
             with suppress(Failed):
@@ -74,14 +74,14 @@ class Options:
 
     @cached_property
     def node_dir(self) -> Path:
-        """The data directory of the node to talk to.
+        """The data directory of the target node.
 
-        The option or the environment, or NODE_NAME, else the only
-        node that runs here, or that of the service.
+        In order: an explicit data directory or NODE_NAME, the only running local node, the default
+        directory, and the systemd service's directory.
         """
         sources = self.config.sources
-        told = any(sources.get(name, DEFAULT) != DEFAULT for name in ("data_dir", "node_name"))
-        if told:
+        explicit = any(sources.get(name, DEFAULT) != DEFAULT for name in ("data_dir", "node_name"))
+        if explicit:
             return self.config.data_dir
         running = nodes.nodes(self.config.home)
         if len(running) == 1:
@@ -90,7 +90,7 @@ class Options:
             usual = self.config.data_dir
             return SERVICE_DATA if SERVICE_DATA.exists() and not usual.exists() else usual
         names = ", ".join(f"{node.name} ({node.data_dir})" for node in running)
-        raise Failed(f"several nodes run here: set NODE_NAME or DATA_DIR to one of {names}", 2)
+        raise Failed(f"several nodes are running: set NODE_NAME or DATA_DIR to one of {names}", 2)
 
     def ask(
         self,
@@ -101,7 +101,7 @@ class Options:
         body: Mapping[str, object] | None = None,
         timeout_s: float = TIMEOUT_S,
     ) -> Any:
-        """Ask the node and return the decoded JSON. Raises Failed."""
+        """Send a request to the node and return the decoded JSON. Raises Failed."""
         if query:
             path += "?" + urlencode(query)
         with self._answering():
@@ -115,7 +115,7 @@ class Options:
     def exchange(
         self, method: str, path: str, query: Mapping[str, str], payload: bytes | None = None
     ) -> bytes:
-        """Send bytes to the node and return the bytes of its answer. Raises Failed."""
+        """Send raw bytes to the node and return the response body. Raises Failed."""
         with self._answering():
             status, data = control_socket.exchange(
                 self.node_dir, method, f"{path}?{urlencode(query)}", payload
@@ -126,7 +126,7 @@ class Options:
 
     @contextmanager
     def streamed(self, path: str, body: Mapping[str, object]) -> Iterator[Iterator[bytes]]:
-        """Ask the node and yield the bytes of its answer as they come. Raises Failed."""
+        """POST to the node and stream the response body. Raises Failed."""
         with (
             self._answering(),
             control_socket.streamed(self.node_dir, path, body) as (status, pieces),
@@ -145,15 +145,15 @@ class Options:
 
 
 def _warn(text: str) -> None:
-    """Print what a node has to say beside its answer."""
+    """Print a warning that accompanied the node's response."""
     click.echo(for_terminal(text, lines=True), err=True)
 
 
 def _no_answer(node_dir: Path, error: OSError) -> str:
-    said = f"no node answers in {node_dir} ({error.strerror or error}); "
+    prefix = f"cannot reach a node in {node_dir} ({error.strerror or error}); "
     if isinstance(error, PermissionError):
-        return said + "its data belong to another user: run this as that user, or with sudo"
-    return said + "start one with `hexhub serve`, or say with --data-dir where its data are"
+        return prefix + "another user owns the directory: run this as that user, or with sudo"
+    return prefix + "start one with `hexhub serve`, or specify its --data-dir"
 
 
 def segment(text: str) -> str:
@@ -163,7 +163,7 @@ def segment(text: str) -> str:
 
 def _problem(value: Any, status: int) -> str:
     if not isinstance(value, dict):
-        return f"the node answered {status}"
+        return f"the node returned {status}"
     errors = value.get("errors")
     if isinstance(errors, str):
         return errors
@@ -180,15 +180,15 @@ def _flat(value: object) -> str:
 
 
 def show(value: object, as_json: bool, text: str) -> None:
-    """Print JSON if it was asked for, else the text.
+    """Print `value` as JSON if requested, otherwise `text`.
 
-    Users wrote parts of it: nothing in it may be a command to the terminal.
+    The text may contain user input, so terminal control sequences are neutralized.
     """
     click.echo(json.dumps(value, indent=2) if as_json else for_terminal(text, lines=True))
 
 
 def table(rows: Sequence[tuple[str, ...]], titles: tuple[str, ...]) -> str:
-    """Text columns, each as wide as its widest cell. A cell stays on its line."""
+    """Format rows as aligned columns, one line per row."""
     rows = [tuple(map(for_terminal, row)) for row in rows]
     widths = [max(len(row[i]) for row in [titles, *rows]) for i in range(len(titles))]
     lines = [

@@ -1,4 +1,4 @@
-"""Commands about the notice that clients print."""
+"""Commands for the notice that Hex clients display."""
 
 from __future__ import annotations
 
@@ -9,18 +9,24 @@ from hexhub.cli.node import Options, as_json, show
 
 @click.group("notice")
 def notice() -> None:
-    """A notice that mix prints with answers of the API."""
+    """Manage the notice that Hex clients display."""
 
 
 @notice.command("set")
 @click.argument("text")
-@click.option("--level", type=click.Choice(["warn", "fatal"]), default="warn", show_default=True)
+@click.option(
+    "--level",
+    type=click.Choice(["warn", "fatal"]),
+    default="warn",
+    show_default=True,
+    help="The severity that clients display.",
+)
 @as_json
 @click.pass_obj
 def set_notice(options: Options, text: str, level: str, as_json: bool) -> None:
-    """Set the notice."""
+    """Set the notice that is sent with API responses."""
     value = options.ask("PUT", "/notice", body={"text": text, "level": level})
-    show(value, as_json, f"clients print: {value['text']}")
+    show(value, as_json, f"Notice set: {value['text']}")
 
 
 @notice.command("clear")
@@ -28,7 +34,7 @@ def set_notice(options: Options, text: str, level: str, as_json: bool) -> None:
 @click.pass_obj
 def clear(options: Options, as_json: bool) -> None:
     """Remove the notice."""
-    show(options.ask("DELETE", "/notice"), as_json, "clients print no notice")
+    show(options.ask("DELETE", "/notice"), as_json, "Notice cleared")
 
 
 @notice.command("show")

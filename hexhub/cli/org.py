@@ -1,4 +1,4 @@
-"""Commands about organizations."""
+"""Commands for organizations."""
 
 from __future__ import annotations
 
@@ -9,18 +9,18 @@ from hexhub.cli.node import Options, as_json, show, table
 
 @click.group("org")
 def org() -> None:
-    """Organizations and their private repositories."""
+    """Manage organizations, members and invitations."""
 
 
 @org.command("create")
 @click.argument("name")
-@click.option("--admin", required=True, help="The user who administers it.")
+@click.option("--admin", required=True, help="The username of the first administrator.")
 @as_json
 @click.pass_obj
 def org_create(options: Options, name: str, admin: str, as_json: bool) -> None:
     """Create an organization with its private repository."""
     value = options.ask("POST", "/orgs", body={"name": name, "admin": admin})
-    show(value, as_json, f"organization {value['name']} was made, {admin} administers it")
+    show(value, as_json, f"Created organization {value['name']} with administrator {admin}")
 
 
 @org.command("list")

@@ -1,8 +1,7 @@
-"""Another Hex server as a source of packages: its signed registry, tarballs and API.
+"""Client for importing from another Hex server: its signed registry, tarballs and API.
 
-Answers are limited in size, and requests are repeated after short failures. Names, versions,
-checksums and retirements are verified with the repository's public key; owners and documentation
-are taken as the server gives them.
+Responses are limited in size, and transient failures are retried. Names, versions, checksums and
+retirements are verified with the repository's public key. Owners and documentation are unsigned.
 """
 
 from __future__ import annotations
@@ -38,14 +37,14 @@ AGAIN = (408, 429, 500, 502, 503, 504)
 
 
 class Away(Exception):
-    """The server does not answer, or not as expected; the text is for the operator."""
+    """The source server is unreachable or returned an unexpected response."""
 
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """The addresses of a repository; `repository` is the name that its registry must state.
+    """The location of a source repository. Its registry must be signed for `repository`.
 
-    URLs have no slash at the end; `key` is the value of the Authorization header.
+    URLs have no trailing slash. `key` is the value of the Authorization header.
     """
 
     registry_url: str
@@ -74,7 +73,7 @@ def _quoted(text: str | None) -> str:
 
 
 def checked_url(url: str, *, key: bool) -> str:
-    """Normalise an address. Raises ValueError when it is not valid, or would expose the key."""
+    """Normalize a URL. Raises ValueError if it is invalid or would expose the API key."""
     url = http_url(url)
     parts = urlsplit(url)
     local = parts.hostname in ("localhost", "127.0.0.1", "::1")
@@ -84,7 +83,7 @@ def checked_url(url: str, *, key: bool) -> str:
 
 
 class OtherHub:
-    """Asks another server. Raises Away when it fails, Malformed when its answer is not valid."""
+    """Reads a source repository. Raises SourceUnavailable, or Malformed for invalid data."""
 
     def __init__(self, session: aiohttp.ClientSession, place: Place) -> None:
         self._session = session
@@ -94,12 +93,12 @@ class OtherHub:
     async def trust(self, pem: bytes | None, fingerprint: str | None) -> str:
         """Use this public key, or the one that the server offers. Returns its fingerprint.
 
-        Raises Malformed when it is not a key, or has another fingerprint than expected.
+        Raises Malformed if the key is invalid or its fingerprint does not match.
         """
         if pem is None:
             pem = await self._get(f"{self.place.registry_url}/public_key", PEM_SIZE_MAX)
         if pem is None:
-            raise Away("it offers no public_key: give the file with --public-key")
+            raise Away("the server has no /public_key: specify the key with --public-key")
         self.key = signing_key.load_public_key(pem)
         seen = signing_key.fingerprint(self.key)
         if fingerprint is not None and seen != fingerprint:
@@ -123,7 +122,7 @@ class OtherHub:
         package = registry.decode_package(payload)
         self._same(package.repository)
         if package.name != name:
-            raise Malformed(f"the registry answers with {package.name}")
+            raise Malformed(f"the registry returned a different package: {package.name}")
         return package
 
     async def tarball(self, name: str, version: str) -> bytes | None:
@@ -137,7 +136,7 @@ class OtherHub:
         return await self._get(f"{self.place.tree}/{path}", FILE_SIZE_MAX)
 
     async def owners(self, name: str) -> list[tuple[str, str]] | None:
-        """The owners of a package with their level; None when the server does not tell."""
+        """Return each owner's username and level, or None if they are not available."""
         body = await self._get(
             f"{self.place.api}/packages/{_quoted(name)}/owners", JSON_SIZE_MAX, refused=(401,)
         )
@@ -158,7 +157,7 @@ class OtherHub:
     def _same(self, repository: str) -> None:
         if repository != self.place.repository:
             raise Malformed(
-                f"the registry is that of {repository!r}, not of {self.place.repository!r}"
+                f"the registry is signed for {repository!r}, not {self.place.repository!r}"
             )
 
     async def _signed(self, path: str) -> bytes | None:
@@ -169,7 +168,7 @@ class OtherHub:
         return await asyncio.to_thread(envelope.unseal, body, self.key, size_max=RESOURCE_SIZE_MAX)
 
     async def _get(self, url: str, size_max: int, refused: tuple[int, ...] = ()) -> bytes | None:
-        """The body of an answer; None for 404. Short failures are retried."""
+        """Return the response body, or None if not found. Retries transient failures."""
         headers = {"Accept": "application/json"} if size_max == JSON_SIZE_MAX else {}
         if self.place.key is not None:
             headers["Authorization"] = self.place.key
@@ -183,12 +182,12 @@ class OtherHub:
                         return await _bounded(answer, size_max)
                     if answer.status in (*ABSENT, *refused):
                         return None
-                    reason = f"{answer.status} of {urlsplit(url).path}"
+                    reason = f"HTTP {answer.status} for {urlsplit(url).path}"
                     if answer.status not in AGAIN:
                         break
             except (aiohttp.ClientError, TimeoutError, OSError) as error:
                 reason = str(error) or type(error).__name__
-        raise Away(f"{urlsplit(url).netloc} does not answer: {reason}")
+        raise Away(f"the request to {urlsplit(url).netloc} failed: {reason}")
 
 
 async def _bounded(answer: aiohttp.ClientResponse, size_max: int) -> bytes:
@@ -202,14 +201,14 @@ async def _bounded(answer: aiohttp.ClientResponse, size_max: int) -> bytes:
 
 @asynccontextmanager
 async def connected(place: Place, ca_file: Path | None) -> AsyncIterator[OtherHub]:
-    """A client session; proxies are those of the environment."""
+    """Open a client for the source, honoring the proxy environment variables."""
     context = trust_store.client_context(ca_file)
     timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_S, sock_read=SILENCE_S)
     async with aiohttp.ClientSession(
         connector=aiohttp.TCPConnector(limit=8, ssl=context),
         timeout=timeout,
         trust_env=True,
-        # registry files stay compressed: the compressed file is what the server offers
+        # Registry resources are gzip files, which envelope.unseal decompresses.
         auto_decompress=False,
         headers={"User-Agent": f"HexHub/{__version__} (import)"},
     ) as session:

@@ -1,4 +1,4 @@
-"""Commands about packages published here, and about names that exist at the upstream or are reserved."""
+"""Commands for hosted packages, upstream name conflicts and name reservations."""
 
 from __future__ import annotations
 
@@ -9,28 +9,28 @@ from hexhub.cli.node import Failed, Options, as_json, segment, show, table
 
 @click.group("package")
 def package() -> None:
-    """Packages that are published here, and names that may be used here."""
+    """Manage packages, approvals and reserved names."""
 
 
 def _split(name: str) -> tuple[str, str]:
     repository, slash, package_name = name.partition("/")
     if not slash:
-        raise Failed("give the repository too: hexpm/NAME, or ORGANIZATION/NAME", 2)
+        raise Failed("include the repository: hexpm/NAME or ORGANIZATION/NAME", 2)
     return repository, package_name
 
 
 @package.command("allow")
-@click.argument("name", metavar="R/NAME")
+@click.argument("name", metavar="REPOSITORY/NAME")
 @click.option(
     "--wins",
     type=click.Choice(("own", "upstream")),
     default="own",
-    help="Which package the public addresses serve.",
+    help="Which package the public repository serves.",
 )
 @as_json
 @click.pass_obj
 def package_allow(options: Options, name: str, wins: str, as_json: bool) -> None:
-    """Allow a name to be published here although the upstream has it."""
+    """Allow publishing a name that also exists upstream."""
     repository, package_name = _split(name)
     body = {"repository": repository, "name": package_name, "wins": wins}
     value = options.ask("POST", "/names/allowed", body=body)
@@ -38,11 +38,11 @@ def package_allow(options: Options, name: str, wins: str, as_json: bool) -> None
 
 
 @package.command("disallow")
-@click.argument("name", metavar="R/NAME")
+@click.argument("name", metavar="REPOSITORY/NAME")
 @as_json
 @click.pass_obj
 def package_disallow(options: Options, name: str, as_json: bool) -> None:
-    """Take the permission for a name back."""
+    """Revoke an exception created by `package allow`."""
     repository, package_name = _split(name)
     value = options.ask("DELETE", f"/names/allowed/{segment(repository)}/{segment(package_name)}")
     show(value, as_json, f"{name} is no longer allowed")
@@ -52,7 +52,7 @@ def package_disallow(options: Options, name: str, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def package_allowed(options: Options, as_json: bool) -> None:
-    """List the names that are allowed."""
+    """List names that are allowed despite an upstream conflict."""
     value = options.ask("GET", "/names/allowed")
     rows = [(f"{row['repository']}/{row['name']}", row["wins"]) for row in value]
     show(value, as_json, table(rows, ("NAME", "WINS")))
@@ -62,10 +62,10 @@ def package_allowed(options: Options, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def package_clashes(options: Options, as_json: bool) -> None:
-    """List packages of yours whose name exists at the upstream, or could not be checked yet."""
+    """List hosted packages whose names exist upstream or are not checked yet."""
     value = options.ask("GET", "/names/clashes")
     rows = [(f"{row['repository']}/{row['name']}", row["clash"]) for row in value]
-    show(value, as_json, table(rows, ("NAME", "AT THE UPSTREAM")))
+    show(value, as_json, table(rows, ("NAME", "UPSTREAM")))
 
 
 @package.command("reserve")
@@ -73,7 +73,7 @@ def package_clashes(options: Options, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def package_reserve(options: Options, pattern: str, as_json: bool) -> None:
-    """Never ask the upstream for names such as 'acme_*'."""
+    """Reserve a name pattern, so that it is never fetched from the upstream."""
     value = options.ask("POST", "/names/reserved", body={"pattern": pattern})
     show(value, as_json, f"{pattern} is reserved")
 
@@ -83,7 +83,7 @@ def package_reserve(options: Options, pattern: str, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def package_release(options: Options, pattern: str, as_json: bool) -> None:
-    """Remove a reservation."""
+    """Remove a name reservation."""
     value = options.ask("DELETE", f"/names/reserved/{segment(pattern)}")
     show(value, as_json, f"{pattern} is no longer reserved")
 
@@ -105,9 +105,9 @@ SHOWN_VERSIONS = 3
 @as_json
 @click.pass_obj
 def list_packages(options: Options, repository: str | None, as_json: bool) -> None:
-    """Packages that are published here, or in one REPOSITORY: hexpm, or an organization's.
+    """List hosted packages.
 
-    The upstream's cached packages are in `hexhub mirror list`.
+    REPOSITORY is hexpm or an organization. For cached upstream packages, use `hexhub mirror list`.
     """
     query = {"repository": repository} if repository else {}
     value = options.ask("GET", "/packages", query=query, timeout_s=600.0)

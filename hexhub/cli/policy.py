@@ -1,4 +1,4 @@
-"""Commands about dependency policies."""
+"""Commands for dependency policies."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from hexhub.cli.node import Failed, Options, as_json, segment, show, table
 
 @click.group("policy")
 def policy() -> None:
-    """Signed dependency policies of organizations."""
+    """Manage signed dependency policies."""
 
 
 @policy.command("put")
@@ -31,7 +31,7 @@ def put(options: Options, organization: str, name: str, file: BinaryIO, as_json:
     given = given_files.json_object(file)
     path = f"/orgs/{segment(organization)}/policies/{segment(name)}"
     value = options.ask("PUT", path, body=given)
-    show(value, as_json, f"the policy {name} of {organization} is set")
+    show(value, as_json, f"Saved policy {name} of {organization}")
 
 
 @policy.command("list")
@@ -39,7 +39,7 @@ def put(options: Options, organization: str, name: str, file: BinaryIO, as_json:
 @as_json
 @click.pass_obj
 def list_policies(options: Options, organization: str, as_json: bool) -> None:
-    """The policies of an organization."""
+    """List an organization's policies."""
     value = options.ask("GET", f"/orgs/{segment(organization)}/policies")
     rows = [(row["name"], row["visibility"], row["description"] or "") for row in value]
     show(value, as_json, table(rows, ("NAME", "VISIBILITY", "DESCRIPTION")))
@@ -59,7 +59,7 @@ def delete(options: Options, organization: str, name: str, as_json: bool, consen
     if not consent.given(f"the policy {name} of {organization}", as_json):
         return
     value = options.ask("DELETE", f"/orgs/{segment(organization)}/policies/{segment(name)}")
-    show(value, as_json, f"the policy {name} of {organization} is deleted")
+    show(value, as_json, f"Deleted policy {name} of {organization}")
 
 
 COMMANDS = (policy,)

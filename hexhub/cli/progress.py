@@ -1,4 +1,4 @@
-"""Progress of a long command: a bar on a terminal, a line now and then elsewhere."""
+"""Progress reporting: a bar on a terminal, periodic lines otherwise."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class Progress:
     """Prints to standard error, so that standard output has only the result."""
 
     reached: ClassVar[str] = ""
-    """How far the command is that runs; empty when none tells."""
+    """The last reported progress, for the message after an interrupt."""
 
     def __init__(
         self, what: str, out: TextIO | None = None, clock: Callable[[], float] = time.monotonic
@@ -55,7 +55,7 @@ class Progress:
 
 
 def each(items: Sequence[T], what: str) -> Iterator[T]:
-    """The items one by one, with the progress of whoever works on them."""
+    """Yield the items while reporting progress."""
     bar = Progress(what)
     try:
         for done, item in enumerate(items):

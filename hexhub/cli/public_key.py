@@ -12,7 +12,7 @@ from hexhub.cli.node import Options, as_json, show
 @as_json
 @click.pass_obj
 def public_key(options: Options, fingerprint: bool, as_json: bool) -> None:
-    """Print the public key that verifies the registry, in PEM."""
+    """Print the registry's public key in PEM format."""
     value = options.ask("GET", "/public-key")
     show(value, as_json, value["fingerprint"] if fingerprint else value["pem"].rstrip())
 

@@ -1,4 +1,4 @@
-"""Commands about trusted publishing: CI systems, and the jobs that may publish a package."""
+"""Commands for trusted publishing: OIDC issuers and trusted publishers."""
 
 from __future__ import annotations
 
@@ -11,26 +11,26 @@ KINDS = ("github", "gitlab", "forgejo", "generic")
 
 @click.group("issuer")
 def issuer() -> None:
-    """CI systems whose jobs may publish without a stored secret."""
+    """Manage OIDC issuers for trusted publishing."""
 
 
 @issuer.command("add")
 @click.argument("name")
 @click.argument("url")
-@click.option("--kind", type=click.Choice(KINDS), required=True, help="Which claims it writes.")
+@click.option("--kind", type=click.Choice(KINDS), required=True, help="The type of CI provider.")
 @as_json
 @click.pass_obj
 def add_issuer(options: Options, name: str, url: str, kind: str, as_json: bool) -> None:
-    """Add a CI system by its address, such as https://gitlab.example.com."""
+    """Add a CI provider by its OIDC issuer URL."""
     value = options.ask("POST", "/issuers", body={"name": name, "url": url, "kind": kind})
-    show(value, as_json, f"{name} is an issuer; try it: hexhub issuer test {name}")
+    show(value, as_json, f"Added issuer {name}. To test it, run: hexhub issuer test {name}")
 
 
 @issuer.command("list")
 @as_json
 @click.pass_obj
 def list_issuers(options: Options, as_json: bool) -> None:
-    """Every issuer."""
+    """List issuers."""
     value = options.ask("GET", "/issuers")
     rows = [(row["name"], row["kind"], row["url"]) for row in value]
     show(value, as_json, table(rows, ("NAME", "KIND", "URL")))
@@ -41,9 +41,9 @@ def list_issuers(options: Options, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def remove_issuer(options: Options, name: str, as_json: bool) -> None:
-    """Remove an issuer, with the publishers that name it."""
+    """Remove an issuer and its trusted publishers."""
     value = options.ask("DELETE", f"/issuers/{segment(name)}")
-    show(value, as_json, f"{name} is removed, with {value['publishers']} publishers")
+    show(value, as_json, f"Removed issuer {name} and {value['publishers']} publishers")
 
 
 @issuer.command("test")
@@ -51,24 +51,24 @@ def remove_issuer(options: Options, name: str, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def test_issuer(options: Options, name: str, as_json: bool) -> None:
-    """Ask an issuer for its description and keys; ends with 1 when it does not answer."""
+    """Fetch an issuer's discovery document and signing keys.
+
+    Exit code 1: the issuer is unreachable or misconfigured.
+    """
     value = options.ask("POST", f"/issuers/{segment(name)}/test")
     if value["problem"]:
         show(value, as_json, "")
         raise Failed(value["problem"])
-    show(value, as_json, f"{value['url']} answers, with {value['keys']} keys")
+    show(value, as_json, f"{value['url']} is reachable and has {value['keys']} keys")
 
 
 @click.group("publisher")
 def publisher() -> None:
-    """CI jobs that may publish a package (trusted publishing)."""
+    """Manage trusted publishers (CI without API keys)."""
 
 
 def _path(package: str) -> str:
-    """A package as people write it: `acme/core`, or `core` for the public repository.
-
-    A project is `project:acme/shop`.
-    """
+    """Build the request path for `acme/core`, the public `core`, or `project:acme/shop`."""
     repository, _, name = package.rpartition("/")
     if repository.startswith("project:"):
         repository, name = repository.removeprefix("project:"), f"project:{name}"
@@ -77,16 +77,16 @@ def _path(package: str) -> str:
 
 @publisher.command("add")
 @click.argument("package")
-@click.option("--issuer", default="github", show_default=True, help="Which CI system.")
+@click.option("--issuer", default="github", show_default=True, help="The issuer's name.")
 @click.option(
     "--claim",
     "claims",
     multiple=True,
     metavar="NAME=VALUE",
     required=True,
-    help="What the job's token must say, such as repository=acme/core.",
+    help="A required token claim, such as repository=acme/core. Repeatable.",
 )
-@click.option("--workflow", help="The file of the workflow, such as publish.yml.")
+@click.option("--workflow", help="The workflow file, such as publish.yml.")
 @click.option("--environment", help="The deployment environment of the job.")
 @click.option(
     "--fetch",
@@ -107,7 +107,11 @@ def add_publisher(
     fetches: tuple[str, ...],
     as_json: bool,
 ) -> None:
-    """Let a CI job publish PACKAGE, such as acme/core, or send the lock file of project:acme/shop."""
+    """Allow a CI job to publish a package.
+
+    PACKAGE is a name such as acme/core. Use project:acme/shop to allow uploading a project's
+    lock file instead.
+    """
     pairs = [claim.partition("=") for claim in claims]
     for name, equals, _ in pairs:
         if not equals:
@@ -122,7 +126,7 @@ def add_publisher(
         "repositories": list(fetches),
     }
     value = options.ask("POST", _path(package), body=body)
-    show(value, as_json, f"{issuer} jobs of {pairs[0][2]} publish {package}")
+    show(value, as_json, f"{issuer} jobs of {pairs[0][2]} can now publish {package}")
 
 
 @publisher.command("list")
@@ -130,7 +134,7 @@ def add_publisher(
 @as_json
 @click.pass_obj
 def list_publishers(options: Options, package: str, as_json: bool) -> None:
-    """The publishers of PACKAGE."""
+    """List a package's trusted publishers."""
     value = options.ask("GET", _path(package))
     rows = [
         (
@@ -151,21 +155,21 @@ def list_publishers(options: Options, package: str, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def remove_publisher(options: Options, package: str, id: str, as_json: bool) -> None:
-    """Remove a publisher; the keys that its jobs hold end at once."""
+    """Remove a trusted publisher and revoke its keys immediately."""
     value = options.ask("DELETE", f"{_path(package)}/{segment(id)}")
-    show(value, as_json, f"{id} no longer publishes {package}")
+    show(value, as_json, f"Removed trusted publisher {id} from {package}")
 
 
 @publisher.command("only")
 @click.argument("package")
-@click.option("--off", is_flag=True, help="Take releases from owners again.")
+@click.option("--off", is_flag=True, help="Allow owners to publish again.")
 @as_json
 @click.pass_obj
 def only(options: Options, package: str, off: bool, as_json: bool) -> None:
-    """Take releases of PACKAGE from trusted publishers only."""
+    """Require trusted publishing for a package."""
     value = options.ask("POST", f"{_path(package)}/only", body={"only": not off})
     who = "owners and trusted publishers" if off else "trusted publishers only"
-    show(value, as_json, f"{package} takes releases from {who}")
+    show(value, as_json, f"{package} accepts releases from {who}")
 
 
 COMMANDS = (issuer, publisher)

@@ -1,4 +1,4 @@
-"""Commands about what is asked of a publish: rules of organizations, and the search for secrets."""
+"""Commands for publishing requirements: release approvals and secret scanning."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ USUAL = "default"
 approvals_option = click.option(
     "--approvals",
     type=click.IntRange(0, 2),
-    help="How many other people approve a release before anybody can fetch it.",
+    help="The number of approvals that a release requires.",
 )
 ignore_option = click.option(
     "--secret-scan-ignore",
@@ -35,7 +35,7 @@ ignore_option = click.option(
 @click.option(
     "--secret-scan",
     type=click.Choice(["warn", "block", "off", USUAL]),
-    help="What happens to releases with secrets in their files; default: as SECRET_SCAN says.",
+    help="Action for releases that contain secrets. `default` uses SECRET_SCAN.",
 )
 @approvals_option
 @ignore_option
@@ -49,7 +49,7 @@ def of_organization(
     ignore: tuple[str, ...],
     as_json: bool,
 ) -> None:
-    """Show or change what an organization asks of each publish."""
+    """Show or change an organization's approval and secret scan settings."""
     given: dict[str, object] = {}
     if secret_scan is not None:
         given["secret_scan"] = None if secret_scan == USUAL else secret_scan
@@ -61,7 +61,7 @@ def of_organization(
 
 
 @package.command("publishing")
-@click.argument("name", metavar="R/NAME")
+@click.argument("name", metavar="REPOSITORY/NAME")
 @approvals_option
 @ignore_option
 @as_json
@@ -69,7 +69,10 @@ def of_organization(
 def of_package(
     options: Options, name: str, approvals: int | None, ignore: tuple[str, ...], as_json: bool
 ) -> None:
-    """Show or change what a package asks of each publish, beside its organization."""
+    """Show or change a package's approval and secret scan settings.
+
+    They apply in addition to the organization's settings.
+    """
     given: dict[str, object] = {} if approvals is None else {"approvals": approvals}
     repository, package_name = _split(name)
     path = f"/repos/{segment(repository)}/packages/{segment(package_name)}/publishing"
@@ -99,7 +102,7 @@ def _rules(options: Options, path: str, given: dict[str, object], as_json: bool)
 def _split(name: str) -> tuple[str, str]:
     repository, slash, package_name = name.partition("/")
     if not slash:
-        raise Failed("give the repository too: hexpm/NAME, or ORGANIZATION/NAME", 2)
+        raise Failed("include the repository: hexpm/NAME or ORGANIZATION/NAME", 2)
     return repository, package_name
 
 
@@ -108,7 +111,7 @@ def _split(name: str) -> tuple[str, str]:
 @as_json
 @click.pass_obj
 def staged(options: Options, repository: str | None, as_json: bool) -> None:
-    """List releases that wait for approval, everywhere or in one REPOSITORY."""
+    """List releases awaiting approval."""
     value = options.ask("GET", "/staged", query={"repository": repository} if repository else {})
     rows = [
         (
@@ -121,30 +124,30 @@ def staged(options: Options, repository: str | None, as_json: bool) -> None:
         for row in value
     ]
     titles = ("PACKAGE", "VERSION", "PUBLISHED BY", "APPROVALS", "SINCE")
-    show(value, as_json, table(rows, titles) if rows else "nothing waits for approval")
+    show(value, as_json, table(rows, titles) if rows else "no releases are awaiting approval")
 
 
 @package.command("approve")
-@click.argument("name", metavar="R/NAME")
+@click.argument("name", metavar="REPOSITORY/NAME")
 @click.argument("version")
 @as_json
 @click.pass_obj
 def approve(options: Options, name: str, version: str, as_json: bool) -> None:
-    """Publish a release that waits for approval, as the operator: no other approval is needed."""
+    """Publish a staged release, bypassing any remaining approvals."""
     value = options.ask("POST", _decision(name, version, "approve"))
-    show(value, as_json, f"{name} {version} is published")
+    show(value, as_json, f"Published {name} {version}")
 
 
 @package.command("reject")
-@click.argument("name", metavar="R/NAME")
+@click.argument("name", metavar="REPOSITORY/NAME")
 @click.argument("version")
 @click.option("--reason", required=True, help="The reason, for the publisher.")
 @as_json
 @click.pass_obj
 def reject(options: Options, name: str, version: str, reason: str, as_json: bool) -> None:
-    """Remove a release that waits for approval. Its version is free again."""
+    """Reject a staged release. Its version can be reused."""
     value = options.ask("POST", _decision(name, version, "reject"), body={"reason": reason})
-    show(value, as_json, f"{name} {version} is rejected")
+    show(value, as_json, f"Rejected {name} {version}")
 
 
 def _decision(name: str, version: str, act: str) -> str:
@@ -153,25 +156,25 @@ def _decision(name: str, version: str, act: str) -> str:
 
 
 @package.command("scan")
-@click.argument("name", metavar="R/NAME", required=False)
-@click.option("--all", "every", is_flag=True, help="Search every release of every repository.")
-@click.option("--detach", is_flag=True, help="Do not wait for the end.")
+@click.argument("name", metavar="REPOSITORY/NAME", required=False)
+@click.option("--all", "every", is_flag=True, help="Scan all repositories.")
+@click.option("--detach", is_flag=True, help="Run the scan in the background.")
 @as_json
 @click.pass_obj
 def scan(options: Options, name: str | None, every: bool, detach: bool, as_json: bool) -> None:
-    """Search releases that are here already for credentials, and list what was found.
+    """Scan existing releases for secrets.
 
-    Releases are searched when they are published; this is for older ones, and after an upgrade.
+    New releases are scanned on publish. Use this command for older releases or after an upgrade.
     """
     if every == bool(name):
-        raise click.UsageError("name a package, or give --all")
+        raise click.UsageError("specify either a package or --all")
     body = {}
     if name:
         repository, package_name = _split(name)
         body = {"repository": repository, "package": package_name}
     job = options.ask("POST", "/secrets/scan", body=body)["job"]
     if detach:
-        show({"job": job}, as_json, f"the search goes on in the background: /admin/jobs/{job}")
+        show({"job": job}, as_json, f"Started the scan in the background: /admin/jobs/{job}")
         return
     value = _wait(options, job)
     if value["state"] != "done":
@@ -207,9 +210,9 @@ def _listed(found: list[dict[str, Any]]) -> str:
         )
         for row in found
         for each in row["findings"]
-        or [{"file": "", "line": None, "kind": f"not searched: {row['reason']}"}]
+        or [{"file": "", "line": None, "kind": f"not scanned: {row['reason']}"}]
     ]
-    return table(rows, ("PACKAGE", "VERSION", "PLACE", "LOOKS LIKE")) if rows else ""
+    return table(rows, ("PACKAGE", "VERSION", "LOCATION", "TYPE")) if rows else ""
 
 
 COMMANDS: tuple[click.Command, ...] = ()

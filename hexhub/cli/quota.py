@@ -1,4 +1,4 @@
-"""Commands about quotas of repositories."""
+"""Commands for repository quotas."""
 
 from __future__ import annotations
 
@@ -22,14 +22,17 @@ def _size(text: str | None) -> int | None:
 
 @click.group("quota")
 def quota() -> None:
-    """Limit the size of repositories: hexpm, or an organization's. There is no limit at first."""
+    """Manage repository quotas.
+
+    REPOSITORY is hexpm or an organization. Repositories are unlimited by default.
+    """
 
 
 @quota.command("list")
 @as_json
 @click.pass_obj
 def quota_list(options: Options, as_json: bool) -> None:
-    """List the repositories that have a quota, with their size."""
+    """List quotas and current usage."""
     value = options.ask("GET", "/quotas")
     rows = [
         (
@@ -44,25 +47,30 @@ def quota_list(options: Options, as_json: bool) -> None:
 
 
 def _bound(value: int | None) -> str:
-    return "any" if value is None else str(value)
+    return "unlimited" if value is None else str(value)
 
 
 @quota.command("set")
 @click.argument("repository")
-@click.option("--bytes", "size", metavar="10G", help="Maximum size of all tarballs; K M G T.")
+@click.option(
+    "--bytes",
+    "size",
+    metavar="SIZE",
+    help="Maximum total tarball size, such as 10G. Units: K, M, G, T.",
+)
 @click.option("--packages", type=int, metavar="N", help="Maximum number of packages.")
 @as_json
 @click.pass_obj
 def quota_set(
     options: Options, repository: str, size: str | None, packages: int | None, as_json: bool
 ) -> None:
-    """Set the limits of a repository. A limit that is not given is removed.
+    """Set a repository's quota.
 
-    What exists stays, also above a limit. A publish that would
-    exceed it is refused (422) with the reason.
+    An omitted limit is removed. Existing releases are kept, even above the quota. A publish that
+    would exceed the quota is rejected with HTTP 422.
     """
     if size is None and packages is None:
-        raise click.UsageError("give --bytes or --packages")
+        raise click.UsageError("specify --bytes or --packages")
     body = {"bytes": _size(size), "packages": packages}
     value = options.ask("PUT", f"/quotas/{segment(repository)}", body=body)
     text = (
@@ -77,7 +85,7 @@ def quota_set(
 @as_json
 @click.pass_obj
 def quota_remove(options: Options, repository: str, as_json: bool) -> None:
-    """Remove the limits of a repository."""
+    """Remove a repository's quota."""
     value = options.ask("DELETE", f"/quotas/{segment(repository)}")
     show(value, as_json, f"{repository} has no quota")
 

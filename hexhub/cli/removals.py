@@ -1,4 +1,4 @@
-"""Commands that move packages, or remove packages and organizations for good."""
+"""Commands that move packages, or permanently remove packages and organizations."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ reason_option = click.option("--reason", help="The reason, for the owners and th
 
 def _checked(reason: str | None) -> None:
     if not reason:
-        raise click.UsageError("give the --reason, or look first with --dry-run")
+        raise click.UsageError("specify --reason, or preview with --dry-run")
 
 
 @package.command("remove")
@@ -46,7 +46,7 @@ def package_remove(
     if version:
         path += f"/releases/{segment(version)}"
     value = options.ask("POST", f"{path}/remove", body={"reason": reason})
-    show(value, as_json, f"{what} is removed and stays reserved")
+    show(value, as_json, f"Removed {what}; it stays reserved")
 
 
 @package.command("move")
@@ -55,7 +55,7 @@ def package_remove(
 @as_json
 @click.pass_obj
 def package_move(options: Options, package_name: str, target: str, as_json: bool) -> None:
-    """Move a package to another repository: hexpm, or an organization's."""
+    """Move a package to hexpm or an organization's repository."""
     value = options.ask("POST", f"{_path(package_name)}/move", body={"to": target})
     show(value, as_json, f"{package_name} is now {value['repository']}/{value['name']}")
 
@@ -63,7 +63,7 @@ def package_move(options: Options, package_name: str, target: str, as_json: bool
 def _path(package_name: str) -> str:
     repository, slash, name = package_name.partition("/")
     if not slash:
-        raise click.BadParameter("write it as REPOSITORY/NAME, such as hexpm/acorn")
+        raise click.BadParameter("expected REPOSITORY/NAME, such as hexpm/acorn")
     return f"/repos/{segment(repository)}/packages/{segment(name)}"
 
 
@@ -94,7 +94,7 @@ def org_delete(
     if not consent.given(f"the organization {name} with its packages, keys and policies", as_json):
         return
     value = options.ask("POST", f"/orgs/{segment(name)}/remove", body={"reason": reason})
-    show(value, as_json, f"the organization {name} is removed, and the name stays reserved")
+    show(value, as_json, f"Removed organization {name}; the name stays reserved")
 
 
 COMMANDS: tuple[click.Command, ...] = ()

@@ -13,10 +13,10 @@ MANY_S = 600.0
 
 @click.group("retention")
 def retention() -> None:
-    """Manage retention policies, which delete old releases weekly.
+    """Manage retention policies for old releases.
 
-    WHERE is an organization such as acme, or a package such as acme/core. The latest
-    stable release, required releases and recently downloaded releases are always kept.
+    Policies run weekly. WHERE is an organization such as acme, or a package such as acme/core. The
+    latest stable release, required releases and recently downloaded releases are always kept.
     """
 
 
@@ -119,7 +119,7 @@ def _preview(options: Options, where: str, as_json: bool) -> None:
 
 
 @retention.command("keep-all")
-@click.argument("name", metavar="R/NAME")
+@click.argument("name", metavar="REPOSITORY/NAME")
 @as_json
 @click.pass_obj
 def keep_all(options: Options, name: str, as_json: bool) -> None:
@@ -162,7 +162,7 @@ def run(options: Options, where: str, dry_run: bool, as_json: bool) -> None:
 
 
 @retention.command("restore")
-@click.argument("name", metavar="R/NAME")
+@click.argument("name", metavar="REPOSITORY/NAME")
 @click.argument("version")
 @as_json
 @click.pass_obj

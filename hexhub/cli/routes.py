@@ -1,4 +1,4 @@
-"""`hexhub routes`: every address of a hub. Finding them loads the whole application, so they are kept."""
+"""`hexhub routes`. The list is cached, because building it imports the whole application."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from hexhub.cli.node import as_json, show, table
 @click.command()
 @as_json
 def routes(as_json: bool) -> None:
-    """List every route: method, path, and who may call it."""
+    """List HTTP routes and their required permissions."""
     value = _kept() or _found()
     rows = [(row["method"], row["path"], row["permission"]) for row in value]
     show(value, as_json, table(rows, ("METHOD", "PATH", "PERMISSION")))
@@ -37,12 +37,12 @@ def _found() -> list[dict[str, str]]:
         new.write_text(json.dumps({"source": _source(), "routes": value}))
         new.replace(file)
     except OSError:
-        pass  # found again the next time
+        pass  # the cache is optional
     return value
 
 
 def _kept() -> list[dict[str, str]] | None:
-    """The routes of this very source, if they were found before."""
+    """Return the cached routes, unless the source code has changed."""
     try:
         kept = json.loads(_file().read_text())
         return list(kept["routes"]) if kept["source"] == _source() else None
@@ -57,7 +57,7 @@ def _file() -> Path:
 
 
 def _source() -> str:
-    """Changes with every change of the program."""
+    """Return a fingerprint of the installed source files."""
     root = Path(hexhub.__file__).parent
     digest = hashlib.sha256(str(root).encode())
     for path in sorted(root.rglob("*.py")):

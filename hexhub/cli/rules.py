@@ -1,4 +1,4 @@
-"""Commands about rules for releases."""
+"""Commands for rules that block releases."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ from hexhub.formats import lockfile
 
 @click.group("rules")
 def rules() -> None:
-    """Rules that block releases: allow and deny lists, cooldown, retired, advisories, licences.
+    """Block releases by name, age, advisory or license.
 
-    Rules of hexpm apply to releases from the upstream, those of an organization to its own.
+    Rules for hexpm apply to upstream releases. Rules for an organization apply to its own releases.
     """
 
 
@@ -35,7 +35,7 @@ def rules_list(options: Options, as_json: bool) -> None:
 
 def _add(options: Options, as_json: bool, **values: object) -> None:
     value = options.ask("POST", "/rules", body=values)
-    show(value, as_json, f"the rule '{value['id']}' is on{_of(value['repository'])}")
+    show(value, as_json, f"Added rule '{value['id']}'{_of(value['repository'])}")
 
 
 def _of(repository: str) -> str:
@@ -46,7 +46,7 @@ def _of(repository: str) -> str:
 repository_option = click.option(
     "--repository",
     default="hexpm",
-    metavar="R",
+    metavar="NAME",
     help="The repository of the rule: hexpm, or an organization.",
 )
 version_option = click.option(
@@ -66,7 +66,7 @@ package_option = click.option(
 def rules_allow(
     options: Options, pattern: str, requirement: str | None, repository: str, as_json: bool
 ) -> None:
-    """Allow releases whatever less specific rules say."""
+    """Allow releases, overriding less specific rules."""
     _add(
         options,
         as_json,
@@ -86,7 +86,7 @@ def rules_allow(
 def rules_deny(
     options: Options, pattern: str, requirement: str | None, repository: str, as_json: bool
 ) -> None:
-    """Block releases. With `deny '*'` only allowed ones pass."""
+    """Block releases. Deny '*' to use an allowlist."""
     _add(
         options,
         as_json,
@@ -106,7 +106,7 @@ def rules_deny(
 def rules_cooldown(
     options: Options, age: str, pattern: str, repository: str, as_json: bool
 ) -> None:
-    """Block releases until they have an age: 12h, 7d, 2w, 1mo."""
+    """Require a minimum release age, such as 12h, 7d, 2w or 1mo."""
     _add(options, as_json, repository=repository, kind="cooldown", pattern=pattern, value=age)
 
 
@@ -135,14 +135,16 @@ def rules_advisory(
 
 @rules.group("license")
 def licence() -> None:
-    """Rules for licences: of AGPL-* or MIT, none (it names none) and unknown.
+    """Allow or block releases by license.
 
-    Expressions count by their meaning: MIT OR AGPL-3.0-only passes where AGPL-* is denied.
+    LICENSE is an SPDX identifier or pattern such as MIT or `AGPL-*`, `none` (no declared license)
+    or `unknown`. SPDX expressions are evaluated: `MIT OR AGPL-3.0-only` passes when `AGPL-*` is
+    denied.
     """
 
 
 @licence.command("deny")
-@click.argument("licence", metavar="LICENCE")
+@click.argument("licence", metavar="LICENSE")
 @package_option
 @repository_option
 @as_json
@@ -150,12 +152,12 @@ def licence() -> None:
 def licence_deny(
     options: Options, licence: str, pattern: str, repository: str, as_json: bool
 ) -> None:
-    """Block releases under a licence. With `deny '*'` only allowed ones pass."""
+    """Block releases under a license. Deny '*' to use an allowlist."""
     _add_licence(options, as_json, "deny", licence, pattern, repository)
 
 
 @licence.command("allow")
-@click.argument("licence", metavar="LICENCE")
+@click.argument("licence", metavar="LICENSE")
 @package_option
 @repository_option
 @as_json
@@ -163,7 +165,7 @@ def licence_deny(
 def licence_allow(
     options: Options, licence: str, pattern: str, repository: str, as_json: bool
 ) -> None:
-    """Allow a licence whatever less specific rules for licences say."""
+    """Allow a license, overriding less specific license rules."""
     _add_licence(options, as_json, "allow", licence, pattern, repository)
 
 
@@ -186,7 +188,7 @@ def _add_licence(
 def rules_remove(options: Options, rule: str, repository: str, as_json: bool) -> None:
     """Remove a rule; RULE is its name in `rules list`."""
     value = options.ask("POST", "/rules/remove", body={"id": rule, "repository": repository})
-    show(value, as_json, f"the rule '{rule}' is off{_of(repository)}")
+    show(value, as_json, f"Removed rule '{rule}'{_of(repository)}")
 
 
 def _verdict(value: dict[str, Any]) -> str:
@@ -196,7 +198,7 @@ def _verdict(value: dict[str, Any]) -> str:
 
 
 @rules.command("explain")
-@click.argument("package", metavar="[R/]PACKAGE")
+@click.argument("package", metavar="[REPOSITORY/]PACKAGE")
 @click.argument("version")
 @as_json
 @click.pass_obj
@@ -217,17 +219,17 @@ def rules_explain(options: Options, package: str, version: str, as_json: bool) -
     type=click.Path(exists=True, dir_okay=False),
     help="A mix.lock, rebar.lock or manifest.toml.",
 )
-@click.option("--deny", multiple=True, metavar="PATTERN", help="As if this package were denied.")
-@click.option("--cooldown", metavar="AGE", help="As if releases needed this age.")
-@click.option("--retired", is_flag=True, help="As if releases retired for security were blocked.")
-@click.option("--advisory", metavar="SEVERITY", help="As if releases with advisories were blocked.")
+@click.option("--deny", multiple=True, metavar="PATTERN", help="Simulate a deny rule.")
+@click.option("--cooldown", metavar="AGE", help="Simulate a minimum release age.")
+@click.option("--retired", is_flag=True, help="Simulate blocking releases retired for security.")
+@click.option("--advisory", metavar="SEVERITY", help="Simulate an advisory rule.")
 @click.option(
     "--license",
     "--licence",
     "licences",
     multiple=True,
-    metavar="LICENCE",
-    help="As if this licence were denied.",
+    metavar="LICENSE",
+    help="Simulate denying this license.",
 )
 @repository_option
 @as_json
@@ -243,10 +245,10 @@ def rules_test(
     repository: str,
     as_json: bool,
 ) -> None:
-    """Show what the rules, and those given here, would block in a project. Exit code 5 if any.
+    """Test a lock file against current and simulated rules.
 
-    Each release is checked against the rules of its repository;
-    --repository is the one for the rules given here.
+    Each release is checked against the rules of its repository. Simulated rules apply to
+    --repository. Exit code 5: a release would be blocked.
     """
     extra: list[dict[str, object]] = [{"kind": "deny", "pattern": each} for each in deny]
     extra += [{"kind": "cooldown", "value": cooldown}] if cooldown else []

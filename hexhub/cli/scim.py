@@ -1,4 +1,4 @@
-"""The command for the token that the company's directory shows."""
+"""`hexhub sso scim-token`: manage the SCIM bearer token."""
 
 from __future__ import annotations
 
@@ -9,20 +9,16 @@ from hexhub.cli.sso import sso
 
 
 @sso.command("scim-token")
-@click.option("--remove", is_flag=True, help="End the token and make no other.")
+@click.option("--remove", is_flag=True, help="Revoke the token without replacing it.")
 @as_json
 @click.pass_obj
 def scim_token(options: Options, remove: bool, as_json: bool) -> None:
-    """Make the token by which the company's directory (SCIM) tells who works there.
+    """Generate the bearer token for SCIM provisioning.
 
-    It ends the one before. Only this command shows it.
+    Revokes the previous token. The new token is shown only once.
     """
     value = options.ask("POST", "/sso/scim-token", body={"remove": remove})
-    text = (
-        "the directory is refused from now on"
-        if remove
-        else f"URL    {value['url']}\ntoken  {value['token']}"
-    )
+    text = "Revoked the SCIM token" if remove else f"URL    {value['url']}\ntoken  {value['token']}"
     show(value, as_json, text)
 
 

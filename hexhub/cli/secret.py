@@ -15,7 +15,7 @@ from hexhub.local import private_files
 
 @click.group("secret")
 def secret() -> None:
-    """The root secret of a hub."""
+    """Rotate the root secret and repair encrypted values."""
 
 
 @secret.command("rotate")
@@ -29,10 +29,10 @@ def secret() -> None:
 @as_json
 @click.pass_obj
 def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
-    """Encrypt every stored secret with a new SECRET_KEY_BASE. Keys of clients stay valid.
+    """Re-encrypt all stored secrets with a new SECRET_KEY_BASE.
 
-    Afterwards stop all nodes and start them with the new one;
-    until then they refuse SSO sign-ins, backups and new encrypted values.
+    API keys stay valid. Afterward, stop all nodes and start them with the new secret. Until then,
+    they refuse SSO sign-ins, backups and new encrypted values.
     If the command is interrupted, run it again with the same file.
     """
     new = given_files.text(to_file).strip()
@@ -51,7 +51,7 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
     if in_file:
         _replace(file, new)
     text = f"{value['rewrapped']} secrets are encrypted with the new SECRET_KEY_BASE; restart every node"
-    text += f" ({file} holds it now)" if in_file else " with it"
+    text += f" ({file} was updated)" if in_file else " with it"
     text += _unreadable(value)
     show(value | {"file": str(file) if in_file else None}, as_json, text)
 

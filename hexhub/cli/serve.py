@@ -15,10 +15,10 @@ from hexhub.storage.s3_client import check_extra
 
 @click.command()
 @click.option("--port", help="Port to listen on.", show_default="PORT, 4000")
-@click.option("--host", help="Address to listen on.", show_default="HEXHUB_HOST, 127.0.0.1")
-@click.option("--url", help="Address that clients use.", show_default="HEXHUB_URL")
+@click.option("--host", help="IP address to listen on.", show_default="HEXHUB_HOST, 127.0.0.1")
+@click.option("--url", help="Public URL of the hub.", show_default="HEXHUB_URL")
 @click.option("--data-dir", metavar="DIR", help="The data directory.", show_default="DATA_DIR")
-@click.option("--dry-run", is_flag=True, help="Only show what a start would do to the data.")
+@click.option("--dry-run", is_flag=True, help="Show pending data migrations without starting.")
 @as_json
 @click.pass_obj
 def serve(
@@ -30,7 +30,10 @@ def serve(
     dry_run: bool,
     as_json: bool,
 ) -> None:
-    """Run a node in the foreground until SIGTERM or SIGINT (Ctrl-C)."""
+    """Run a node in the foreground.
+
+    Stop it with SIGTERM or SIGINT (Ctrl-C).
+    """
     given = {"port": port, "host": host, "url": url, "data_dir": data_dir}
     options.flags |= {name: text for name, text in given.items() if text is not None}
     if dry_run:
@@ -54,13 +57,13 @@ def serve(
     except CannotStart as error:
         if logs.is_pretty(config.log_format, file):
             raise
-        # The log is read by a program, to which a second, plain line would be a broken one.
-        log.error("the node does not start", reason=str(error))
+        # A plain-text error line would break consumers of the JSON log.
+        log.error("node failed to start", reason=str(error))
         sys.exit(1)
 
 
 def _foresee(options: Options, as_json: bool) -> None:
-    """Show what this version would do to the data of DATA_DIR, while no node runs there."""
+    """Print the migrations that this version would apply to a stopped node's DATA_DIR."""
     from cluster import ClusterError, plan
     from hexhub.schema import schema
 
@@ -80,16 +83,17 @@ def _foresee(options: Options, as_json: bool) -> None:
     steps = []
     if found.format != found.knows_format:
         steps.append(
-            f"at the start the data has format {found.knows_format}, which older versions refuse"
+            f"on startup the data is upgraded to format {found.knows_format}, "
+            "which older versions refuse"
         )
     if found.migrates:
-        when = "once every member runs this version" if len(found.members) > 1 else "at the start"
+        when = "once every member runs this version" if len(found.members) > 1 else "on startup"
         parts = [f"a snapshot of at most {found.bytes} bytes is taken"]
         parts += [f"rows are migrated to schema {number}" for number in found.migrations]
         parts += [f"the indexes of {table} are rebuilt" for table in found.indexed]
         parts.append(f"the data has schema {found.knows_schema}, which older versions refuse")
         steps.append(f"{when}, in this order: {'; '.join(parts)}")
-    will = "\n".join(steps) or "a start changes nothing in it"
+    will = "\n".join(steps) or "no migration is needed"
     show(asdict(found) | {"changes": found.changes}, as_json, f"{about}\n{will}")
 
 

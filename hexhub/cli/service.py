@@ -1,4 +1,4 @@
-"""Makes the systemd service: its unit from the settings that it will have, and its user."""
+"""Generates the systemd unit and its sysusers entry."""
 
 from __future__ import annotations
 
@@ -26,14 +26,15 @@ HOMES = (Path("/home"), Path("/root"), Path("/run/user"))
 
 @gen_config.command("systemd")
 @click.option(
-    "--command", metavar="PATH", help="The program hexhub where the service runs, if not this one."
+    "--command", metavar="PATH", help="The executable to run. [default: this installation]"
 )
 @click.pass_obj
 def systemd(options: Options, command: str | None) -> None:
-    """A unit for /etc/systemd/system; its user is made by `gen-config sysusers`.
+    """Print a systemd unit for /etc/systemd/system.
 
-    It may write where the settings put objects and backups: those that hold here, and those in
-    /etc/hexhub/hexhub.env. Print it again when they name another directory.
+    The unit allows writes to the storage and backup directories in the current settings and in
+    /etc/hexhub/hexhub.env. Regenerate it when they change. Create the service user with
+    `gen-config sysusers`.
     """
     writable = sorted({*_written(options.config), *_written(_of_service())})
     text = (files("hexhub.cli") / "generated" / "systemd.txt").read_text("utf-8")
@@ -42,7 +43,7 @@ def systemd(options: Options, command: str | None) -> None:
         Template(text).substitute(command=_quoted(command or _program()), writable=paths), nl=False
     )
     if not _has_user():
-        _hint(f"make the service's user: hexhub gen-config sysusers > /etc/sysusers.d/{USER}.conf")
+        _hint(f"create the service user: hexhub gen-config sysusers > /etc/sysusers.d/{USER}.conf")
         _hint("and then: systemd-sysusers")
     for path in writable:
         _hint(f"{path} must belong to {USER}: install -d -o {USER} -g {USER} {path}")
@@ -50,7 +51,7 @@ def systemd(options: Options, command: str | None) -> None:
 
 @gen_config.command("sysusers")
 def sysusers() -> None:
-    """Print the user of the systemd service, for /etc/sysusers.d/hexhub.conf."""
+    """Print /etc/sysusers.d/hexhub.conf, which defines the service user."""
     click.echo(f'u {USER} - "HexHub" {SERVICE_DATA}')
 
 
@@ -67,25 +68,25 @@ def _has_user() -> bool:
 
 
 def _program() -> str:
-    """This program. Raises Failed when a service cannot run it."""
+    """Return the path of this executable. Raises Failed if the service cannot run it."""
     beside = Path(sys.executable).with_name("hexhub")
     found = str(beside) if beside.exists() else shutil.which("hexhub") or "/opt/hexhub/bin/hexhub"
-    # The program is a script for an interpreter, which may lie elsewhere.
+    # The service must also be able to read the script's interpreter.
     for path in (Path(found), Path(found).resolve(), Path(sys.executable).resolve()):
         if any(path.is_relative_to(home) for home in HOMES):
             checkout = find_checkout()
             source = checkout if (checkout / "pyproject.toml").is_file() else "SOURCE"
             raise Failed(
-                f"a service cannot run {found}: {path} is below a home directory, which is closed "
-                "to it. Install into /opt: /usr/bin/python3 -m venv /opt/hexhub && "
-                f"/opt/hexhub/bin/pip install {source}, and print the unit with "
-                "/opt/hexhub/bin/hexhub; or name the program with --command"
+                f"a service cannot run {found}: {path} is in a home directory, which ProtectHome "
+                "hides. Install into /opt: /usr/bin/python3 -m venv /opt/hexhub && "
+                f"/opt/hexhub/bin/pip install {source}, and generate the unit with "
+                "/opt/hexhub/bin/hexhub; or specify the executable with --command"
             )
     return found
 
 
 def _of_service() -> Config:
-    """The settings in the service's own file."""
+    """Load the settings from the service's environment file."""
     environ = {"DATA_DIR": str(SERVICE_DATA)}
     try:
         lines = ENVIRONMENT_FILE.read_text("utf-8").splitlines()
@@ -117,7 +118,7 @@ def _written(config: Config) -> Iterator[str]:
 
 
 def _quoted(path: str) -> str:
-    """A path in the syntax of units."""
+    """Quote a path for a unit file."""
     text = path.replace("%", "%%").replace("\\", "\\\\").replace('"', '\\"')
     return f'"{text}"' if set(text) & set(" \t'\"\\;") else text
 

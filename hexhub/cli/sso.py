@@ -1,4 +1,4 @@
-"""Commands about signing in with the company's account."""
+"""Commands for single sign-on (SSO)."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ def sso() -> None:
     """Manage single sign-on (SSO) and SCIM."""
 
 
-admin_option = click.option("--admin", is_flag=True, help="Administrators of this hub.")
+admin_option = click.option("--admin", is_flag=True, help="The hub administrator role.")
 
 
 def _right(right: str | None, admin: bool) -> str | None:
     if admin and right is not None:
-        raise click.UsageError("give either --admin or a role in an organization")
+        raise click.UsageError("specify either --admin or ORGANIZATION:ROLE")
     return "admin" if admin else right
 
 
@@ -32,30 +32,30 @@ def _right(right: str | None, admin: bool) -> str | None:
 @as_json
 @click.pass_obj
 def map_group(options: Options, group: str, right: str | None, admin: bool, as_json: bool) -> None:
-    """Give the members of a group a role, such as acme:write, or --admin.
+    """Map an identity provider group to a role.
 
-    Name the group as the provider sends it; a test on /admin/identity shows that.
+    GROUP must match the name that the provider sends. A test sign-in at /admin/identity shows it.
     """
     wanted = _right(right, admin)
     if wanted is None:
-        raise click.UsageError("say what the group gets: acme:write, or --admin")
+        raise click.UsageError("specify a role such as acme:write, or --admin")
     value = options.ask("POST", "/sso/groups", body={"group": group, "right": wanted})
-    show(value, as_json, f"{for_terminal(group)} gives {value['right']}{_people(value)}")
+    show(value, as_json, f"{for_terminal(group)} grants {value['right']}{_people(value)}")
 
 
 def _people(value: Any) -> str:
     count = value["people"]
-    return f"; {count} {'person has' if count == 1 else 'people have'} other rights now"
+    return f"; permissions changed for {count} {'user' if count == 1 else 'users'}"
 
 
 @sso.command("list")
 @as_json
 @click.pass_obj
 def list_groups(options: Options, as_json: bool) -> None:
-    """List the groups and their roles."""
+    """List group mappings."""
     value = options.ask("GET", "/sso/groups")
     rows = [(row["group"], row["right"]) for row in value]
-    show(value, as_json, table(rows, ("GROUP", "RIGHT")))
+    show(value, as_json, table(rows, ("GROUP", "ROLE")))
 
 
 @sso.command("remove")
@@ -67,11 +67,11 @@ def list_groups(options: Options, as_json: bool) -> None:
 def remove_group(
     options: Options, group: str, right: str | None, admin: bool, as_json: bool
 ) -> None:
-    """Remove one role of a group, or all of them."""
+    """Remove one or all role mappings of a group."""
     body = {"group": group, "right": _right(right, admin)}
     value = options.ask("POST", "/sso/groups/remove", body=body)
     rights = ", ".join(row["right"] for row in value["removed"])
-    show(value, as_json, f"{for_terminal(group)} no longer gives {rights}{_people(value)}")
+    show(value, as_json, f"{for_terminal(group)} no longer grants {rights}{_people(value)}")
 
 
 @sso.command("status")

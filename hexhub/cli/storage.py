@@ -23,29 +23,30 @@ UNAVAILABLE, DAMAGED, PARTIAL = 6, 7, 10
 
 @click.group("storage")
 def storage() -> None:
-    """Stored tarballs and documentation."""
+    """Verify, clean up and migrate object storage."""
 
 
 @storage.command("stats")
 @as_json
 @click.pass_obj
 def stats(options: Options, as_json: bool) -> None:
-    """Show how much is stored, and how much of it is unused."""
+    """Show total and unused storage."""
     value = options.ask("GET", "/storage", timeout_s=600)
     text = "\n".join(f"{name.replace('_', ' ')}: {each}" for name, each in value.items())
     show(value, as_json, text)
 
 
 @storage.command("sweep")
-@click.option("--dry-run", is_flag=True, help="Only say what would be deleted.")
+@click.option("--dry-run", is_flag=True, help="Only show what would be deleted.")
 @click.option(
     "--older-than", "hours", default=24, show_default=True, help="Minimum age in hours, at least 1."
 )
 @as_json
 @click.pass_obj
 def sweep(options: Options, dry_run: bool, hours: int, as_json: bool) -> None:
-    """Delete unused objects. Younger ones may belong to uploads in progress.
+    """Delete unused objects (garbage collection).
 
+    Recent objects are kept, because they may belong to uploads in progress.
     Exit code 5: this cluster is not the owner and only writer of the storage.
     """
     body = {"dry_run": dry_run, "older_than_s": hours * 3600}
@@ -138,19 +139,20 @@ def _json_lines(pieces: Iterator[bytes]) -> Iterator[dict[str, Any]]:
 
 
 @storage.command("migrate")
-@click.option("--to", required=True, type=click.Choice(["s3", "local"]), help="The target.")
-@click.option("--no-read-back", is_flag=True, help="Trust the target: do not read copies back.")
+@click.option("--to", required=True, type=click.Choice(["s3", "local"]), help="The destination.")
+@click.option("--no-read-back", is_flag=True, help="Skip verification of the copies.")
 @as_json
 @click.pass_obj
 def migrate(options: Options, to: str, no_read_back: bool, as_json: bool) -> None:
-    """Copy every object from STORAGE_PATH to the bucket, or back, while the node runs.
+    """Copy all objects between local storage and S3.
 
-    Run it again to continue an interrupted copy. Then stop the node, run it once more for what was
-    published meanwhile, set STORAGE_TYPE, and start. Exit code 10: some could not be copied.
+    The node can keep running, and rerunning the command resumes the copy. To finish, stop the node,
+    run the command once more, set STORAGE_TYPE and start the node.
+    Exit code 10: some objects were not copied.
     """
     value = asyncio.run(_migrate(options, to, not no_read_back))
     text = (
-        f"{value['wanted']} objects: {value['there']} were there, {value['copied']} copied "
+        f"{value['wanted']} objects: {value['there']} already present, {value['copied']} copied "
         f"({value['copied_bytes']} bytes), {len(value['failed'])} failed"
     )
     show(value, as_json, text)

@@ -1,4 +1,4 @@
-"""Commands about accounts of people and their sign-ins."""
+"""Commands for user accounts."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from hexhub.cli.node import Options, as_json, segment, show, table
 
 
 def _password(from_stdin: bool) -> dict[str, object]:
-    """The first line of standard input as the password, if that was asked for."""
+    """Read the password from the first line of standard input, if requested."""
     if not from_stdin:
         return {}
     return {"password": sys.stdin.readline().rstrip("\r\n")}
@@ -26,12 +26,12 @@ password_stdin = click.option(
 
 @click.group("user")
 def user() -> None:
-    """Accounts of people."""
+    """Manage user accounts."""
 
 
 @user.command("create")
 @click.argument("name")
-@click.option("--email", required=True, help="E-mail address; counts as verified.")
+@click.option("--email", required=True, help="Email address. It is marked as verified.")
 @click.option("--admin", is_flag=True, help="Make the account an administrator of this hub.")
 @password_stdin
 @as_json
@@ -39,13 +39,16 @@ def user() -> None:
 def user_create(
     options: Options, name: str, email: str, admin: bool, password_stdin: bool, as_json: bool
 ) -> None:
-    """Create an account. Without a password it prints a one-time link to set one."""
+    """Create an account.
+
+    Without --password-stdin, prints a one-time link for setting a password.
+    """
     body = {"name": name, "email": email, "admin": admin} | _password(password_stdin)
     value = options.ask("POST", "/users", body=body)
-    text = f"{value['user']['username']} was made"
+    text = f"Created user {value['user']['username']}"
     if value["link"]:
         does = "sign in once" if value.get("link_signs_in") else "set a password"
-        text += f"; to {does}, within 24 hours:\n{value['link']}"
+        text += f". To {does}, open this link within 24 hours:\n{value['link']}"
     show(value, as_json, text)
 
 
@@ -86,7 +89,7 @@ def verify_email(options: Options, name: str, email: str | None, as_json: bool) 
 @as_json
 @click.pass_obj
 def user_access(options: Options, name: str, as_json: bool) -> None:
-    """List everything that a user can reach or has granted. Also works for a deleted user."""
+    """Review a user's access and grants. Also works for a deleted user."""
     value = options.ask("GET", f"/users/{segment(name)}/access")
     show(value, as_json, format_report(value))
 
@@ -98,7 +101,7 @@ def user_access(options: Options, name: str, as_json: bool) -> None:
 def user_disable(options: Options, name: str, as_json: bool) -> None:
     """Disable an account and revoke all its keys."""
     value = options.ask("POST", f"/users/{segment(name)}/disable")
-    show(value, as_json, f"{name} is disabled and all keys of the account are revoked")
+    show(value, as_json, f"Disabled {name} and revoked all of the account's keys")
 
 
 @user.command("enable")
@@ -123,16 +126,16 @@ def user_password(options: Options, name: str, password_stdin: bool, as_json: bo
     """
     body = _password(password_stdin)
     value = options.ask("POST", f"/users/{segment(name)}/password", body=body)
-    show(value, as_json, value["link"] or f"the password of {name} is set")
+    show(value, as_json, value["link"] or f"Set the password of {name}")
 
 
 @user.command("admin")
 @click.argument("name")
-@click.option("--remove", is_flag=True, help="Take the rights away.")
+@click.option("--remove", is_flag=True, help="Revoke the role.")
 @as_json
 @click.pass_obj
 def user_admin(options: Options, name: str, remove: bool, as_json: bool) -> None:
-    """Make an account an administrator of this hub."""
+    """Grant or revoke the hub administrator role."""
     value = options.ask("POST", f"/users/{segment(name)}/admin", body={"admin": not remove})
     show(value, as_json, f"{name} is {'no longer ' if remove else ''}an administrator")
 
@@ -142,9 +145,9 @@ def user_admin(options: Options, name: str, remove: bool, as_json: bool) -> None
 @as_json
 @click.pass_obj
 def two_factor_off(options: Options, name: str, as_json: bool) -> None:
-    """Turn two-factor authentication off for somebody who has lost the device."""
+    """Disable two-factor authentication, for example after a lost device."""
     value = options.ask("POST", f"/users/{segment(name)}/two-factor/off")
-    show(value, as_json, f"{name} now signs in with the password alone")
+    show(value, as_json, f"Disabled two-factor authentication for {name}")
 
 
 @user.command("sign-out")
@@ -152,7 +155,7 @@ def two_factor_off(options: Options, name: str, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def sign_out(options: Options, name: str, as_json: bool) -> None:
-    """End every session of an account, in browsers and clients. Its keys stay valid."""
+    """Revoke all browser and client sessions. API keys stay valid."""
     value = options.ask("POST", f"/users/{segment(name)}/sessions/end")
     show(value, as_json, f"{name} is signed out everywhere")
 
@@ -162,9 +165,9 @@ def sign_out(options: Options, name: str, as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def suspend(options: Options, name: str, as_json: bool) -> None:
-    """Let nobody in by an account, nor by its keys, until `hexhub user resume`."""
+    """Suspend an account and its keys until `hexhub user resume`."""
     value = options.ask("POST", f"/users/{segment(name)}/suspend")
-    show(value, as_json, f"{name} is suspended, with all keys")
+    show(value, as_json, f"Suspended {name} and the account's keys")
 
 
 @user.command("resume")
@@ -180,7 +183,7 @@ def resume(options: Options, name: str, as_json: bool) -> None:
     show(
         value,
         as_json,
-        _still_suspended(value["user"]) or f"{name} may sign in again, and the keys work",
+        _still_suspended(value["user"]) or f"Resumed {name} and the account's keys",
     )
 
 
@@ -198,7 +201,7 @@ def _still_suspended(account: dict[str, Any]) -> str | None:
 @as_json
 @click.pass_obj
 def unlink(options: Options, name: str, as_json: bool) -> None:
-    """Take an account from whoever signs in to it at the OpenID provider."""
+    """Unlink an account from its SSO identity."""
     value = options.ask("POST", f"/users/{segment(name)}/unlink")
     show(value, as_json, f"{name} is no longer linked to {value['issuer']}")
 
@@ -209,13 +212,15 @@ def unlink(options: Options, name: str, as_json: bool) -> None:
 @click.pass_obj
 @deletes
 def delete(options: Options, name: str, as_json: bool, consent: Consent) -> None:
-    """Delete an account for good, with its keys and sessions. Its packages stay."""
-    options.ask("GET", "/keys", query={"user": name})  # fails for a name that nobody has
-    what = f"the account {name} (nobody can use this name again)"
+    """Permanently delete an account, its keys and sessions. Packages are kept."""
+    options.ask(
+        "GET", "/keys", query={"user": name}
+    )  # fail before prompting if the user is unknown
+    what = f"the account {name} (the username cannot be reused)"
     if not consent.given(what, as_json, asks_always=True):
         return
     value = options.ask("POST", f"/users/{segment(name)}/delete")
-    show(value, as_json, f"{name} is deleted")
+    show(value, as_json, f"Deleted user {name}")
 
 
 COMMANDS = (user,)

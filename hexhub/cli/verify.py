@@ -1,4 +1,4 @@
-"""`hexhub verify`: a tarball, the registry and the statement of its build, checked together."""
+"""`hexhub verify`: check a tarball against the signed registry and its build provenance."""
 
 from __future__ import annotations
 
@@ -24,16 +24,19 @@ ASK_S = 30.0
 
 @click.command("verify")
 @click.argument("file", metavar="TARBALL", type=click.Path(exists=True, dir_okay=False))
-@click.option("--hub", required=True, metavar="URL", help="The address of the hub.")
-@click.option("--organization", help="Whose repository it is of.  [default: the public one]")
-@click.option("--fingerprint", help="Of the hub's key, SHA256:…, as hexhub public-key prints it.")
+@click.option("--hub", required=True, metavar="URL", help="The hub's URL.")
+@click.option("--organization", help="The owning organization.  [default: the public repository]")
+@click.option(
+    "--fingerprint", help="The expected key fingerprint, from `hexhub public-key --fingerprint`."
+)
 @as_json
 def verify(
     file: str, hub: str, organization: str | None, fingerprint: str | None, as_json: bool
 ) -> None:
-    """Check that TARBALL is what the hub's signed registry names, and say how it was built.
+    """Verify a tarball's checksum and build provenance.
 
-    For private packages HEX_API_KEY holds a key that may read. Ends with 1 when something is wrong.
+    Compares TARBALL with the hub's signed registry. For private packages, set HEX_API_KEY to a key
+    with read access. Exit code 1: verification failed.
     """
     data = Path(file).read_bytes() if Path(file).stat().st_size <= FILE_MAX else b""
     try:
@@ -45,11 +48,12 @@ def verify(
     except Malformed as error:
         raise Failed(str(error)) from None
     except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
-        raise Failed(f"{hub} does not answer: {str(error) or type(error).__name__}", 6) from None
-    built = found["built_from"] or "nobody knows: no CI job published it"
+        raise Failed(f"cannot reach {hub}: {str(error) or type(error).__name__}", 6) from None
+    built = found["built_from"] or "unknown (no provenance)"
     lines = (
-        f"{name} {version} is what {hub} signed",
-        f"key: {found['fingerprint']}" + ("" if fingerprint else " (not compared: --fingerprint)"),
+        f"{name} {version} matches the signed registry of {hub}",
+        f"key: {found['fingerprint']}"
+        + ("" if fingerprint else " (not verified: use --fingerprint)"),
         f"built from: {built}",
     )
     show(found, as_json, "\n".join(lines))
@@ -63,7 +67,7 @@ async def _checked(
     organization: str | None,
     fingerprint: str | None,
 ) -> dict[str, str | None]:
-    """What is known of the release. Raises Malformed for anything that does not fit together."""
+    """Verify the release and return its details. Raises Malformed on any mismatch."""
     client = Client(user_agent=f"HexHub/{__version__} (verify)", time_s=ASK_S)
     secret = os.environ.get("HEX_API_KEY")
     headers = {"Authorization": secret} if secret else {}
@@ -75,22 +79,22 @@ async def _checked(
     try:
         status, pem = await ask("/public_key")
         if status != 200:
-            raise Malformed(f"{hub} shows no public key ({status})")
+            raise Malformed(f"cannot fetch the public key of {hub} (HTTP {status})")
         key = signing_key.load_public_key(pem)
         shown = signing_key.fingerprint(key)
         if fingerprint and fingerprint != shown:
-            raise Malformed(f"{hub} has another key: {shown}")
+            raise Malformed(f"fingerprint mismatch: {hub} has the key {shown}")
         status, body = await ask(f"{where or '/repo'}/packages/{segment(name)}")
         if status != 200:
-            raise Malformed(f"{hub} does not know {name} ({status})")
+            raise Malformed(f"cannot fetch {name} from {hub} (HTTP {status})")
         known = registry.decode_package(envelope.unseal(body, key, size_max=RESOURCE_MAX))
         if (known.name, known.repository) != (name, organization or PUBLIC):
-            raise Malformed(f"the registry speaks of {known.repository}/{known.name}")
+            raise Malformed(f"the registry entry is for {known.repository}/{known.name}")
         checksum = attestation.file_checksum(data)
         if not any(
             each.version == version and each.outer_checksum == checksum for each in known.releases
         ):
-            raise Malformed(f"{name} {version} is not this file: the registry names another")
+            raise Malformed(f"the registry has no {name} {version} with this file's checksum")
         path = f"/api{where}/packages/{segment(name)}/releases/{segment(version)}/provenance"
         status, body = await ask(path)
         built = _built_from(body, key, checksum) if status == 200 else None
@@ -102,7 +106,7 @@ async def _checked(
 def _built_from(body: bytes, key: RSAPublicKey, checksum: bytes) -> str:
     found = attestation.unseal(body, key)
     if not attestation.speaks_of(found, checksum):
-        raise Malformed("provenance: the statement is about another file")
+        raise Malformed("provenance: the statement is for a different file")
     sources = found["predicate"]["buildDefinition"]["resolvedDependencies"][0]
     commit = sources.get("digest", {}).get("gitCommit")
     return f"{sources['uri']}" + (f" at {commit}" if commit else "")

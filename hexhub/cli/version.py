@@ -11,7 +11,7 @@ from hexhub.cli.node import as_json, show
 @click.command()
 @as_json
 def version(as_json: bool) -> None:
-    """Print the version of this program."""
+    """Print the HexHub version."""
     show({"version": __version__}, as_json, f"hexhub {__version__}")
 
 
