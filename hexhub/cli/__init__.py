@@ -1,28 +1,32 @@
-"""The command line: `hexhub`. Commands talk to the running node over the socket in its DATA_DIR.
-
-Exit codes: 0 done, 1 failed, 2 wrong usage, 3 not found, 4 not allowed, 5 refused by a rule, 6 no
-node answers, 7 damaged or changed, 10 done in part, 11 a plan has changes,
-130 interrupted.
-"""
+"""The `hexhub` command: its root group, global options and error handling."""
 
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterable, Mapping
 
 import click
 
 from hexhub import __version__
 from hexhub.cli import node
-from hexhub.cli.commands import Commands
+from hexhub.cli.commands import EXIT_CODES, SECTIONS, Commands
 from hexhub.cli.global_options import add_global_options
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.progress import Progress
 from hexhub.errors import CannotStart
 
 MEANT = {"start": "serve", "run": "serve", "up": "serve", "status": "health", "init": "config init"}
-"""Words of other programs, which the spelling does not lead from to ours."""
+"""Suggestions for commands that other tools have, which a spelling match would not find."""
 
 
-class _Hexhub(click.Group):
+class _Hexhub(CommandGroup):
+    def sections(self) -> Mapping[str, Iterable[str]]:
+        return SECTIONS
+
+    def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        with formatter.section("Exit codes"):
+            formatter.write_dl([(str(code), text) for code, text in EXIT_CODES.items()])
+
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         command = super().get_command(ctx, cmd_name)
         if command is not None:
@@ -41,13 +45,17 @@ class _Hexhub(click.Group):
     cls=_Hexhub,
     commands=Commands(),
     context_settings={"help_option_names": ["-h", "--help"]},
-    help=__doc__,
 )
-@click.option("--data-dir", metavar="DIR", help="The data directory of the node to talk to.")
-@click.option("--config", "config_file", metavar="FILE", help="A TOML file with settings.")
+@click.option("--data-dir", metavar="DIR", help="The data directory of the target node.")
+@click.option("--config", "config_file", metavar="FILE", help="A TOML settings file.")
 @click.version_option(__version__, "--version", message="hexhub %(version)s")
 @click.pass_context
 def hexhub(context: click.Context, data_dir: str | None, config_file: str | None) -> None:
+    """Run and administer HexHub, a private Hex package repository.
+
+    Most commands connect to the running node through the control socket in its DATA_DIR.
+    Run `hexhub COMMAND --help` for options and examples.
+    """
     context.obj = node.Options(data_dir, config_file)
 
 
@@ -72,7 +80,7 @@ def main() -> None:
 
 def _interrupted() -> str:
     reached = Progress.reached
-    return f"interrupted after {reached}; run it again to go on" if reached else "interrupted"
+    return f"interrupted after {reached}; run it again to resume" if reached else "interrupted"
 
 
 def _fail(text: str, code: int) -> None:

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import click
 
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, segment, show, table
 from hexhub.errors import Malformed
 from hexhub.formats import osv
@@ -14,7 +15,7 @@ from hexhub.formats.control_characters import for_terminal
 PARTIAL = 10
 
 
-@click.group("advisory")
+@click.group("advisory", cls=CommandGroup)
 def advisory() -> None:
     """Import security advisories and accept known risks."""
 

@@ -7,6 +7,7 @@ from typing import BinaryIO
 
 import click
 
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.domain import audit as chain
 from hexhub.errors import Malformed
@@ -14,7 +15,7 @@ from hexhub.formats import text_file
 from hexhub.formats.control_characters import json_for_terminal
 
 
-@click.group("audit")
+@click.group("audit", cls=CommandGroup)
 def audit() -> None:
     """Export and verify the audit log."""
 

@@ -14,6 +14,7 @@ import click
 from cluster import ClusterError
 from hexhub.backup import NotWhole, read, restore as restoring, secret as locked, write
 from hexhub.cli import given_files
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.errors import HubError
 from hexhub.local.ownership import give_to_owner
@@ -38,7 +39,7 @@ def _passphrase(file: Path | None) -> str | None:
     return text
 
 
-@click.group("backup")
+@click.group("backup", cls=CommandGroup)
 def backup() -> None:
     """Create, verify and restore backups."""
 

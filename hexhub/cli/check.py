@@ -33,7 +33,7 @@ REPORT = re.compile(r'\A[0-9 of]{2,20}releases in |"not_judged":|"runs":')
 @click.command("check")
 @click.argument("lock", type=click.Path(exists=True, dir_okay=False))
 @click.option(
-    "--hub", envvar="HEX_API_URL", metavar="URL", help="The address of the hub.  [env: HEX_API_URL]"
+    "--hub", envvar="HEX_API_URL", metavar="URL", help="The hub's URL.  [env: HEX_API_URL]"
 )
 @click.option(
     "--fail",
@@ -62,7 +62,7 @@ REPORT = re.compile(r'\A[0-9 of]{2,20}releases in |"not_judged":|"runs":')
     type=click.Choice(("text", "json", "sarif")),
     default="text",
     show_default=True,
-    help="How findings are printed.",
+    help="Output format.",
 )
 @as_json
 def check(
@@ -75,13 +75,14 @@ def check(
     format: str,
     as_json: bool,
 ) -> None:
-    """Check LOCK, a mix.lock, rebar.lock or manifest.toml, for vulnerable releases.
+    """Check a lock file for vulnerable releases.
 
-    Reports advisories, retirements, removals, wrong checksums and rule violations, each with the
-    lowest fixed version. The hub does not store the file. HEX_API_KEY holds a key with read access.
+    LOCK is a mix.lock, rebar.lock or manifest.toml. Reports advisories, retirements, removals,
+    checksum mismatches and rule violations, each with the lowest fixed version. The hub does not
+    store the file. Set HEX_API_KEY to a key with read access.
     """
     if not hub:
-        raise Failed("which hub? Name it with --hub URL, or in HEX_API_URL", 2)
+        raise Failed("no hub specified: use --hub URL or set HEX_API_URL", 2)
     format = "json" if as_json else format
     url = hub.rstrip("/").removesuffix("/api")
     data = Path(lock).read_bytes()
@@ -93,7 +94,7 @@ def check(
     try:
         status, outcome, body = asyncio.run(_request(url, data, query))
     except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
-        raise Failed(f"{url} does not answer: {str(error) or type(error).__name__}", 6) from None
+        raise Failed(f"cannot reach {url}: {str(error) or type(error).__name__}", 6) from None
     text = body.decode("utf-8", "replace")
     incomplete = status in ADVICE and outcome == "incomplete"
     if not (status == 200 or (status == 422 and fail) or incomplete):
@@ -119,7 +120,7 @@ def _source_path(lock: Path) -> str:
 
 
 def _message(body: bytes) -> str:
-    """What the hub says of a request that it refuses."""
+    """Extract the message from an error response."""
     try:
         value = msgspec.json.decode(body)
     except msgspec.DecodeError:

@@ -5,10 +5,11 @@ from __future__ import annotations
 import click
 
 from hexhub.cli.deleting import Consent, deletes
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, segment, show, table
 
 
-@click.group("client")
+@click.group("client", cls=CommandGroup)
 def client() -> None:
     """Manage OAuth clients."""
 

@@ -7,6 +7,7 @@ import time
 import click
 
 from hexhub.cli.cluster_state import REJOIN, read_state
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, segment, show, table
 from hexhub.local.ownership import give_to_owner
 
@@ -15,7 +16,7 @@ JOIN_S = 300.0
 REOPEN_S = 60.0
 
 
-@click.group("cluster")
+@click.group("cluster", cls=CommandGroup)
 def cluster() -> None:
     """Manage cluster membership and node maintenance."""
 

@@ -1,4 +1,4 @@
-"""Names the modules behind each word of the command line, which are imported when it is used.
+"""The table of top-level commands, whose modules are imported on first use.
 
 Some commands need the whole application, which takes five times as long to import as the rest:
 `hexhub rules list` should not wait for it.
@@ -10,6 +10,8 @@ from collections.abc import Iterator, Mapping, MutableMapping
 from importlib import import_module
 
 import click
+
+from hexhub.cli.examples import examples_for
 
 HOMES: Mapping[str, tuple[str, ...]] = {
     "advisory": ("advisory",),
@@ -55,25 +57,60 @@ HOMES: Mapping[str, tuple[str, ...]] = {
 }
 """The first module has the command (in its COMMANDS), the others add subcommands to it."""
 
+SECTIONS: Mapping[str, tuple[str, ...]] = {
+    "Server": ("serve", "config", "gen-config", "health", "doctor", "cluster"),
+    "Users and access": ("user", "org", "key", "sso", "client", "network"),
+    "Packages": ("package", "mirror", "import", "retention", "quota", "public-key"),
+    "Supply chain security": (
+        "check",
+        "verify",
+        "advisory",
+        "rules",
+        "policy",
+        "publisher",
+        "issuer",
+    ),
+    "Data and maintenance": ("backup", "storage", "compact", "secret", "audit", "notice"),
+    "Automation": ("apply", "export", "hook", "mcp"),
+    "Reference": ("help", "man", "completion", "routes", "version"),
+}
+"""The grouping of commands in `--help` and docs/cli.md."""
 
-EXIT_CODES = "Exit codes: 0 done, 1 failed, 2 wrong usage; hexhub --help lists all."
+EXIT_CODES = {
+    0: "success",
+    1: "failure",
+    2: "usage error",
+    3: "not found",
+    4: "permission denied",
+    5: "invalid, blocked by a rule, or already exists",
+    6: "node unreachable, no quorum, or check incomplete",
+    7: "corrupt or modified data",
+    10: "partial success; the output lists what remains",
+    11: "the plan has changes (`apply --plan --exit-code`)",
+    130: "interrupted",
+}
 
 
-def _say_exit_codes(command: click.Command) -> None:
-    """Printed at the end of each help text."""
-    command.epilog = command.epilog or EXIT_CODES
-    for inner in command.commands.values() if isinstance(command, click.Group) else ():
-        _say_exit_codes(inner)
+def _set_epilogs(command: click.Command, path: str) -> None:
+    """End the help of a command and its subcommands with examples and exit codes."""
+    command.epilog = "Exit codes: 0 success, 1 failure, 2 usage error. See `hexhub --help` for all."
+    if examples := examples_for(path):
+        # Click does not rewrap a paragraph that starts with \b.
+        command.epilog = "\n  ".join(["\b\nExamples:", *examples]) + f"\n\n{command.epilog}"
+    if isinstance(command, click.Group):
+        for name, subcommand in command.commands.items():
+            if not subcommand.hidden:  # a hidden group shares the commands of a visible one
+                _set_epilogs(subcommand, f"{path} {name}")
 
 
 class Commands(MutableMapping[str, click.Command]):
-    """The commands by name, as click expects them."""
+    """A read-only mapping that imports each command when click looks it up."""
 
     def __getitem__(self, word: str) -> click.Command:
         home, *_ = [import_module(f"hexhub.cli.{name}") for name in HOMES[word]]
         declared: tuple[click.Command, ...] = home.COMMANDS
         command = next(command for command in declared if command.name == word)
-        _say_exit_codes(command)
+        _set_epilogs(command, word)
         return command
 
     def __iter__(self) -> Iterator[str]:

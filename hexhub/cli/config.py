@@ -6,12 +6,13 @@ from dataclasses import asdict
 
 import click
 
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show, table
 from hexhub.config import check_data_dir, check_listening, describe, reference
 from hexhub.storage.s3_client import check_extra
 
 
-@click.group()
+@click.group(cls=CommandGroup)
 def config() -> None:
     """Show, validate and reload settings."""
 

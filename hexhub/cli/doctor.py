@@ -13,6 +13,7 @@ from hexhub import snippets
 from hexhub.cli import checks_around as around, checks_cluster, checks_here as here, checks_sso
 from hexhub.cli.checks_here import Finding, now
 from hexhub.cli.checks_storage import check_storage
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 
 LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
@@ -97,7 +98,7 @@ def set_up_file(options: Options) -> Iterator[Finding]:
         yield Finding("set-up", found["level"], f"{found['path']}: {found['state']}", fix)
 
 
-@click.group(invoke_without_command=True)
+@click.group(invoke_without_command=True, cls=CommandGroup)
 @as_json
 @click.pass_context
 def doctor(context: click.Context, as_json: bool) -> None:

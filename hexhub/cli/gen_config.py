@@ -8,6 +8,7 @@ from string import Template
 
 import click
 
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Options
 from hexhub.config import Config
 
@@ -31,7 +32,7 @@ def addresses(config: Config, given: Sequence[str]) -> list[str]:
     return named or [f"127.0.0.1:{config.port}"]
 
 
-@click.group("gen-config")
+@click.group("gen-config", cls=CommandGroup)
 def gen_config() -> None:
     """Generate load balancer, systemd or Compose files."""
 

@@ -8,6 +8,7 @@ import time
 import click
 
 from hexhub.cli.deleting import Consent, deletes
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, segment, show, table
 
 FORMATS = ("json", "slack", "teams", "discord")
@@ -25,7 +26,7 @@ def _where(org: str) -> dict[str, str]:
     return {"org": org} if org else {}
 
 
-@click.group("hook")
+@click.group("hook", cls=CommandGroup)
 def hook() -> None:
     """Manage webhooks."""
 

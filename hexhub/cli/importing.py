@@ -14,6 +14,7 @@ from typing import Any
 import click
 
 from hexhub.cli import progress
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.errors import Malformed
 from hexhub.formats import envelope, registry, signing_key
@@ -86,7 +87,7 @@ class Importer:
             raise Failed(f"the import is incomplete: {len(self.report.skipped)} skipped", PARTIAL)
 
 
-@click.group("import")
+@click.group("import", cls=CommandGroup)
 def import_() -> None:
     """Import packages from another registry or a backup.
 

@@ -7,12 +7,13 @@ import re
 import click
 
 from hexhub.cli.deleting import Consent, deletes
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, segment, show, table
 
 UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 
 
-@click.group("key")
+@click.group("key", cls=CommandGroup)
 def key() -> None:
     """Manage API keys."""
 

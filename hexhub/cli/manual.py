@@ -1,4 +1,4 @@
-"""The manual page of every command, from the same declarations as `--help`."""
+"""Generates the man page from the same declarations as `--help`."""
 
 from __future__ import annotations
 
@@ -8,6 +8,10 @@ from collections.abc import Iterator
 import click
 
 from hexhub import __version__
+from hexhub.cli.commands import EXIT_CODES
+from hexhub.cli.examples import examples_for
+from hexhub.cli.groups import help_paragraphs
+from hexhub.cli.reference import render_reference
 
 
 def _escaped(text: str) -> str:
@@ -26,19 +30,20 @@ def _commands(command: click.Command, name: str) -> Iterator[tuple[str, click.Co
 
 
 def manual(root: click.Command) -> str:
-    """A complete page in roff (`man -l`)."""
-    about, _, rest = (root.help or "").partition("\n\n")
+    """Render the man page as roff."""
     lines = [
         f'.TH HEXHUB 1 "" "hexhub {__version__}"',
         ".SH NAME",
         "hexhub \\- a private Hex package repository",
         ".SH DESCRIPTION",
-        _escaped(" ".join(about.split())),
+        _escaped(" ".join(help_paragraphs(root))),
         ".SH COMMANDS",
     ]
     for name, command in _commands(root, "hexhub"):
         lines += _command(name, command)
-    lines += [".SH EXIT STATUS", _escaped(" ".join(rest.split()))]
+    lines.append(".SH EXIT STATUS")
+    for code, text in EXIT_CODES.items():
+        lines += [".br", _escaped(f"{code} {text}")]
     return "\n".join(lines) + "\n"
 
 
@@ -50,14 +55,19 @@ def _command(name: str, command: click.Command) -> list[str]:
         if isinstance(parameter, click.Option) and not parameter.hidden:
             words = ", ".join(parameter.opts)
             lines += [".TP", f"\\fB{_escaped(words)}\\fR", _escaped(parameter.help or "See above.")]
+    if examples := examples_for(name.partition(" ")[2]):
+        lines += [".PP", "Examples:", ".nf", *map(_escaped, examples), ".fi"]
     return lines
 
 
 @click.command("man")
+@click.option("--markdown", is_flag=True, help="Print the CLI reference as Markdown instead.")
 @click.pass_context
-def man(context: click.Context) -> None:
-    """Print the manual page, to be read with `hexhub man | man -l -`."""
-    click.echo(manual(context.find_root().command), nl=False)
+def man(context: click.Context, markdown: bool) -> None:
+    """Print the man page."""
+    root = context.find_root().command
+    assert isinstance(root, click.Group)
+    click.echo(render_reference(root) if markdown else manual(root), nl=False)
 
 
 COMMANDS = (man,)

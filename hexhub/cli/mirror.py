@@ -12,6 +12,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show, table
 from hexhub.cli.rules import read_lock
 from hexhub.config import Config
@@ -22,7 +23,7 @@ from hexhub.schema import PUBLIC
 AT_ONCE = 8
 
 
-@click.group("mirror")
+@click.group("mirror", cls=CommandGroup)
 def mirror() -> None:
     """Manage the cache of upstream packages."""
 

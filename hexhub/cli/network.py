@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import click
 
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Options, as_json, show, table
 
 
-@click.group("network")
+@click.group("network", cls=CommandGroup)
 def network() -> None:
     """Block IP addresses or exempt them from rate limits."""
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import click
 
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Options, as_json, show
 
 
-@click.group("notice")
+@click.group("notice", cls=CommandGroup)
 def notice() -> None:
     """Manage the notice that Hex clients display."""
 

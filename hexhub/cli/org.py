@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import click
 
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Options, as_json, show, table
 
 
-@click.group("org")
+@click.group("org", cls=CommandGroup)
 def org() -> None:
     """Manage organizations, members and invitations."""
 

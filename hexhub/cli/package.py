@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import click
 
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, segment, show, table
 
 
-@click.group("package")
+@click.group("package", cls=CommandGroup)
 def package() -> None:
     """Manage packages, approvals and reserved names."""
 

@@ -8,10 +8,11 @@ import click
 
 from hexhub.cli import given_files
 from hexhub.cli.deleting import Consent, deletes
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, segment, show, table
 
 
-@click.group("policy")
+@click.group("policy", cls=CommandGroup)
 def policy() -> None:
     """Manage signed dependency policies."""
 

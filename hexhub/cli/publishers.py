@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import click
 
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, segment, show, table
 
 KINDS = ("github", "gitlab", "forgejo", "generic")
 
 
-@click.group("issuer")
+@click.group("issuer", cls=CommandGroup)
 def issuer() -> None:
     """Manage OIDC issuers for trusted publishing."""
 
@@ -62,7 +63,7 @@ def test_issuer(options: Options, name: str, as_json: bool) -> None:
     show(value, as_json, f"{value['url']} is reachable and has {value['keys']} keys")
 
 
-@click.group("publisher")
+@click.group("publisher", cls=CommandGroup)
 def publisher() -> None:
     """Manage trusted publishers (CI without API keys)."""
 

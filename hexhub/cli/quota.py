@@ -6,6 +6,7 @@ import re
 
 import click
 
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Options, as_json, segment, show, table
 
 UNITS = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
@@ -20,7 +21,7 @@ def _size(text: str | None) -> int | None:
     return int(match[1]) * UNITS[match[2]]
 
 
-@click.group("quota")
+@click.group("quota", cls=CommandGroup)
 def quota() -> None:
     """Manage repository quotas.
 

@@ -6,12 +6,13 @@ from typing import Any
 
 import click
 
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Options, as_json, segment, show, table
 
 MANY_S = 600.0
 
 
-@click.group("retention")
+@click.group("retention", cls=CommandGroup)
 def retention() -> None:
     """Manage retention policies for old releases.
 

@@ -7,12 +7,13 @@ from typing import Any
 
 import click
 
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show, table
 from hexhub.errors import Malformed
 from hexhub.formats import lockfile
 
 
-@click.group("rules")
+@click.group("rules", cls=CommandGroup)
 def rules() -> None:
     """Block releases by name, age, advisory or license.
 
@@ -170,7 +171,7 @@ def licence_allow(
 
 
 # The spelling of 0.1.0.
-rules.add_command(click.Group("licence", licence.commands, help=licence.help, hidden=True))
+rules.add_command(CommandGroup("licence", licence.commands, help=licence.help, hidden=True))
 
 
 def _add_licence(

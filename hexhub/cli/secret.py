@@ -9,11 +9,12 @@ from typing import Any
 import click
 
 from hexhub.cli import given_files
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.local import private_files
 
 
-@click.group("secret")
+@click.group("secret", cls=CommandGroup)
 def secret() -> None:
     """Rotate the root secret and repair encrypted values."""
 

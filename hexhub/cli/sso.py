@@ -7,11 +7,12 @@ from typing import Any
 import click
 
 from hexhub.cli.checks_sso import GAPS
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Options, as_json, show, table
 from hexhub.formats.control_characters import for_terminal
 
 
-@click.group("sso")
+@click.group("sso", cls=CommandGroup)
 def sso() -> None:
     """Manage single sign-on (SSO) and SCIM."""
 

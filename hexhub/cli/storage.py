@@ -13,6 +13,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.cli.progress import Progress
 from hexhub.errors import HubError
@@ -21,7 +22,7 @@ from hexhub.local.ownership import give_to_owner
 UNAVAILABLE, DAMAGED, PARTIAL = 6, 7, 10
 
 
-@click.group("storage")
+@click.group("storage", cls=CommandGroup)
 def storage() -> None:
     """Verify, clean up and migrate object storage."""
 

@@ -9,6 +9,7 @@ import click
 
 from hexhub.cli.access_review import format_report
 from hexhub.cli.deleting import Consent, deletes
+from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Options, as_json, segment, show, table
 
 
@@ -24,7 +25,7 @@ password_stdin = click.option(
 )
 
 
-@click.group("user")
+@click.group("user", cls=CommandGroup)
 def user() -> None:
     """Manage user accounts."""
 

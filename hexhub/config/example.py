@@ -1,4 +1,4 @@
-"""A settings file in which every line is a comment: each setting with its meaning and default."""
+"""Generates the commented-out settings file for `hexhub config init`."""
 
 from __future__ import annotations
 
@@ -10,14 +10,14 @@ from hexhub.config.reference import GROUPS
 from hexhub.config.settings import Declared, declared, show
 
 _HEAD = """\
-# Settings of HexHub. To change one, remove the # before it and write your value.
-# Variables of the environment override this file. `hexhub config check` finds mistakes in it,
-# `hexhub config show` prints the values in use and where they come from.
+# HexHub settings. To change a setting, uncomment it and edit its value.
+# Environment variables override this file. `hexhub config check` validates it, and
+# `hexhub config show` prints the effective values and their sources.
 """
 
 
 def example() -> str:
-    """The file as TOML, in the order of declaration."""
+    """Return the example file as TOML, in declaration order."""
     defaults = load({}, checkout=Path("/"))
     lines = [_HEAD]
     for name, about in declared().items():
@@ -31,12 +31,12 @@ def _lines(name: str, about: Declared, value: object) -> str:
     unit = f", in {about.unit}" if about.unit else ""
     computed = about.default_text if about.default_text != show(value) else ""
     if computed:
-        # What is worked out from other settings is no value to write down.
+        # A computed default has no literal value.
         value = None
-    said = f"# {about.meaning}{unit}." + (f" Without it: {computed}." if computed else "")
+    comment = f"# {about.meaning}{unit}." + (f" Default: {computed}." if computed else "")
     if about.secret:
-        return f'{said}\n# {name}_file = "/path/to/a/file/that/holds/it"\n'
-    return f"{said}\n# {name} = {_value(value)}\n"
+        return f'{comment}\n# {name}_file = "/path/to/secret"\n'
+    return f"{comment}\n# {name} = {_value(value)}\n"
 
 
 def _value(value: object) -> str:

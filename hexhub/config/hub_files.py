@@ -1,4 +1,4 @@
-"""Files of a hub's set-up on this machine, with the secrets that stand in variables and files here."""
+"""Reads hub configuration files and resolves their references to local secrets."""
 
 from __future__ import annotations
 
@@ -20,19 +20,19 @@ ENDINGS = (".yaml", ".yml", ".json")
 
 
 def read(path: Path) -> list[HubFile]:
-    """The file, or all files of a folder. Raises Malformed, which names the file."""
+    """Read a file, or all files in a directory. Raises Malformed with the file name."""
     return [_read(each)[0] for each in _inside(path)]
 
 
 def read_whole(path: Path) -> tuple[list[HubFile], str]:
-    """The same, with a text that is another one after each change, also of a comment or a secret."""
+    """Like `read`, plus a text that changes with every edit, even of a comment or a secret."""
     found = [_read(each) for each in _inside(path)]
     secrets = msgspec.json.encode([file for file, _ in found]).decode()
     return [file for file, _ in found], "\0".join([*(text for _, text in found), secrets])
 
 
 def stamp(path: Path) -> list[tuple[str, int, int]]:
-    """Another value after most changes of the files, without reading them."""
+    """Return paths, modification times and sizes, for cheap but approximate change detection."""
     try:
         found = [(each, each.stat()) for each in _inside(path)]
     except (Malformed, OSError):
@@ -67,7 +67,7 @@ def _walk(directory: Path) -> Iterator[Path]:
 def _read(path: Path) -> tuple[HubFile, str]:
     try:
         if path.stat().st_size > FILE_MAX:
-            raise Malformed(f"has more than {FILE_MAX >> 20} MB")
+            raise Malformed(f"is larger than {FILE_MAX >> 20} MB")
         text = text_file.decode(path.read_bytes())
         file = hub_file.read(text, check_rule=rule_problem)
     except Malformed as error:
@@ -95,7 +95,7 @@ def _with_secrets(hooks: dict[str, Hook] | None, beside: Path) -> dict[str, Hook
 
 
 def _found(secret: Secret, beside: Path) -> Secret:
-    """The secret with its value. Without one the hub says whether it needs it."""
+    """Resolve a secret reference. If the value is missing, the hub decides whether it is needed."""
     value = os.environ.get(secret.env, "") if secret.env else ""
     if secret.file:
         try:

@@ -22,7 +22,7 @@ _LONGEST_SHOWN = 80  # characters of a bad value in an error
 
 @dataclass(frozen=True, slots=True)
 class Setting:
-    """One line of `hexhub config show`; texts, with secrets as stars."""
+    """A row of `hexhub config show`, with secrets masked."""
 
     name: str
     value: str
@@ -40,15 +40,13 @@ def load(
     file: Path | None = None,
     flags: Mapping[str, str] = MappingProxyType({}),
 ) -> Config:
-    """The effective settings, from the arguments and the files that they name alone.
+    """Load the effective settings, using only the arguments and the files that they name.
 
-    `flags` maps setting names (`port` or `--port` without the dashes) to texts. `file` is a TOML file. Without
-    it `HEXHUB_CONFIG` names the file, else it is `hexhub.toml` in `home`, the directory for the data of nodes
-    without DATA_DIR. Relative paths are taken from `checkout`, so that every
-    command finds the same node from whatever directory.
+    `flags` maps setting names, such as `port`, to raw values. `file` is a TOML file. It defaults to
+    `HEXHUB_CONFIG`, then to `hexhub.toml` in `home`, the parent of the default data directories.
+    Relative paths resolve against `checkout`, so commands find the same node from any directory.
 
-    Raises CannotStart, with one sentence for the operator, for unknown settings, invalid values, and values that
-    exclude each other.
+    Raises CannotStart for unknown settings and for invalid or conflicting values.
     """
     checkout = checkout.absolute()
     home = checkout / "data" if home is None else home
@@ -98,32 +96,30 @@ def _check(config: Config) -> None:
     if config.hex_test_mode:
         _check_test_mode(config)
     if (config.tls_cert is None) != (config.tls_key is None):
-        raise CannotStart("TLS_CERT and TLS_KEY go together: set both or neither")
+        raise CannotStart("TLS_CERT and TLS_KEY must be set together")
     administrator = (config.admin_user, config.admin_email, config.admin_password)
     if any(administrator) and not all(administrator):
         raise CannotStart(
-            "HEXHUB_ADMIN_USER, HEXHUB_ADMIN_EMAIL and HEXHUB_ADMIN_PASSWORD_FILE go together: "
-            "set all three or none"
+            "HEXHUB_ADMIN_USER, HEXHUB_ADMIN_EMAIL and HEXHUB_ADMIN_PASSWORD_FILE "
+            "must be set together"
         )
     if config.storage_type != "local":
         if not config.s3_bucket:
             raise CannotStart(f"STORAGE_TYPE={config.storage_type} needs S3_BUCKET")
         if (config.aws_access_key_id is None) != (config.aws_secret_access_key is None):
-            raise CannotStart("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY go together")
+            raise CannotStart("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY must be set together")
     if (config.oidc_issuer is None) != (config.oidc_client_id is None):
-        raise CannotStart(
-            "HEXHUB_OIDC_ISSUER and HEXHUB_OIDC_CLIENT_ID go together: set both or neither"
-        )
+        raise CannotStart("HEXHUB_OIDC_ISSUER and HEXHUB_OIDC_CLIENT_ID must be set together")
     if not config.password_sign_in and config.oidc_issuer is None:
         raise CannotStart(
-            "PASSWORD_SIGN_IN=false needs HEXHUB_OIDC_ISSUER: nobody could sign in otherwise"
+            "PASSWORD_SIGN_IN=false needs HEXHUB_OIDC_ISSUER: otherwise no user can sign in"
         )
     if config.s3_kms_key and config.s3_encryption != "aws:kms":
         raise CannotStart("HEXHUB_S3_KMS_KEY needs HEXHUB_S3_ENCRYPTION=aws:kms")
     if config.clustering_enabled and config.cluster_advertise in ("0.0.0.0", "::"):
         raise CannotStart(
-            f"CLUSTERING_ENABLED=true needs an address that other nodes can dial, and "
-            f"{config.cluster_advertise} is none: set CLUSTER_ADVERTISE"
+            f"CLUSTERING_ENABLED=true needs an address that other nodes can reach, not "
+            f"{config.cluster_advertise}: set CLUSTER_ADVERTISE"
         )
     if config.cluster_port == config.port:
         raise CannotStart(f"CLUSTER_PORT and PORT are both {config.port}: they must differ")
@@ -131,13 +127,13 @@ def _check(config: Config) -> None:
 
 
 def check_listening(config: Config) -> None:
-    """Raises CannotStart when secrets would cross the network unencrypted and no setting allows it."""
+    """Raise CannotStart if the node would serve plain HTTP on the network without an opt-in."""
     behind_something = config.tls_cert is not None or bool(config.behind_proxy)
     if not (config.on_loopback or behind_something or config.plain_http):
         raise CannotStart(
             f"HEXHUB_HOST={config.host} can be reached from other machines, and keys and passwords "
-            "would cross the network in clear: set TLS_CERT and TLS_KEY, or BEHIND_PROXY to the "
-            "address of the proxy that speaks TLS, or HEXHUB_PLAIN_HTTP=true to do it all the same"
+            "would be sent unencrypted: set TLS_CERT and TLS_KEY, or BEHIND_PROXY to the "
+            "IP address of a TLS-terminating proxy, or HEXHUB_PLAIN_HTTP=true to allow it"
         )
 
 
@@ -145,26 +141,26 @@ def _check_test_mode(config: Config) -> None:
     if not config.on_loopback:
         raise CannotStart(f"HEX_TEST_MODE works only on loopback, and HEXHUB_HOST is {config.host}")
     if config.clustering_enabled:
-        raise CannotStart("HEX_TEST_MODE and CLUSTERING_ENABLED exclude each other")
+        raise CannotStart("HEX_TEST_MODE and CLUSTERING_ENABLED are mutually exclusive")
     if config.behind_proxy:
-        raise CannotStart("HEX_TEST_MODE and BEHIND_PROXY exclude each other")
+        raise CannotStart("HEX_TEST_MODE and BEHIND_PROXY are mutually exclusive")
 
 
 def _check_workers(config: Config) -> None:
-    """Several processes pass connections on, which is impossible with TLS."""
+    """Workers pass sockets to each other, and TLS state cannot be passed with them."""
     if config.workers == 1:
         return
     if config.tls_cert is not None:
         raise CannotStart(
-            f"WORKERS={config.workers} and TLS_CERT exclude each other: let a proxy speak TLS "
-            "(BEHIND_PROXY), or set WORKERS=1"
+            f"WORKERS={config.workers} and TLS_CERT are mutually exclusive: terminate TLS at a "
+            "proxy (BEHIND_PROXY), or set WORKERS=1"
         )
     if not sys.platform.startswith("linux"):
         raise CannotStart(f"WORKERS={config.workers} needs Linux: set WORKERS=1")
 
 
 def describe(config: Config) -> list[Setting]:
-    """Every setting with its value and where the value came from, in the order of declaration."""
+    """List every setting with its value and source, in declaration order."""
     return [_described(name, about, config) for name, about in declared().items()]
 
 

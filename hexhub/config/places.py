@@ -1,4 +1,4 @@
-"""The default directories for data of nodes, and checks that they can be used."""
+"""Locates, validates and creates data directories."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hexhub.config.settings import Config
 from hexhub.errors import CannotStart
 
 SERVICE_DATA = Path("/var/lib/hexhub")
-"""Where the node of a systemd service has its data (`hexhub gen-config systemd`)."""
+"""The data directory of the systemd service (`hexhub gen-config systemd`)."""
 
 _ROOT = Path(__file__).resolve().parents[2]
 # Full and read-only disks are reported elsewhere; a node that only reads can start on them.
@@ -25,22 +25,22 @@ def _in_checkout() -> bool:
 
 
 def find_checkout() -> Path:
-    """The directory that holds this code and its pyproject.toml; else the current directory."""
+    """Return the source checkout, or the current directory for an installed package."""
     return _ROOT if _in_checkout() else Path.cwd()
 
 
 def find_home(environ: Mapping[str, str]) -> Path:
-    """The directory under which nodes keep their data, a folder each.
+    """Return the parent of the default data directories.
 
-    `data` in a checkout. Installed as a package: what systemd gave to the service, else
-    `$XDG_DATA_HOME/hexhub`. A directory from which a node of version 0.1.0 ran keeps its `data`.
+    This is `data` in a checkout. An installed package uses systemd's state directory or
+    `$XDG_DATA_HOME/hexhub`, unless version 0.1.0 has already used `data` in the current directory.
     """
     if _in_checkout():
         return _ROOT / "data"
     before = Path.cwd() / "data"
     if any((before / "run").glob("*.lock")):
         return before
-    # systemd names several directories with colons between them.
+    # STATE_DIRECTORY is a colon-separated list.
     given = Path(environ.get("STATE_DIRECTORY", "").partition(":")[0])
     if given.is_absolute():
         return given
@@ -64,7 +64,7 @@ def check_data_dir(config: Config) -> None:
 
 
 def make_data_dir(config: Config) -> None:
-    """The data directory, for its owner alone. Raises CannotStart."""
+    """Create the data directory with mode 0700. Raises CannotStart."""
     check_data_dir(config)
     try:
         config.data_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -78,7 +78,7 @@ def _refuse(config: Config, error: OSError) -> None:
         return
     raise CannotStart(
         f"the data directory {config.data_dir} cannot be used: {_why(config.data_dir, error)}. "
-        "Set DATA_DIR to a directory that this user may write"
+        "Set DATA_DIR to a writable directory"
     ) from None
 
 

@@ -1,4 +1,4 @@
-"""The tables of docs/configuration.md, made from the declarations so that both always agree."""
+"""Generates the tables in docs/configuration.md from the setting declarations."""
 
 from __future__ import annotations
 
@@ -7,21 +7,21 @@ from hexhub.config.settings import Declared, declared
 BEGIN = "<!-- settings: printed by `hexhub config reference` -->"
 
 GROUPS = {
-    "hex_test_mode": "The node",
+    "hex_test_mode": "Server",
     "data_dir": "Data and secrets",
     "storage_type": "Storage",
     "backup_dir": "Backups",
-    "clustering_enabled": "The cluster",
-    "registration": "Who may do what",
-    "upstream_enabled": "The upstream",
+    "clustering_enabled": "Cluster",
+    "registration": "Access and integrations",
+    "upstream_enabled": "Upstream mirror",
 }
 """The first setting of each group."""
 
-_HEAD = ("| setting | default | meaning | applied by |", "|---|---|---|---|")
+_HEAD = ("| Setting | Default | Description | Applied by |", "|---|---|---|---|")
 
 
 def reference() -> str:
-    """A table of settings for each group, in the order of declaration, as Markdown."""
+    """Render one Markdown table per group of settings."""
     lines = [BEGIN, ""]
     for name, about in declared().items():
         if name in GROUPS:
@@ -36,7 +36,7 @@ def reference() -> str:
 
 def _row(name: str, about: Declared) -> str:
     written = about.written(name)
-    names = [f"`{written}`", *(f"`{older}` (older name)" for older in about.older)]
+    names = [f"`{written}`", *(f"`{older}` (legacy name)" for older in about.older)]
     if about.secret:
         names.append(f"`{written}_FILE`")
     default = about.default_text or "none"

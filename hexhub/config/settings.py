@@ -1,8 +1,8 @@
-"""Every setting once: its name, default, type, unit and meaning.
+"""Declares every setting: name, default, type, unit and description.
 
 A field's name in upper case is the setting's name: `port` is `HEXHUB_PORT`, and `PORT` where the
-bare form is allowed. `load` fills the fields in the order in which they stand here, so that a
-default may depend on the settings above it.
+bare form is allowed. `load` fills the fields in declaration order, so a default may depend on
+the settings above it.
 """
 
 # ruff: noqa: RUF009  (_setting makes a field, as dataclasses.field does)
@@ -25,11 +25,11 @@ Known = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class Declared:
-    """What is known of a setting apart from its name and type.
+    """A setting's parser, default and documentation.
 
-    `default` gets the values of the settings declared above it, and `checkout`. `default_text` says
-    in words what a computed default is. `bare`: the name also works without `HEXHUB_`. `older`:
-    names of the same setting that lose to its own.
+    `default` receives the earlier settings and `checkout`. `default_text` describes a computed
+    default. With `bare`, the name also works without `HEXHUB_`. `older` lists legacy names, which
+    have lower precedence.
     """
 
     parse: Callable[[str], object]
@@ -41,10 +41,10 @@ class Declared:
     older: tuple[str, ...]
     secret: bool
     live: bool
-    """Whether a running node takes up a change (`hexhub config reload`, SIGHUP)."""
+    """Whether the setting can be reloaded (`hexhub config reload`, SIGHUP)."""
 
     def written(self, field: str) -> str:
-        """The setting's name as operators write it."""
+        """Return the setting's environment variable name."""
         return field.upper() if self.bare else f"HEXHUB_{field.upper()}"
 
 
@@ -60,7 +60,7 @@ def _setting(
     secret: bool = False,
     live: bool = False,
 ) -> Any:
-    """A field of Config; a callable `default` is computed, and `shown` says what it computes."""
+    """Declare a Config field. A callable `default` is computed, and `shown` describes it."""
     computed = default if callable(default) else lambda known: default
     words = show(default) if shown is None else shown
     if isinstance(parse, v.Choice):
@@ -70,7 +70,7 @@ def _setting(
 
 
 def show(value: object) -> str:
-    """A value as a person would write it; secrets are stars."""
+    """Format a value in settings syntax, masking secrets."""
     if value is None:
         return ""
     if isinstance(value, bool):
@@ -81,7 +81,7 @@ def show(value: object) -> str:
 
 
 def _unless_testing(usual: object, testing: object) -> Callable[[Known], object]:
-    """The default that test mode changes."""
+    """Return a default that differs in test mode."""
     return lambda known: testing if known["hex_test_mode"] else usual
 
 
@@ -104,16 +104,16 @@ def _expect(known: Known) -> int:
 
 
 SETTINGS_FILE = "hexhub.toml"
-"""The file of settings beside the data of nodes; `hexhub config init` writes it."""
+"""The name of the default settings file, which `hexhub config init` creates."""
 
 
 def is_hexpm(url: str) -> bool:
-    """Whether a site is hex.pm, whose parts have hosts of their own and whose key is built in."""
+    """Whether the URL is hex.pm, which has separate service hosts and a built-in public key."""
     return urlsplit(url).hostname in ("hex.pm", "www.hex.pm")
 
 
 def _of_upstream(hexpm: str, path: str = "") -> Callable[[Known], str]:
-    """An address of hex.pm, or a path below UPSTREAM_URL where that is another upstream."""
+    """Default to the given hex.pm URL, or to a path under UPSTREAM_URL for other upstreams."""
     return lambda known: hexpm if is_hexpm(known["upstream_url"]) else known["upstream_url"] + path
 
 
@@ -122,42 +122,40 @@ _FULL_SECRET = 32  # characters
 
 @dataclass(frozen=True, kw_only=True)
 class Config:
-    """The settings of one node, as they hold; made by `load`."""
+    """The effective settings of a node, created by `load`."""
 
     checkout: Path
     home: Path
-    """Holds the data of nodes whose DATA_DIR is not set, a folder each."""
+    """The parent of the default data directories."""
     sources: Mapping[str, str] = field(repr=False, compare=False)
 
-    # The node
+    # Server
     hex_test_mode: bool = _setting(
-        v.boolean, False, "Test endpoints for the Hex client's own suite; only on loopback"
+        v.boolean, False, "Enable endpoints for the Hex client's test suite; loopback only"
     )
     node_name: str = _setting(v.node_name, "hex_hub1", "Name of this node, unique in its cluster")
-    host: str = _setting(v.address, "127.0.0.1", "Address to listen on", bare=False)
-    port: int = _setting(v.port, 4000, "TCP port of HTTP")
-    tls_cert: Path | None = _setting(v.path, None, "Certificate chain (PEM) to serve TLS with")
+    host: str = _setting(v.address, "127.0.0.1", "IP address to listen on", bare=False)
+    port: int = _setting(v.port, 4000, "HTTP port")
+    tls_cert: Path | None = _setting(v.path, None, "TLS certificate chain (PEM)")
     tls_key: Path | None = _setting(v.path, None, "Private key (PEM) of TLS_CERT")
     phx_host: str | None = _setting(
-        v.host_name, None, "Public host name, served as https by a proxy in front"
+        v.host_name, None, "Public host name when a reverse proxy serves HTTPS"
     )
     url: str = _setting(
         v.base_url,
         _public_url,
-        "Public base of every printed and rendered URL",
+        "Public base URL for links and snippets",
         shown="https://PHX_HOST, else http://localhost:PORT (https with TLS_CERT)",
         bare=False,
     )
     docs_host: str | None = _setting(
-        v.host_and_port, None, "Host of its own for documentation pages"
+        v.host_and_port, None, "Separate host name for hosted documentation"
     )
-    title: str = _setting(
-        v.text, "HexHub", "What this hub is called on its pages", bare=False, live=True
-    )
+    title: str = _setting(v.text, "HexHub", "Site name in the web UI", bare=False, live=True)
     logo: Path | None = _setting(
         v.path,
         None,
-        "Picture beside the title: SVG, PNG, JPEG, GIF or WebP, of 256 KiB at most",
+        "Logo image: SVG, PNG, JPEG, GIF or WebP, up to 256 KiB",
         shown="a hexagon",
         bare=False,
         live=True,
@@ -165,38 +163,38 @@ class Config:
     behind_proxy: tuple[Network, ...] = _setting(
         v.networks,
         (),
-        "Proxies (addresses or networks) whose X-Forwarded-* headers are trusted",
+        "Reverse proxies (IP addresses or CIDR ranges) whose X-Forwarded-* headers are trusted",
         live=True,
     )
     plain_http: bool = _setting(
         v.boolean,
         False,
-        "Listen on a public address with neither TLS_CERT nor BEHIND_PROXY",
+        "Allow plain HTTP on a non-loopback address without TLS_CERT or BEHIND_PROXY",
         bare=False,
     )
     workers: int = _setting(
-        v.number(1, 64), 1, "Processes that accept connections; above 1 not with TLS_CERT"
+        v.number(1, 64), 1, "Number of HTTP worker processes; must be 1 with TLS_CERT"
     )
     log_format: Literal["auto", "json", "pretty"] = _setting(
         v.Choice("auto", "json", "pretty"),
         "auto",
-        "Form of log lines; auto: pretty on a terminal, else json",
+        "Log format; auto selects pretty on a terminal and json otherwise",
     )
     log_level: Literal["debug", "info", "warning", "error"] = _setting(
         v.Choice("debug", "info", "warning", "error"),
         "info",
-        "Lowest level that is logged",
+        "Minimum log level",
         bare=False,
         live=True,
     )
 
     log_file: Path | None = _setting(
-        v.path, None, "File that the log goes to", shown="standard error", bare=False
+        v.path, None, "Log file path", shown="standard error", bare=False
     )
     log_file_max: int = _setting(
         v.size(1 << 16, 1 << 40),
         100 << 20,
-        "Size at which HEXHUB_LOG_FILE becomes NAME.1 and a new one is begun",
+        "Size at which HEXHUB_LOG_FILE is rotated to NAME.1",
         unit="bytes",
         bare=False,
     )
@@ -204,52 +202,52 @@ class Config:
         v.http_url,
         None,
         "OpenTelemetry collector for traces (OTLP over HTTP), such as http://collector:4318; "
-        "needs the extra otel",
+        "requires the `otel` extra",
         shown="none",
         bare=False,
     )
     otel_share: int = _setting(
-        v.number(1, 100), 100, "Share of traces that are recorded", unit="percent", bare=False
+        v.number(1, 100), 100, "Trace sampling rate", unit="percent", bare=False
     )
 
     # Data and secrets
     data_dir: Path = _setting(
         v.path,
         lambda known: known["home"] / known["node_name"],
-        "Directory of this node's tables, log and objects",
+        "Directory for this node's database, Raft log and objects",
         shown="NODE_NAME in data/ of the checkout, else in $XDG_DATA_HOME/hexhub",
         older=("MNESIA_DIR",),
     )
     secret_key_base: Secret | None = _setting(
         v.secret(_FULL_SECRET),
         None,
-        "Root of every derived key; the same on all nodes of a cluster",
-        shown="made once, in data/secret (DATA_DIR/secret where DATA_DIR is set)",
+        "Root secret from which keys are derived; must be the same on all nodes",
+        shown="generated in data/secret (DATA_DIR/secret if DATA_DIR is set)",
         secret=True,
     )
     signing_key_file: Path | None = _setting(
-        v.path, None, "RSA key (PEM) that signs the registry; read once, before a key exists"
+        v.path, None, "RSA key (PEM) that signs the registry; read only when a hub is created"
     )
 
     # Storage
     storage_type: Literal["local", "s3", "hybrid"] = _setting(
-        v.Choice("local", "s3", "hybrid"), "local", "Where tarballs and documentation are stored"
+        v.Choice("local", "s3", "hybrid"), "local", "Storage backend for tarballs and documentation"
     )
     storage_path: Path = _setting(
         v.path,
         lambda known: known["data_dir"] / "storage",
-        "Directory of local objects",
+        "Directory for local object storage",
         shown="DATA_DIR/storage",
     )
-    s3_bucket: str | None = _setting(v.text, None, "Bucket of objects")
-    s3_bucket_path: str = _setting(v.text, "", "Prefix of every object in the bucket")
+    s3_bucket: str | None = _setting(v.text, None, "S3 bucket name")
+    s3_bucket_path: str = _setting(v.text, "", "Key prefix in the bucket")
     s3_redirect: bool = _setting(
         v.boolean,
         False,
-        "Send public downloads without credentials to presigned S3 URLs",
+        "Redirect anonymous public downloads to presigned S3 URLs",
         live=True,
     )
-    aws_access_key_id: str | None = _setting(v.text, None, "S3 access key id")
+    aws_access_key_id: str | None = _setting(v.text, None, "S3 access key ID")
     aws_secret_access_key: Secret | None = _setting(
         v.secret(1), None, "S3 secret access key", secret=True
     )
@@ -257,19 +255,21 @@ class Config:
         v.secret(1), None, "Session token of temporary S3 credentials", secret=True
     )
     aws_region: str = _setting(v.text, "us-east-1", "S3 region")
-    aws_s3_host: str | None = _setting(v.address, None, "S3 host", shown="Amazon's of AWS_REGION")
-    aws_s3_port: int | None = _setting(v.port, None, "S3 port", shown="the scheme's")
+    aws_s3_host: str | None = _setting(
+        v.address, None, "S3 host", shown="the AWS endpoint for AWS_REGION"
+    )
+    aws_s3_port: int | None = _setting(v.port, None, "S3 port", shown="443, or 80 for http")
     aws_s3_scheme: Literal["http", "https"] = _setting(v.url_scheme, "https", "S3 scheme")
-    aws_s3_path_style: bool = _setting(v.boolean, False, "Put the bucket in the path, not the host")
+    aws_s3_path_style: bool = _setting(v.boolean, False, "Use path-style S3 URLs")
 
     s3_encryption: Literal["none", "AES256", "aws:kms"] = _setting(
         v.Choice("none", "AES256", "aws:kms"),
         "none",
-        "Encryption asked of S3; none: that of the bucket",
+        "S3 server-side encryption; none uses the bucket's default",
         bare=False,
     )
     s3_kms_key: str | None = _setting(
-        v.text, None, "Key id for aws:kms", shown="the account's", bare=False
+        v.text, None, "KMS key ID for aws:kms", shown="the account's default key", bare=False
     )
     scrub_days: int = _setting(
         v.number(0, 3650),
@@ -281,7 +281,7 @@ class Config:
     s3_cache_size: int = _setting(
         v.size(1 << 20, 999_999_999_999),
         10 << 30,
-        "Size of the local copies of STORAGE_TYPE=hybrid, in STORAGE_PATH",
+        "Size of the local cache in STORAGE_PATH for STORAGE_TYPE=hybrid",
         unit="bytes",
         bare=False,
         live=True,
@@ -297,7 +297,7 @@ class Config:
     backup_keep: int = _setting(
         v.number(1, 1000),
         7,
-        "Number of scheduled backups that are kept",
+        "Number of scheduled backups to retain",
         unit="files",
         bare=False,
         live=True,
@@ -305,19 +305,19 @@ class Config:
     backup_passphrase: Secret | None = _setting(
         v.secret(12),
         None,
-        "Encrypts the secrets in scheduled backups",
-        shown="none; they contain no secrets",
+        "Passphrase that encrypts the secrets in scheduled backups",
+        shown="none; secrets are omitted",
         bare=False,
         secret=True,
         live=True,
     )
 
-    # The cluster
+    # Cluster
     clustering_enabled: bool = _setting(
-        v.boolean, False, "Join or form a cluster; otherwise a fresh node forms alone"
+        v.boolean, False, "Join or form a cluster; otherwise a new node runs standalone"
     )
     cluster_nodes: tuple[str, ...] = _setting(
-        v.members, (), "Members as name@host[:port], this one may be among them"
+        v.members, (), "Members as name@host[:port]; may include this node"
     )
     cluster_dns_hostname: str | None = _setting(
         v.host_name, None, "DNS name (A or SRV) that resolves to the members"
@@ -325,63 +325,63 @@ class Config:
     cluster_discovery_type: Literal["nodes", "mdns", "dns"] = _setting(
         v.Choice("nodes", "mdns", "dns"),
         _discovery,
-        "How members are found",
+        "Member discovery method",
         shown="nodes with CLUSTER_NODES, dns with CLUSTER_DNS_HOSTNAME, else mdns",
     )
     cluster_port: int = _setting(
         v.port,
         lambda known: known["port"] + (1000 if known["port"] <= 64535 else -1000),
-        "TCP port of the connections between nodes",
+        "TCP port for cluster traffic",
         shown="PORT + 1000",
     )
     cluster_advertise: str = _setting(
         v.address,
         lambda known: known["host"],
-        "Address at which other members connect; the cluster port is bound there",
+        "Address advertised to other members; the cluster port binds to it",
         shown="HEXHUB_HOST",
     )
     cluster_expect: int = _setting(
         v.number(1, 7),
         _expect,
-        "Fresh nodes that together form a new cluster",
-        shown="the names in CLUSTER_NODES with this one, else 3",
+        "Number of nodes required to bootstrap a new cluster",
+        shown="the size of CLUSTER_NODES including this node, else 3",
         unit="nodes",
     )
     stale_rights: int = _setting(
         v.duration(30 * 86400),
         3600,
-        "How long a node that reaches no leader accepts, for reading, the permissions that it last "
-        "knew (`90m`, `1h`); 0: only what everybody may read. The same on all nodes",
+        "How long a node without a leader serves reads with its last known permissions "
+        "(`90m`, `1h`); 0 allows only public reads. Must be the same on all nodes",
         unit="s",
         bare=False,
     )
     cookie: Secret | None = _setting(
         v.secret(_FULL_SECRET),
         None,
-        "Secret of the connections between nodes",
+        "Shared secret for cluster connections",
         shown="derived from SECRET_KEY_BASE",
         secret=True,
     )
 
-    # Who may do what
+    # Access and integrations
     registration: Literal["closed", "open"] = _setting(
         v.Choice("closed", "open"),
         _unless_testing("closed", "open"),
-        "Whether anybody may create an account",
+        "Whether users can sign up",
         shown="closed (open in test mode)",
         live=True,
     )
     anonymous_read: Literal["true", "mirror", "false"] = _setting(
         v.Choice("true", "mirror", "false"),
         "true",
-        "Reading without credentials: everything public, packages of the upstream only, or nothing",
+        "Anonymous read access: all public packages, only mirrored packages, or none",
         live=True,
     )
     package_size: int = _setting(
         v.size(1 << 20, 128 << 20),
         16 << 20,
-        "Maximum size of a published package or documentation archive; mix makes and unpacks "
-        "16 MiB at most. The same on all nodes",
+        "Maximum size of a package or documentation archive; mix itself is limited to "
+        "16 MiB. Must be the same on all nodes",
         unit="bytes",
         bare=False,
         live=True,
@@ -389,44 +389,40 @@ class Config:
     secret_scan: Literal["warn", "block", "off"] = _setting(
         v.Choice("warn", "block", "off"),
         "warn",
-        "What happens to a release with secrets in its files: its publisher is warned, it is refused, or nothing. "
-        "Organizations may say otherwise",
+        "Action for releases that contain secrets; organizations can override it",
         live=True,
     )
     basic_auth: bool = _setting(
-        v.boolean, True, "Allow name and password on the API", shown="true", live=True
+        v.boolean, True, "Allow HTTP Basic authentication on the API", shown="true", live=True
     )
     password_sign_in: bool = _setting(
         v.boolean,
         True,
-        "Accept passwords, on pages and on the API; with false people sign in at HEXHUB_OIDC_ISSUER "
-        "only",
+        "Accept passwords in the web UI and API; false enforces SSO",
         shown="true",
         live=True,
     )
     require_two_factor: bool = _setting(
         v.boolean,
         False,
-        "People need two-factor authentication to publish or change anything",
+        "Require two-factor authentication (2FA) to publish or make changes",
         bare=False,
         live=True,
     )
     oidc_issuer: str | None = _setting(
         v.issuer,
         None,
-        "OpenID Connect provider that people sign in with, exactly as it names itself, such as "
+        "Exact issuer URL of the OpenID Connect (OIDC) provider for SSO, such as "
         "https://login.example.org/realms/acme",
         shown="none",
         bare=False,
         live=True,
     )
-    oidc_client_id: str | None = _setting(
-        v.text, None, "Client ID of this hub at the provider", bare=False, live=True
-    )
+    oidc_client_id: str | None = _setting(v.text, None, "OIDC client ID", bare=False, live=True)
     oidc_client_secret: Secret | None = _setting(
         v.secret(1),
         None,
-        "Client secret of this hub at the provider",
+        "OIDC client secret",
         shown="none, for a public client",
         bare=False,
         secret=True,
@@ -443,36 +439,36 @@ class Config:
     oidc_scopes: str = _setting(
         v.text,
         "openid profile email",
-        "Scopes that the provider is asked for, separated by spaces",
+        "OIDC scopes to request, separated by spaces",
         bare=False,
         live=True,
     )
     oidc_groups_claim: str = _setting(
         v.text,
         "groups",
-        "The claim with a person's groups; dots lead into objects (`realm_access.roles`)",
+        "Claim that lists a user's groups; use dots for a nested claim (`realm_access.roles`)",
         bare=False,
         live=True,
     )
     oidc_missing_groups: Literal["keep", "none"] = _setting(
         v.Choice("keep", "none"),
         "keep",
-        "What a missing claim means: people keep their roles by groups, or they are in no group, as "
-        "Keycloak and Entra ID have it",
+        "If the groups claim is missing, keep the user's group roles or treat it as no groups. "
+        "Use none for Keycloak and Entra ID",
         bare=False,
         live=True,
     )
     oidc_required_group: str | None = _setting(
         v.text,
         None,
-        "A group of the provider that people must be in to sign in",
+        "Provider group that users must belong to in order to sign in",
         bare=False,
         live=True,
     )
     oidc_recheck: int = _setting(
         v.duration(30 * 86400),
         3600,
-        "How often the provider is asked whether a person still has an account there (`1h`); 0: never",
+        "Interval for re-checking each account with the provider (`1h`); 0 disables re-checks",
         unit="s",
         bare=False,
         live=True,
@@ -487,8 +483,8 @@ class Config:
     oidc_grace: int = _setting(
         v.duration(365 * 86400),
         3 * 86400,
-        "How long a person may take to sign in again when the provider says no, before the account "
-        "and its keys are suspended (`3d`); 0: no time",
+        "Grace period for signing in again after the provider rejects a re-check, before the "
+        "account and its keys are suspended (`3d`); 0 suspends immediately",
         unit="s",
         bare=False,
         live=True,
@@ -496,38 +492,38 @@ class Config:
     oidc_scim_claim: str = _setting(
         v.text,
         "sub",
-        "The claim that has the same value as the externalId of a SCIM user; oid for Entra ID",
+        "Claim that matches a SCIM user's externalId; oid for Entra ID",
         bare=False,
         live=True,
     )
     metrics: Literal["open", "token", "loopback"] = _setting(
         v.Choice("open", "token", "loopback"),
         "open",
-        "Who can read /metrics: everybody, holders of an administrator's key, or this machine",
+        "Access to /metrics: public, with an administrator's API key, or from loopback only",
         live=True,
         bare=False,
     )
     dependency_check: Literal["own", "upstream", "off"] = _setting(
         v.Choice("own", "upstream", "off"),
         _unless_testing("upstream", "own"),
-        "Where the dependencies of a published release must exist: here, here or at the upstream, or "
-        "anywhere",
+        "Require a release's dependencies to exist on this hub, on this hub or the upstream, or "
+        "skip the check",
         shown="upstream (own in test mode)",
         live=True,
     )
     rate_limits: RateLimits = _setting(
         v.rate_limits,
         _unless_testing(RateLimits(), RateLimits(enabled=False)),
-        "API requests a minute by kind of caller; a group of routes (read, write, publish, auth) can "
-        "have limits of its own, such as ip=100 user=500 organization=500 auth.ip=20; false: none",
+        "API requests per minute by caller type, optionally per route group (read, write, publish, "
+        "auth), such as ip=100 user=500 organization=500 auth.ip=20; false disables rate limits",
         shown="true: ip=100 user=500 organization=500 (false in test mode)",
         live=True,
     )
     admin_user: str | None = _setting(
-        v.text, None, "Name of the first administrator, made at start", bare=False
+        v.text, None, "Username of the first administrator, created at startup", bare=False
     )
     admin_email: str | None = _setting(
-        v.text, None, "Address of the first administrator", bare=False
+        v.text, None, "Email address of the first administrator", bare=False
     )
     admin_password: Secret | None = _setting(
         v.secret(1), None, "Password of the first administrator", bare=False, secret=True
@@ -535,31 +531,31 @@ class Config:
     smtp_url: Secret | None = _setting(
         v.smtp_url,
         None,
-        "Mail server, as smtp[s]://USER:PASSWORD@HOST:PORT, perhaps with ?tls=no, ?tls=yes, "
+        "SMTP server, as smtp[s]://USER:PASSWORD@HOST:PORT, optionally with ?tls=no, ?tls=yes, "
         "?verify=no or ?ca=FILE",
-        shown="none; no mail is sent",
+        shown="none; no email is sent",
         secret=True,
         live=True,
     )
     smtp_from: str | None = _setting(
         v.mail_sender,
         None,
-        "Sender of the mails, such as hub@example.org",
+        "Sender address for email, such as hub@example.org",
         shown="noreply@ the host of HEXHUB_URL",
         live=True,
     )
     hook_hosts: tuple[str, ...] = _setting(
         v.host_names,
         (),
-        "Hosts in private networks that webhooks of organizations may reach; with OFFLINE=true the "
-        "only ones for all webhooks",
+        "Allowlist of private-network hosts for organization webhooks; with OFFLINE=true, all "
+        "webhooks are limited to these hosts",
         shown="none",
         bare=False,
     )
     apply: Path | None = _setting(
         v.path,
         None,
-        "File, or folder of files, with the set-up of the hub: the leader applies each new content once",
+        "Hub configuration file or directory; the leader applies it once per change",
         bare=False,
         live=True,
     )
@@ -573,7 +569,7 @@ class Config:
     apply_prune: bool = _setting(
         v.boolean,
         False,
-        "Take away what an earlier content of HEXHUB_APPLY made and the new one does not name",
+        "Delete managed items that are removed from HEXHUB_APPLY",
         bare=False,
         live=True,
     )
@@ -587,51 +583,51 @@ class Config:
         bare=False,
     )
 
-    # The upstream
+    # Upstream mirror
     upstream_enabled: bool = _setting(
         v.boolean,
         _unless_testing(True, False),
-        "Mirror the packages of the upstream",
+        "Mirror upstream packages",
         shown="true (false in test mode)",
     )
     offline: bool = _setting(
         v.boolean,
         False,
-        "Never connect to the upstream, or to other hosts for pictures and advisories. Servers that "
-        "you name yourself are still used: mail, sign-in provider, CI issuers, HEXHUB_HOOK_HOSTS",
+        "Air-gapped mode: never fetch from the upstream or download images and advisories. The "
+        "configured SMTP server, SSO provider, CI issuers and HEXHUB_HOOK_HOSTS are still used",
     )
     readme_pictures: bool = _setting(
         v.boolean,
         lambda known: known["upstream_enabled"],
-        "Fetch pictures in READMEs from other public hosts; otherwise they are links",
+        "Proxy README images from public hosts; otherwise show them as links",
         shown="UPSTREAM_ENABLED",
         bare=False,
     )
     upstream_url: str = _setting(
         v.http_url,
         "https://hex.pm",
-        "The upstream's site; one that is not hex.pm also needs UPSTREAM_PUBLIC_KEY_FILE",
+        "Upstream base URL; any upstream other than hex.pm requires UPSTREAM_PUBLIC_KEY_FILE",
     )
     upstream_api_url: str = _setting(
         v.http_url,
         _of_upstream("https://hex.pm/api", "/api"),
-        "The upstream's API",
+        "Upstream API URL",
         shown="https://hex.pm/api, or UPSTREAM_URL/api",
     )
     upstream_repo_url: str = _setting(
         v.http_url,
         _of_upstream("https://repo.hex.pm"),
-        "The upstream's repository",
+        "Upstream repository URL",
         shown="https://repo.hex.pm, or UPSTREAM_URL",
     )
     upstream_builds_url: str = _setting(
         v.http_url,
         _of_upstream("https://builds.hex.pm"),
-        "The upstream's builds of Hex, rebar3, Elixir and OTP",
+        "Upstream URL for Hex, rebar3, Elixir and OTP builds",
         shown="https://builds.hex.pm, or UPSTREAM_URL",
     )
     upstream_public_key_file: Path | None = _setting(
-        v.path, None, "Public key (PEM) of the upstream", shown="hex.pm's, built in"
+        v.path, None, "Upstream public key (PEM)", shown="the built-in hex.pm key"
     )
     upstream_auth_key: Secret | None = _setting(
         v.credential,
@@ -641,7 +637,7 @@ class Config:
         secret=True,
     )
     upstream_timeout: int = _setting(
-        v.number(1, 600_000), 30_000, "Timeout of a request to the upstream", unit="ms", live=True
+        v.number(1, 600_000), 30_000, "Upstream request timeout", unit="ms", live=True
     )
     upstream_retry_attempts: int = _setting(
         v.number(0, 20), 3, "Retries after a failed request", unit="tries", live=True
@@ -649,7 +645,7 @@ class Config:
     upstream_retry_delay: int = _setting(
         v.number(0, 600_000),
         1000,
-        "Wait before the first retry; doubles each time",
+        "Delay before the first retry; doubles with each attempt",
         unit="ms",
         live=True,
     )
@@ -658,7 +654,7 @@ class Config:
         v.path,
         None,
         "Additional certificate authorities (PEM) for outbound HTTPS connections",
-        shown="the system's",
+        shown="the system trust store",
         bare=False,
     )
     upstream_connections: int = _setting(
@@ -694,9 +690,9 @@ class Config:
 
     @property
     def upstream_key_unknown(self) -> bool:
-        """Whether UPSTREAM_URL led to another upstream than hex.pm, whose key nobody gave.
+        """Whether UPSTREAM_URL is not hex.pm and no public key is configured for it.
 
-        A repository that was named by itself may be a plain mirror, with hex.pm's signature.
+        An explicit UPSTREAM_REPO_URL is exempt: it may be a plain mirror with hex.pm's signatures.
         """
         return (
             self.upstream_public_key_file is None
@@ -706,9 +702,9 @@ class Config:
 
     @property
     def secret_file(self) -> Path:
-        """Where SECRET_KEY_BASE is kept when it is not set.
+        """The file that stores a generated SECRET_KEY_BASE.
 
-        The nodes of `home` share one; a node whose data directory was chosen has its own.
+        Nodes under `home` share one file. A node with an explicit DATA_DIR has its own.
         """
         if self.sources["data_dir"] == "default":
             return self.home / "secret"
@@ -716,12 +712,12 @@ class Config:
 
 
 def declared() -> dict[str, Declared]:
-    """Every setting by the name of its field, in the order of declaration."""
+    """Return each setting's declaration by field name, in declaration order."""
     return {item.name: of(item) for item in fields(Config) if "declared" in item.metadata}
 
 
 def of(item: Field[Any]) -> Declared:
-    """The declaration that a field of Config carries."""
+    """Return the declaration attached to a Config field."""
     found = item.metadata["declared"]
     assert isinstance(found, Declared)
     return found

@@ -1,7 +1,7 @@
-"""Reads the sources of settings (flags, environment, file), each into one map of texts.
+"""Reads raw setting values from flags, the environment and the settings file.
 
-Precedence: a flag beats the environment, the environment beats the file; within the
-environment `HEXHUB_<NAME>` beats the bare name. An empty text counts as not set.
+Precedence, highest first: flags, `HEXHUB_<NAME>`, the bare variable name, the file. An empty value
+counts as unset.
 """
 
 from __future__ import annotations
@@ -22,17 +22,16 @@ _MOST_BYTES = 1 << 20
 
 # HEXHUB_CONFIG names the file; HEXHUB_KEY is the variable for a key in printed client commands.
 _OTHER_WORDS = frozenset({"config", "key"})
-# Kubernetes tells every pod of the services around it, and one of them may be called hexhub
-# or hexhub-something.
+# Kubernetes injects variables for every Service, including those named hexhub or hexhub-*.
 _FROM_KUBERNETES = re.compile(r"(service|port)_.*|.+_service_(host|port.*)|.+_port_[0-9]+_.*")
 _PORT_FROM_KUBERNETES = re.compile(r"(tcp|udp|sctp)://")
 
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """The texts of one source by key (a setting's field name, an older name, or `<secret>_file`).
+    """The raw values of one source, keyed by field name, legacy name or `<secret>_file`.
 
-    `label` turns a key into the name that the person wrote, `kind` into the one that `config show` prints.
+    `label` gives a key's spelling for errors, and `kind` gives its source for `config show`.
     """
 
     texts: Mapping[str, str]
@@ -42,7 +41,7 @@ class Source:
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """A text, what the person called it, and the source that `config show` prints."""
+    """A raw value, its name for errors, and its source for `config show`."""
 
     text: str
     label: str
@@ -109,7 +108,7 @@ def _bare(environ: Mapping[str, str], known: Mapping[str, Declared]) -> dict[str
 
 def _of_file(path: Path) -> Source:
     """Raises CannotStart when the file cannot be read or contains anything but settings."""
-    import tomllib  # here: most commands have no file, and the command line starts faster without
+    import tomllib  # deferred for startup time: most commands have no settings file
 
     try:
         entries = tomllib.loads(read(path, "settings file"))
@@ -118,17 +117,17 @@ def _of_file(path: Path) -> Source:
     texts: dict[str, str] = {}
     names: dict[str, str] = {}
     for name, value in entries.items():
-        # `url` and `HEXHUB_URL`, as the lists of settings have it, are the same.
+        # Accept both `url` and `HEXHUB_URL`, the spelling in the documentation.
         key = name.lower().removeprefix(PREFIX.lower())
         if key in names:
-            raise CannotStart(f"{names[key]} and {name} in {path} are the same setting: write one")
+            raise CannotStart(f"{names[key]} and {name} in {path} are the same setting: remove one")
         names[key] = name
         texts[key] = _written(name, value, path)
     return Source(texts, lambda key: f"{names.get(key, key)} in {path}", lambda key: f"file {path}")
 
 
 def _written(key: str, value: object, path: Path) -> str:
-    """A TOML value as the environment would have it."""
+    """Convert a TOML value to environment variable syntax."""
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, str | int):
@@ -137,14 +136,15 @@ def _written(key: str, value: object, path: Path) -> str:
         return ",".join(value)
     if isinstance(value, dict):
         raise CannotStart(
-            f"{path} has no sections: take the line [{key}] out, and write the settings below it "
-            "as they are"
+            f"{path} must not have sections: remove the line [{key}] and keep the settings below it"
         )
-    raise CannotStart(f"{key} in {path} must be text, a number, true or false, or a list of texts")
+    raise CannotStart(
+        f"{key} in {path} must be a string, an integer, a boolean or a list of strings"
+    )
 
 
 def read(path: Path, what: str) -> str:
-    """The text of a file of settings; raises CannotStart with a sentence about `what`."""
+    """Read a settings or secret file. Raises CannotStart, calling the file `what`."""
     try:
         with path.open("rb") as file:
             content = file.read(_MOST_BYTES + 1)
@@ -160,7 +160,7 @@ def read(path: Path, what: str) -> str:
 def gather(
     environ: Mapping[str, str], file: Path | None, flags: Mapping[str, str]
 ) -> tuple[Source, ...]:
-    """All sources, the one with precedence first. Raises CannotStart for unknown settings."""
+    """Read all sources, highest precedence first. Raises CannotStart for unknown settings."""
     known = _known()
     prefixed = _of_environment(PREFIX, _prefixed(environ))
     strict = [_of_flags(flags), prefixed]
@@ -181,7 +181,7 @@ def _refuse_unknown(source: Source, key: str, known: Mapping[str, Declared]) -> 
 
 
 def find(name: str, about: Declared, sources: tuple[Source, ...], checkout: Path) -> Found | None:
-    """The text of a setting, from the source with precedence. Raises CannotStart."""
+    """Return a setting's raw value from the first source that has it. Raises CannotStart."""
     for source in sources:
         for key in keys(name, about):
             text = source.texts.get(key, "").strip()

@@ -1,6 +1,6 @@
-"""Parsers for settings: each turns a text into a value, or says what is valid.
+"""Parsers for setting values.
 
-A parser raises ValueError with a text that continues "NAME …".
+A parser raises ValueError with a message that continues the setting's name: "NAME must be …".
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _TAKEN_NODE_NAMES = frozenset({"hexhub.toml", "run", "secret"})
 
 
 class Secret:
-    """A text that must not be printed by accident: only `reveal` returns it."""
+    """A string that is masked when printed. Only `reveal` returns its value."""
 
     __slots__ = ("_text",)
 
@@ -37,7 +37,6 @@ class Secret:
         self._text = text
 
     def reveal(self) -> str:
-        """The secret itself."""
         return self._text
 
     def __repr__(self) -> str:
@@ -51,7 +50,6 @@ class Secret:
 
 
 def text(value: str) -> str:
-    """Any text."""
     return value
 
 
@@ -84,7 +82,7 @@ _UNITS = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
 
 
 def size(low: int, high: int) -> Callable[[str], int]:
-    """Bytes from `low` to `high`: a whole number, perhaps with K, M, G or T (`10G`, `10 GiB`)."""
+    """Parser for `low` to `high` bytes, with an optional K, M, G or T unit (`10G`, `10 GiB`)."""
 
     def parse(value: str) -> int:
         match = re.fullmatch(r"([0-9]{1,12}) ?([KMGT]?)(?:I?B)?", value.upper())
@@ -97,20 +95,20 @@ def size(low: int, high: int) -> Callable[[str], int]:
 
 
 def duration(high: int) -> Callable[[str], int]:
-    """Seconds up to `high`: a whole number, perhaps with s, m, h or d (`90m`, `1h`)."""
+    """Parser for up to `high` seconds, with an optional s, m, h or d unit (`90m`, `1h`)."""
 
     def parse(value: str) -> int:
         match = re.fullmatch(r"([0-9]{1,9}) ?([smhd]?)", value.lower())
         found = int(match[1]) * _SECONDS[match[2]] if match else -1
         if not 0 <= found <= high:
-            raise ValueError(f"must be a time up to {high // 86400} days, such as 90m or 1h")
+            raise ValueError(f"must be a duration up to {high // 86400} days, such as 90m or 1h")
         return found
 
     return parse
 
 
 class Choice:
-    """One of `words`, in any case; returned as it stands here, since other programs read some."""
+    """Matches one of `words` in any case, and returns the spelling that S3 and others expect."""
 
     def __init__(self, *words: str) -> None:
         self.words = words
@@ -124,9 +122,9 @@ class Choice:
 
 
 def path(value: str) -> Path:
-    """A path; a relative one is taken from the checkout when it is loaded."""
+    """Parse a path. `load` resolves relative paths against the checkout."""
     if value.startswith("~"):
-        raise ValueError("must be a whole path: ~ is the shell's, and is not expanded here")
+        raise ValueError("must be a full path (~ is not expanded)")
     return Path(value)
 
 
@@ -175,7 +173,7 @@ def host_and_port(value: str) -> str:
 
 
 def ipv6_and_port(value: str) -> bool:
-    """Whether this is an IPv6 address, bare or in brackets and then perhaps with a port."""
+    """Whether the value is an IPv6 address: bare, or in brackets with an optional port."""
     match = re.fullmatch(r"\[([^]]+)\](?::([0-9]+))?", value)
     if match is not None and match[2] is not None:
         port(match[2])
@@ -189,10 +187,10 @@ def node_name(value: str) -> str:
     """A node's name: it also names a directory under `data/`."""
     if not _NODE_NAME.fullmatch(value):
         raise ValueError(
-            "must be 1 to 63 letters, digits, `_`, `-` or `.`, and not begin with a sign"
+            "must be 1 to 63 letters, digits, `_`, `-` or `.`, and start with a letter or digit"
         )
     if value in _TAKEN_NODE_NAMES:
-        raise ValueError(f"must not be {value}: data/{value} is taken")
+        raise ValueError(f"must not be {value}: data/{value} is reserved")
     return value
 
 
@@ -211,14 +209,14 @@ def http_url(value: str) -> str:
     if parts.scheme not in ("http", "https") or not parts.hostname:
         raise ValueError("must be a URL such as https://hub.example.com")
     if parts.username is not None or parts.password is not None:
-        raise ValueError("must not carry a user name or password")
+        raise ValueError("must not contain a username or password")
     if "?" in value or "#" in value or re.search(r"\s", value):
         raise ValueError("must be a URL without query, fragment or spaces")
     return value.rstrip("/")
 
 
 def issuer(value: str) -> str:
-    """The name of an OpenID issuer: an `http_url` to the letter, a slash at its end included."""
+    """Validate an OIDC issuer URL. It is compared exactly, so a trailing slash is preserved."""
     http_url(value)
     return value
 
@@ -227,7 +225,7 @@ def base_url(value: str) -> str:
     """The URL of the root of a host: `http_url` without a path."""
     url = http_url(value)
     if urlsplit(url).path:
-        raise ValueError("must not have a path: HexHub answers at the root of its host")
+        raise ValueError("must not have a path: HexHub is served at the root of its host")
     return url
 
 
@@ -241,7 +239,7 @@ def smtp_url(value: str) -> Secret:
 
 
 def mail_sender(value: str) -> str:
-    """One e-mail address, with or without a name."""
+    """One email address, with an optional display name."""
     try:
         mail_server.parse_sender(value)
     except Malformed as error:
@@ -267,7 +265,7 @@ def networks(value: str) -> tuple[Network, ...]:
 
 
 def rate_limits(value: str) -> RateLimits:
-    """`true`, `false`, or requests a minute by kind of caller and group of routes."""
+    """`true`, `false`, or requests per minute by caller type and route group."""
     try:
         return parse_rate_limits(value)
     except Malformed as error:

@@ -1,1 +1,1 @@
-"""The nodes on this machine and the socket to administer them. Imports nothing: scripts run without libraries."""
+"""Discovery and control of local nodes. Scripts import this, so it has no third-party imports."""

@@ -1,4 +1,4 @@
-"""The operator's socket: where it is, how a path too long for one is reached, asking over it."""
+"""HTTP client for a node's Unix control socket."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from typing import Any
 
 NAME = "admin.sock"
 PATH_LENGTH_MAX = 100
-"""The kernel takes 107 bytes; a longer path goes through a short link to its folder."""
+"""The kernel limits socket paths to 107 bytes. Longer paths use a temporary symlink."""
 
 
 @contextmanager
 def short_path(data_dir: Path, *, fresh: bool = False) -> Iterator[str]:
-    """A path to the socket that fits, good inside the block. `fresh` removes an old socket."""
+    """Yield a temporary socket path within the length limit. `fresh` removes an old socket."""
     path = data_dir.absolute() / NAME
     if fresh:
         remove(data_dir)
@@ -34,7 +34,7 @@ def short_path(data_dir: Path, *, fresh: bool = False) -> Iterator[str]:
 
 
 def remove(data_dir: Path) -> None:
-    """Take the socket away; on a disk that takes no writes it stays, and nobody answers there."""
+    """Remove the socket file, unless the file system is read-only."""
     try:
         (data_dir / NAME).unlink(missing_ok=True)
     except OSError as error:
@@ -51,7 +51,10 @@ def ask(
     timeout_s: float = 30.0,
     tell: Callable[[str], None] = lambda text: None,
 ) -> tuple[int, Any]:
-    """Ask the node of this directory: the status, and what its JSON says. OSError when none answers."""
+    """Send a JSON request and return the status and decoded body.
+
+    `tell` receives any X-Hex-Message warning. Raises OSError if the node is unreachable.
+    """
     payload = json.dumps(body).encode() if body is not None else None
     status, data = exchange(
         data_dir,
@@ -66,7 +69,7 @@ def ask(
 
 
 def _said(data: bytes) -> Any:
-    """What an answer says; of one that is no JSON, its text as the message."""
+    """Decode a JSON body. Any other text is wrapped as a `message`."""
     try:
         return json.loads(data) if data else None
     except ValueError:
@@ -83,7 +86,7 @@ def exchange(
     timeout_s: float = 30.0,
     tell: Callable[[str], None] = lambda text: None,
 ) -> tuple[int, bytes]:
-    """Ask the node of this directory with bytes for bytes. OSError when none answers."""
+    """Send raw bytes and return the status and body. Raises OSError if the node is unreachable."""
     with short_path(data_dir) as socket_path:
         connection = _Connection(socket_path, timeout_s)
         try:
@@ -94,7 +97,7 @@ def exchange(
                 tell(message.partition(";")[0].strip('"'))
             return response.status, response.read()
         except http.client.HTTPException as error:
-            raise ConnectionError(f"no answer: {error!r}") from error
+            raise ConnectionError(f"no response: {error!r}") from error
         finally:
             connection.close()
 
@@ -103,7 +106,7 @@ def exchange(
 def streamed(
     data_dir: Path, path: str, body: Mapping[str, object], *, timeout_s: float = 600.0
 ) -> Iterator[tuple[int, Iterator[bytes]]]:
-    """POST, and read the answer piece by piece. OSError when none answers or it breaks off."""
+    """POST JSON and stream the response. Raises OSError if the connection fails."""
     with short_path(data_dir) as socket_path:
         connection = _Connection(socket_path, timeout_s)
         try:
@@ -112,7 +115,7 @@ def streamed(
             response = connection.getresponse()
             yield response.status, iter(lambda: response.read1(1 << 20), b"")
         except http.client.HTTPException as error:
-            raise ConnectionError(f"the answer broke off: {error!r}") from error
+            raise ConnectionError(f"incomplete response: {error!r}") from error
         finally:
             connection.close()
 

@@ -1,4 +1,4 @@
-"""On what kind of file system a folder lies."""
+"""Detects a directory's mount point and file system type."""
 
 from __future__ import annotations
 
@@ -12,8 +12,9 @@ MOUNTS = Path("/proc/self/mountinfo")
 
 
 def network_file_system(folder: Path, mounts: Path = MOUNTS) -> str | None:
-    """The kind of file system, when it is one of the network; None for others and where no
-    system tells. LMDB maps its tables into memory, which such file systems do not keep in step.
+    """Return the file system type if it is known to be a network file system, otherwise None.
+
+    LMDB uses memory mapping, which network file systems do not keep coherent.
     """
     kind = _mount(folder, mounts)[1]
     return kind if OVER_THE_NETWORK.fullmatch(kind) else None
@@ -34,7 +35,7 @@ def _mount(folder: Path, mounts: Path) -> tuple[Path | None, str]:
     found: tuple[Path | None, str] = (None, "")
     depth = -1
     for line in lines:
-        # Fields: proc(5). A later mount covers an earlier one of the same place.
+        # See proc(5) for the fields. A later mount shadows an earlier one at the same path.
         before, _, after = line.partition(" - ")
         point = Path(_unescaped(before.split()[4]))
         if place.is_relative_to(point) and len(point.parts) >= depth:
@@ -43,5 +44,5 @@ def _mount(folder: Path, mounts: Path) -> tuple[Path | None, str]:
 
 
 def _unescaped(text: str) -> str:
-    """Blanks and backslashes are written as three octal digits."""
+    """Decode the octal escapes that mountinfo uses for whitespace and backslashes."""
     return re.sub(r"\\([0-7]{3})", lambda digits: chr(int(digits[1], 8)), text)

@@ -1,9 +1,8 @@
-"""Which nodes run here: each announces itself in a file that it keeps locked.
+"""A registry of the nodes running on this machine, based on locked files.
 
-`run/<NODE_NAME>.json` beside the data of nodes holds what others need to find the node (a further
-node of the same name, with a data directory of its own, has `<NODE_NAME>~2.json`). The node holds a
-lock on the file for as long as its process lives and the kernel lets go of it at any kind of death,
-so a file left behind is never taken for a node and its process id never for that of a stranger.
+Each node writes its details to `run/<NODE_NAME>.json`. A second node with the same name and another
+data directory uses `<NODE_NAME>~2.json`. The node locks the file, and the kernel releases the lock
+however the process exits. A stale file or a reused PID is therefore never mistaken for a node.
 """
 
 from __future__ import annotations
@@ -19,10 +18,10 @@ _MOST_BYTES = 1 << 16
 
 @dataclass(frozen=True, slots=True)
 class Running:
-    """A node that runs here, as it announced itself.
+    """The registered details of a local node.
 
-    `host` and `port` are where it listens, `url` is its public base, and `cluster_host` and
-    `cluster_port` are where other members reach it; 0: nowhere.
+    `host` and `port` are its HTTP listener, and `url` is its public URL. `cluster_host` and
+    `cluster_port` are its cluster listener; port 0 means that it has none.
     """
 
     name: str
@@ -36,13 +35,13 @@ class Running:
 
 
 class Announcement:
-    """A node's own file; the locks end with the process, whatever ends it."""
+    """A node's registry file. Its locks are held until the process exits."""
 
     def __init__(self, path: Path) -> None:
         self._path = path
 
     def withdraw(self) -> None:
-        """Remove the file; its lock stays, so that whoever waits for the end sees the real one."""
+        """Remove the file but keep the lock, so that watchers still wait for the actual exit."""
         self._path.unlink(missing_ok=True)
 
 
@@ -51,15 +50,15 @@ def _directory(home: Path) -> Path:
 
 
 def announce(home: Path, node: Running) -> Announcement | None:
-    """Say that `node`, this process, runs.
+    """Register this process as `node`.
 
-    None where `home` cannot be written, as in a read-only image: a node there is found by
-    its DATA_DIR.
+    Returns None if `home` is not writable, as in a read-only image. Commands then locate the node
+    by DATA_DIR.
     """
     try:
         _directory(home).mkdir(parents=True, exist_ok=True)
         stem = _claim(_directory(home), node.name)
-        # Renamed into place locked and whole: what an earlier node left is never read as ours.
+        # Lock and write before the rename, so that readers never see stale or partial content.
         new = stem.with_name(stem.name + ".new")
         descriptor = _open(new)
         _try_lock(descriptor, fcntl.LOCK_EX)
@@ -70,7 +69,7 @@ def announce(home: Path, node: Running) -> Announcement | None:
 
 
 def _claim(directory: Path, name: str) -> Path:
-    """The first of `name`, `name~2`, … that no living node has; it stays ours until we end."""
+    """Lock the first unused name of `name`, `name~2`, … for the lifetime of this process."""
     number = 1
     while True:
         stem = directory / (name if number == 1 else f"{name}~{number}")
@@ -82,7 +81,7 @@ def _claim(directory: Path, name: str) -> Path:
 
 
 def _open(path: Path) -> int:
-    """A descriptor that stays open until the process ends, and with it the locks on it."""
+    """Open a descriptor to be kept, with its locks, until the process exits."""
     return os.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o644)
 
 
@@ -95,14 +94,14 @@ def _try_lock(descriptor: int, kind: int) -> bool:
 
 
 class Watch:
-    """A node that was seen to run, by whose file its end is seen. Close it after use."""
+    """Detects a node's exit through its file lock. Close it after use."""
 
     def __init__(self, running: Running, descriptor: int) -> None:
         self.running = running
         self._descriptor = descriptor
 
     def ended(self) -> bool:
-        """Whether the node's process has ended."""
+        """Whether the node's process has exited."""
         return _is_free(self._descriptor)
 
     def close(self) -> None:
@@ -116,7 +115,7 @@ class Watch:
 
 
 def nodes(home: Path) -> list[Running]:
-    """The nodes that whose files are in `home`, if they run now, by name."""
+    """List the running nodes registered in `home`, sorted by name."""
     found = []
     for path in _files(home):
         seen = _look(path)
@@ -127,7 +126,7 @@ def nodes(home: Path) -> list[Running]:
 
 
 def killed(home: Path) -> list[Running]:
-    """Nodes whose files say that they run although their processes have ended."""
+    """List the nodes that exited without unregistering."""
     found = []
     for path in _files(home):
         try:
@@ -142,7 +141,7 @@ def killed(home: Path) -> list[Running]:
 
 
 def watch(home: Path, node: Running) -> Watch | None:
-    """Watch one of `nodes`; None when it has ended meanwhile."""
+    """Start watching a node. Returns None if it has already exited."""
     for path in _files(home):
         seen = _look(path)
         if seen is not None:
@@ -157,7 +156,7 @@ def _files(home: Path) -> list[Path]:
 
 
 def _look(path: Path) -> Watch | None:
-    """The node that announces itself in the file at `path`, if it lives."""
+    """Watch the node registered at `path`, if it is running."""
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except OSError:
@@ -170,7 +169,7 @@ def _look(path: Path) -> Watch | None:
 
 
 def _is_free(descriptor: int) -> bool:
-    """Whether no process announces itself in the file."""
+    """Whether no node holds the file's lock."""
     if not _try_lock(descriptor, fcntl.LOCK_SH):
         return False
     fcntl.flock(descriptor, fcntl.LOCK_UN)
@@ -178,7 +177,7 @@ def _is_free(descriptor: int) -> bool:
 
 
 def _read(descriptor: int) -> Running | None:
-    """What the file says; None for what another version may have written."""
+    """Parse a registry file. Returns None for an unknown format, such as another version's."""
     try:
         return Running(**json.loads(os.pread(descriptor, _MOST_BYTES, 0)))
     except (ValueError, TypeError):

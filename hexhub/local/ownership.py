@@ -1,4 +1,4 @@
-"""Commands of root that write where a node of another user has its data."""
+"""Restores file ownership after root writes to another user's data directory."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from pathlib import Path
 
 
 def give_to_owner(folder: Path) -> int:
-    """Give what root left below a folder to whom the folder belongs; how many files and folders.
+    """Chown root-owned entries under `folder` to its owner, and return their number.
 
-    A node that is not run by root could not read them. Other users own nothing to give.
+    An unprivileged node could not read them otherwise. Does nothing unless run as root.
     """
     if os.geteuid() != 0 or not folder.is_dir():
         return 0

@@ -7,7 +7,7 @@ from pathlib import Path
 
 
 def create(path: Path, text: str) -> None:
-    """Create a file with this text, durably. Raises FileExistsError, and OSError for other faults."""
+    """Create and fsync a file with mode 0600. Raises FileExistsError or another OSError."""
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     with os.fdopen(descriptor, "w", encoding="utf-8") as file:
         file.write(text)

@@ -1,4 +1,4 @@
-"""What commands of the operator ask for, over the socket in the data directory: one file for each subject."""
+"""The operator API that CLI commands call over the control socket, one module per subject."""
 
 from __future__ import annotations
 
@@ -69,6 +69,6 @@ SUBJECTS = (
 
 
 def routes() -> Iterator[Route]:
-    """Every route of the operator's socket."""
+    """Yield all control socket routes."""
     for subject in SUBJECTS:
         yield from subject.routes.under("")

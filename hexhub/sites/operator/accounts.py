@@ -1,6 +1,4 @@
-"""The operator's routes for accounts, keys and organizations: JSON in, JSON out. Whoever can open the socket
-may do everything: its file mode is the permission.
-"""
+"""Operator routes for accounts, API keys and organizations."""
 
 from __future__ import annotations
 
@@ -118,7 +116,7 @@ async def enable_user(call: Call) -> StreamResponse:
 
 @routes.post("/users/{name}/suspend", allow=OPERATOR)
 async def suspend_user(call: Call) -> StreamResponse:
-    """Refuse an account and its keys for now."""
+    """Suspend an account and its keys."""
     user = await call.hub.store.revoke(
         suspension.suspend, audit.OPERATOR, call.path["name"], call.now
     )
@@ -127,7 +125,7 @@ async def suspend_user(call: Call) -> StreamResponse:
 
 @routes.post("/users/{name}/resume", allow=OPERATOR)
 async def resume_user(call: Call) -> StreamResponse:
-    """Let a suspended account in again, with its keys."""
+    """Resume a suspended account and its keys."""
     user = await call.hub.store.transact(
         suspension.resume, audit.OPERATOR, call.path["name"], call.now
     )
@@ -136,7 +134,7 @@ async def resume_user(call: Call) -> StreamResponse:
 
 @routes.post("/users/{name}/admin", allow=OPERATOR)
 async def set_admin(call: Call) -> StreamResponse:
-    """Grant or remove the rights of an administrator."""
+    """Grant or revoke the hub administrator role."""
     admin = call.body.get("admin") is not False
     user = await call.hub.store.revoke(
         users.set_admin, audit.OPERATOR, call.path["name"], admin, call.now
@@ -158,7 +156,7 @@ def _owner(view: View, values: Mapping[str, object]) -> str:
         return f"org:{organizations.find(view, str(org)).name}"
     if user := values.get("user"):
         return f"user:{users.find(view, str(user)).username}"
-    raise Invalid({"user": "give the owner of the key: a user or an organization"})
+    raise Invalid({"user": "specify the key's owner: a user or an organization"})
 
 
 def _key(view: View, key: Key) -> dict[str, object]:
@@ -202,12 +200,12 @@ def _end(now: datetime, good_for_s: object) -> datetime | None:
     try:
         return now + timedelta(seconds=good_for_s)
     except OverflowError:
-        raise Invalid({"expires": "is too far away"}) from None
+        raise Invalid({"expires": "is too far in the future"}) from None
 
 
 @routes.get("/keys", allow=OPERATOR)
 async def list_keys(call: Call) -> StreamResponse:
-    """Live keys of an owner."""
+    """List an owner's active keys."""
     with call.hub.store.view() as view:
         owner = _owner(view, call.query)
         return _json([_key(view, key) for key in keys.live(view, owner, call.now)])
@@ -241,7 +239,7 @@ async def change_permissions(call: Call) -> StreamResponse:
 
 @routes.get("/keys/narrowed", allow=OPERATOR)
 async def narrowed_keys(call: Call) -> StreamResponse:
-    """Keys that administered their organization before an upgrade and no longer may."""
+    """List organization keys that lost administrative access in an upgrade."""
     with call.hub.store.view() as view:
         return _json(
             [
@@ -285,7 +283,7 @@ async def list_organizations(call: Call) -> StreamResponse:
 
 @routes.get("/unattended", allow=OPERATOR)
 async def without_administrators(call: Call) -> StreamResponse:
-    """Organizations, and perhaps the hub, that nobody administers who can sign in."""
+    """List the organizations, and the hub itself, that have no active administrator."""
     found = await unattended.find(call.hub.store)
     return _json([{"name": name, "hub": name == HUB} for name in found])
 

@@ -36,7 +36,7 @@ def _moment(text: str | None) -> datetime | None:
     try:
         moment = datetime.fromisoformat(text)
     except ValueError:
-        raise BadRequest("since: a date or a moment in ISO 8601, such as 2026-01-31") from None
+        raise BadRequest("since: must be an ISO 8601 date or time, such as 2026-01-31") from None
     return moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
 
 

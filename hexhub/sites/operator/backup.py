@@ -1,4 +1,4 @@
-"""The operator's routes for backups of the running node, and for replacing the root secret."""
+"""Operator routes for online backups and root secret rotation."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ SECRET_MIN = 32
 
 @routes.post("/backup", allow=OPERATOR)
 async def create(call: Call) -> StreamResponse:
-    """Stream a backup. Its secrets are encrypted with `passphrase`, or left out when that is null."""
+    """Stream a backup. Secrets are encrypted with `passphrase`, or omitted if it is null."""
     passphrase = call.body.get("passphrase")
     if passphrase is not None and (
         not isinstance(passphrase, str) or len(passphrase) < secret.PASSPHRASE_MIN
@@ -35,7 +35,7 @@ async def create(call: Call) -> StreamResponse:
         passphrase=passphrase,
         tables_only=parameters.flag(call, "tables_only"),
     )
-    first = await anext(pieces)  # errors get a status, instead of a broken-off response
+    first = await anext(pieces)  # an early error returns a status instead of truncating the stream
     return Streamed(200, {"Content-Type": "application/gzip"}, _all(first, pieces))
 
 

@@ -22,13 +22,13 @@ async def show(call: Call) -> StreamResponse:
 
 @routes.get("/cluster/clocks", allow=OPERATOR)
 async def clocks(call: Call) -> StreamResponse:
-    """The seconds by which each other member's clock is ahead of this node's; null when it does not answer."""
+    """Return each member's clock offset in seconds: positive if ahead, null if unreachable."""
     return answer(await call.hub.clocks.ahead() if call.hub.clocks else {})
 
 
 @routes.post("/cluster/join", allow=OPERATOR)
 async def join(call: Call) -> StreamResponse:
-    """Join the cluster of `target`. To allow the deletion of this node's data, `discard` has its name."""
+    """Join the cluster of `target`. `discard` must name this node to allow deleting its data."""
     return answer(
         await cluster_members.join(call.hub, call.body.get("target"), call.body.get("discard"))
     )
@@ -66,7 +66,7 @@ async def tasks(call: Call) -> StreamResponse:
 
 @routes.post("/cluster/members/{name}/remove", allow=OPERATOR)
 async def remove(call: Call) -> StreamResponse:
-    """Remove a member that will not come back."""
+    """Remove a permanently failed member."""
     return answer(await cluster_members.remove(call.hub, call.path["name"]))
 
 

@@ -1,6 +1,6 @@
-"""Adds to errors for operators what the API does not say: what was not found, and which values are valid.
+"""Adds detail to errors for operators: the missing resource, or the valid values.
 
-The API keeps the texts of hex.pm: programs compare them, and they must reveal nothing to strangers.
+The public API keeps hex.pm's messages, which clients match and which reveal no private names.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _NAMES = {
 
 
 def explained(call: Call, error: HubError) -> HubError:
-    """The same error with an explanation."""
+    """Return the error with added detail, where available."""
     if isinstance(error, NotFound) and str(error) == _WITHOUT_NAME:
         with call.hub.store.view() as view:
             return NotFound(next(_missing(call, view), _WITHOUT_NAME))
@@ -48,7 +48,7 @@ def _with_words(errors: Errors, call: Call) -> dict[str, str | Errors]:
         elif said == "is invalid" and field == "domain":
             found[field] = f"must be one of {', '.join(sorted(permissions.DOMAINS))}"
         elif said == "has invalid format" and field == "name" and subject in _NAMES:
-            found[field] = f"has invalid format; it is made of {_NAMES[subject]}"
+            found[field] = f"has invalid format; use only {_NAMES[subject]}"
         elif said == "unknown user":
             found[field] = f"unknown user {call.parameter(field)}"
         else:
@@ -57,9 +57,7 @@ def _with_words(errors: Errors, call: Call) -> dict[str, str | Errors]:
 
 
 def _missing(call: Call, view: View) -> Iterator[str]:
-    """The first thing in the request that does not exist: organization, then user, then what belongs to
-    them.
-    """
+    """Describe the request's missing resources: organizations, users, then their children."""
     subjects = call.route.pattern.split("/")
     for organization in _texts(call, "organization", "org"):
         if view.get(Organization, organization) is None:
@@ -89,7 +87,7 @@ def _missing_below(call: Call, view: View) -> Iterator[str]:
     if "policy" in path and view.get(Policy, organization, path["policy"]) is None:
         yield f"{organization} has no policy {path['policy']}"
     if call.route.pattern.startswith("/keys/"):
-        yield f"there is no key {path['name']} that is still good"
+        yield f"there is no active key {path['name']}"
     if "client" in path:
         yield f"there is no client {path['client']}"
     if "repository" not in path or "name" not in path:
@@ -104,6 +102,6 @@ def _missing_below(call: Call, view: View) -> Iterator[str]:
 
 
 def _texts(call: Call, *fields: str) -> list[str]:
-    """The texts of these fields, from the path, the query or the body."""
+    """Return the non-empty string values of these path, query or body parameters."""
     found = [call.parameter(field) for field in fields]
     return [each for each in found if isinstance(each, str) and each]

@@ -1,4 +1,4 @@
-"""What the operator does with webhooks: those of the hub, and of each organization (`?org=`)."""
+"""Operator routes for the webhooks of the hub or of an organization (`?org=`)."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ routes = Routes(control)
 
 
 def _organization(call: Call) -> str:
-    """The organization that was named, else the one whose webhook it is; empty for the hub's own."""
+    """Return the requested organization, or else the webhook's own. Empty means the hub."""
     named, id = str(call.query.get("org", "")), call.path.get("id")
     if named or id is None:
         return named
@@ -33,7 +33,7 @@ async def index(call: Call) -> StreamResponse:
 
 @routes.post("/hooks", allow=OPERATOR)
 async def add(call: Call) -> StreamResponse:
-    """Make a webhook; only this answer has its secret."""
+    """Create a webhook. Only this response contains its secret."""
     given = call.body
     row, secret = await webhooks.add(
         call,
@@ -48,7 +48,7 @@ async def add(call: Call) -> StreamResponse:
 
 @routes.post("/hooks/{id}/active", allow=OPERATOR)
 async def switch(call: Call) -> StreamResponse:
-    """Switch a webhook on or off."""
+    """Enable or disable a webhook."""
     where, id, active = _organization(call), call.path["id"], call.body.get("active")
     row = await call.hub.store.transact(
         hooks.change, BY_OPERATOR, where, id, call.now, active=active
@@ -58,7 +58,7 @@ async def switch(call: Call) -> StreamResponse:
 
 @routes.post("/hooks/{id}/secret", allow=OPERATOR)
 async def new_secret(call: Call) -> StreamResponse:
-    """Replace the secret; for a day the former one signs too."""
+    """Rotate the secret. Deliveries carry both signatures for one day."""
     row, secret = await webhooks.new_secret(call, BY_OPERATOR, _organization(call), call.path["id"])
     return answer(webhooks.shown(row) | {"secret": secret})
 
@@ -81,7 +81,7 @@ async def test(call: Call) -> StreamResponse:
 
 @routes.get("/hooks/{id}/deliveries", allow=OPERATOR)
 async def deliveries(call: Call) -> StreamResponse:
-    """The last events that were sent or wait, newest first."""
+    """List recent and pending deliveries, newest first."""
     with call.hub.store.view() as view:
         rows = hooks.deliveries(view, hooks.find(view, _organization(call), call.path["id"]))
     return answer([webhooks.shown_delivery(row) for row in rows])

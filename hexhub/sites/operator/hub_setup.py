@@ -1,4 +1,4 @@
-"""The operator's routes for the hub's set-up as a file."""
+"""Operator routes for configuration as code."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ routes = Routes(control)
 
 @routes.get("/setup", allow=OPERATOR)
 async def export(call: Call) -> StreamResponse:
-    """Everything that a file can hold."""
+    """Export the hub's configuration."""
     return answer(await exported(call.hub))
 
 
 @routes.put("/setup", allow=OPERATOR)
 async def apply(call: Call) -> StreamResponse:
-    """Apply `files`, or with `plan` only say what would change."""
+    """Apply `files`, or only list the changes if `plan` is set."""
     given = call.body.get("files")
     if not isinstance(given, list):
         raise Invalid({"files": "must be a list"})
@@ -41,7 +41,7 @@ async def apply(call: Call) -> StreamResponse:
 
 @routes.get("/setup/file", allow=OPERATOR)
 async def file(call: Call) -> StreamResponse:
-    """What came of the file that HEXHUB_APPLY names; null without one."""
+    """Return the status of the HEXHUB_APPLY file, or null if none is configured."""
     of = call.hub.set_up_file
     value = {"path": str(of.path), "state": of.state, "level": of.level}
     return answer(value if of.path else None)

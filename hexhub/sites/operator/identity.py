@@ -1,4 +1,4 @@
-"""The operator's routes for sign-ins: second factors, sessions, OAuth clients, deleting accounts."""
+"""Operator routes for 2FA, sessions, SSO links, OAuth clients and account deletion."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def _username(call: Call) -> str:
 
 @routes.post("/users/{name}/two-factor/off", allow=OPERATOR)
 async def two_factor_off(call: Call) -> StreamResponse:
-    """Turn the second factor off, for somebody who has lost it and every recovery code."""
+    """Disable 2FA for a user who has lost their device and recovery codes."""
     username = _username(call)
     await call.hub.store.transact(two_factor.turn_off, audit.OPERATOR, username, call.now)
     return _json({"username": username})
@@ -32,7 +32,7 @@ async def two_factor_off(call: Call) -> StreamResponse:
 
 @routes.post("/users/{name}/sessions/end", allow=OPERATOR)
 async def end_sessions(call: Call) -> StreamResponse:
-    """Sign somebody out of every browser and client. Their keys stay valid."""
+    """Revoke a user's browser and client sessions. API keys stay valid."""
     username = _username(call)
     await call.hub.store.revoke(sessions.sign_out, audit.OPERATOR, username, call.now)
     return _json({"username": username})
@@ -40,7 +40,7 @@ async def end_sessions(call: Call) -> StreamResponse:
 
 @routes.post("/users/{name}/unlink", allow=OPERATOR)
 async def unlink(call: Call) -> StreamResponse:
-    """Take an account from whoever signs in to it at the provider. Its sessions end, keys stay."""
+    """Unlink an account's SSO identity and revoke its sessions. API keys stay valid."""
     username = _username(call)
     identity = await call.hub.store.revoke(identities.unlink, audit.OPERATOR, username, call.now)
     return _json({"username": username, "issuer": identity.issuer, "subject": identity.subject})
@@ -48,7 +48,7 @@ async def unlink(call: Call) -> StreamResponse:
 
 @routes.post("/users/{name}/delete", allow=OPERATOR)
 async def delete_user(call: Call) -> StreamResponse:
-    """Delete an account for good."""
+    """Permanently delete an account."""
     username = _username(call)
     await call.hub.store.revoke(accounts.delete, audit.OPERATOR, username, call.now)
     return _json({"username": username})
@@ -67,7 +67,7 @@ def _client(client: OauthClient) -> dict[str, object]:
 
 @routes.get("/clients", allow=OPERATOR)
 async def list_clients(call: Call) -> StreamResponse:
-    """Every OAuth client, those of the package managers included."""
+    """List OAuth clients, including the built-in ones for package managers."""
     with call.hub.store.view() as view:
         return _json([_client(client) for client in clients.every(view)])
 
@@ -104,7 +104,7 @@ def _texts(value: object, field: str) -> tuple[str, ...]:
 
 @routes.post("/clients/{client}/remove", allow=OPERATOR)
 async def remove_client(call: Call) -> StreamResponse:
-    """Remove a client and end all of its sessions."""
+    """Remove a client and revoke its sessions."""
     ended = await call.hub.store.revoke(
         clients.remove, audit.OPERATOR, call.path["client"], call.now
     )

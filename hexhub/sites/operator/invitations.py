@@ -1,4 +1,4 @@
-"""What the operator does with invitations to organizations."""
+"""Operator routes for organization invitations."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ PATH = "/orgs/{organization}/invitations"
 
 @routes.get(PATH, allow=OPERATOR)
 async def index(call: Call) -> StreamResponse:
-    """Invitations that are still valid, by address."""
+    """List pending invitations, sorted by email address."""
     with call.hub.store.view() as view:
         name = organizations.find(view, call.path["organization"]).name
         return answer([shared.shown(row) for row in invitations.pending(view, name, call.now)])
@@ -26,7 +26,7 @@ async def index(call: Call) -> StreamResponse:
 
 @routes.post(PATH, allow=OPERATOR)
 async def invite(call: Call) -> StreamResponse:
-    """Invite somebody, or again."""
+    """Send or resend an invitation."""
     where, given = call.path["organization"], call.body
     row, link = await shared.invite(call, BY_OPERATOR, where, given.get("email"), given.get("role"))
     return answer(shared.shown(row, link), 201)
@@ -34,7 +34,7 @@ async def invite(call: Call) -> StreamResponse:
 
 @routes.delete(PATH + "/{email}", allow=OPERATOR)
 async def withdraw(call: Call) -> StreamResponse:
-    """Make an invitation void."""
+    """Cancel an invitation."""
     where, email = call.path["organization"], call.path["email"]
     await call.hub.store.transact(invitations.withdraw, BY_OPERATOR, where, email, call.now)
     return answer({"email": email})

@@ -37,7 +37,7 @@ async def index(call: Call) -> StreamResponse:
 
 @routes.get("/orgs/{organization}/expected", allow=OPERATOR)
 async def expected(call: Call) -> StreamResponse:
-    """People who become members with their first sign-in."""
+    """List pending members, who join at their first sign-in."""
     with call.hub.store.view() as view:
         rows = expected_members.all_of(view, call.path["organization"])
     return answer([{"name": row.who, "role": row.role} for row in rows])

@@ -1,4 +1,4 @@
-"""The operator's routes for the mirror: fetch in advance, list, export and import, verify, evict."""
+"""Operator routes for the mirror cache: prefetch, list, export, import, verify and evict."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ PIECE = 1 << 20
 
 
 def mirror_of(call: Call) -> Mirror:
-    """The mirror. Raises Invalid without an upstream."""
+    """Return the mirror. Raises Invalid if it is disabled."""
     if call.hub.mirror is None:
-        raise Invalid({"upstream": "there is no mirror: UPSTREAM_ENABLED is false"})
+        raise Invalid({"upstream": "the mirror is disabled: UPSTREAM_ENABLED is false"})
     return call.hub.mirror
 
 
@@ -46,11 +46,11 @@ def _row(mirror: Mirror, row: CachedFile) -> dict[str, object]:
 
 @routes.post("/mirror/fetch", allow=OPERATOR)
 async def fetch(call: Call) -> StreamResponse:
-    """Fetch the files of a release: registry, tarball, and docs if wanted. One result for each file."""
+    """Prefetch a release's registry entry, tarball and optional docs, with a result for each."""
     mirror, body = mirror_of(call), call.body
     name, version = body.get("name"), body.get("version")
     if not isinstance(name, str) or not isinstance(version, str):
-        raise Invalid({"name": "give a name and a version"})
+        raise Invalid({"name": "name and version are required"})
     Version.parse(version)
     with call.hub.store.view() as view:
         ours = view.get(Package, PUBLIC, name) is not None
@@ -72,7 +72,7 @@ def _result(path: str, status: str, why: str = "") -> dict[str, object]:
 
 def _failed(path: str, error: HubError) -> dict[str, object]:
     if isinstance(error, NotFound):
-        return _result(path, "missing", "not at the upstream, or reserved here")
+        return _result(path, "missing", "not found upstream, or the name is reserved")
     status = "refused" if isinstance(error, RefusedByRule) else "failed"
     return _result(path, status, str(error))
 
@@ -95,7 +95,7 @@ async def _fetch_tarball(
     except HubError as error:
         return _failed(path, error)
     if checksum and checksum != copy.row.checksum.hex():
-        return _result(path, "failed", "the lock file has another checksum")
+        return _result(path, "failed", "the checksum does not match the lock file")
     return _result(path, "fetched" if copy.state == "miss" else "had")
 
 
@@ -159,7 +159,7 @@ def _kept(call: Call, path: str) -> CachedFile:
 
 @routes.post("/mirror/bring", allow=OPERATOR)
 async def bring(call: Call) -> StreamResponse:
-    """Store the file in the body, after the same checks as for one from the upstream."""
+    """Import a file into the cache, verifying it like an upstream download."""
     mirror, path = mirror_of(call), str(call.query.get("path"))
     try:
         at = datetime.fromisoformat(str(call.query.get("at")))
@@ -189,7 +189,7 @@ async def verify(call: Call) -> StreamResponse:
         async for piece in blob.chunks(0, blob.size):
             digest.update(piece)
         if digest.digest() != row.checksum:
-            return answer(_result(row.path, "damaged", "its checksum is another"))
+            return answer(_result(row.path, "damaged", "checksum mismatch"))
         if row.path in ("names", "versions") or row.path.startswith("packages/"):
             await mirror.verified.payload(row)
     except NotFound:
@@ -201,7 +201,7 @@ async def verify(call: Call) -> StreamResponse:
 
 @routes.post("/mirror/evict", allow=OPERATOR)
 async def evict(call: Call) -> StreamResponse:
-    """Evict one path, all files of a package, or what exceeds a quota; `dry_run` only lists them."""
+    """Evict a path, a package or the files over a quota. `dry_run` only lists them."""
     mirror, body = mirror_of(call), call.body
     path, package, quota = body.get("path"), body.get("package"), body.get("quota")
     if isinstance(path, str):
@@ -209,11 +209,11 @@ async def evict(call: Call) -> StreamResponse:
     elif isinstance(package, str):
         rows = [row for row in mirror.copies.all() if _is_of(row, package)]
         if not rows:
-            raise NotFound(f"nothing of {package} is cached")
+            raise NotFound(f"{package} has no cached files")
     elif isinstance(quota, int) and quota >= 0:
         rows = await mirror.over_quota(quota)
     else:
-        raise Invalid({"path": "give a path, a package, or a quota"})
+        raise Invalid({"path": "specify a path, a package or a quota"})
     value = [_row(mirror, row) for row in rows]
     if not parameters.dry_run(call):
         mirror.evict(rows)
@@ -223,12 +223,12 @@ async def evict(call: Call) -> StreamResponse:
 
 @routes.get("/mirror/stats", allow=OPERATOR)
 async def stats(call: Call) -> StreamResponse:
-    """The size of the cache, how requests were answered, and the state of the upstream."""
+    """Return the cache size, request counts and upstream status."""
     return answer(statistics(mirror_of(call)))
 
 
 def statistics(mirror: Mirror) -> dict[str, object]:
-    """Totals of the mirror."""
+    """Summarize the cache contents and the mirror's counters."""
     counts: Counter[str] = Counter()
     sizes: Counter[str] = Counter()
     for row in mirror.copies.all():

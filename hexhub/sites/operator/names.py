@@ -1,4 +1,4 @@
-"""The operator's routes for names that exist here and at the upstream, or are reserved."""
+"""Operator routes for upstream name conflicts and name reservations."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ async def list_allowed(call: Call) -> StreamResponse:
 
 @routes.post("/names/allowed", allow=OPERATOR)
 async def allow(call: Call) -> StreamResponse:
-    """Allow a name in a repository, and say which of the two packages is served."""
+    """Allow a name that also exists upstream. `wins` selects the package to serve."""
     body = call.body
     row = await call.hub.store.transact(
         upstream_names.allow,
@@ -47,7 +47,7 @@ async def allow(call: Call) -> StreamResponse:
 
 @routes.delete("/names/allowed/{repository}/{name}", allow=OPERATOR)
 async def disallow(call: Call) -> StreamResponse:
-    """Remove that permission."""
+    """Revoke the exception for a name that also exists upstream."""
     repository, name = call.path["repository"], call.path["name"]
     await call.hub.store.transact(upstream_names.disallow, BY_OPERATOR, repository, name, call.now)
     return answer({"repository": repository, "name": name})
@@ -67,7 +67,7 @@ async def clashes(call: Call) -> StreamResponse:
 
 @routes.get("/names/reserved", allow=OPERATOR)
 async def list_reserved(call: Call) -> StreamResponse:
-    """Patterns of names that the upstream is never asked for."""
+    """List the name patterns that are never fetched from the upstream."""
     with call.hub.store.view() as view:
         return answer(
             [

@@ -1,6 +1,6 @@
-"""The pipeline of the operator's routes: JSON in, JSON out.
+"""The JSON request pipeline for operator routes.
 
-Whoever can open the socket may do everything: its file mode is the permission.
+The socket's file mode is the only access control: any process that can open it has full access.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ OPERATOR = OPERATOR_SOCKET
 
 
 async def control(call: Call, handler: Handler) -> StreamResponse:
-    """Errors have the same form as those of the API."""
+    """Run the handler and return errors in the API's JSON format, with added detail."""
     try:
         return await handler(call)
     except (HubError, ClusterError) as error:
-        said = explained(call, error) if isinstance(error, HubError) else error
-        return responses.error_object(call, said, "json")
+        detailed = explained(call, error) if isinstance(error, HubError) else error
+        return responses.error_object(call, detailed, "json")
 
 
 def answer(value: object, status: int = 200) -> Response:
-    """A value as JSON."""
+    """Build a JSON response."""
     return Response(status=status, body=msgspec.json.encode(value), content_type="application/json")

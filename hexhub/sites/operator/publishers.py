@@ -40,7 +40,7 @@ async def add_issuer(call: Call) -> StreamResponse:
 
 @routes.delete("/issuers/{name}", allow=OPERATOR)
 async def remove_issuer(call: Call) -> StreamResponse:
-    """Remove an issuer, with the publishers that name it."""
+    """Remove an issuer and its trusted publishers."""
     name = call.path["name"]
     count = await call.hub.store.revoke(issuers.remove, BY_OPERATOR, name, call.now)
     return answer({"name": name, "publishers": count})
@@ -48,7 +48,7 @@ async def remove_issuer(call: Call) -> StreamResponse:
 
 @routes.post("/issuers/{name}/test", allow=OPERATOR)
 async def test_issuer(call: Call) -> StreamResponse:
-    """Ask an issuer for its description and keys."""
+    """Fetch an issuer's discovery document and signing keys."""
     with call.hub.store.view() as view:
         row = issuers.find(view, call.path["name"])
     try:

@@ -1,4 +1,4 @@
-"""The operator's routes for what is asked of a publish: rules of organizations, and the search for secrets."""
+"""Operator routes for publishing requirements, release approvals and secret scanning."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ routes = Routes(control)
 
 @routes.get("/orgs/{organization}/publishing", allow=OPERATOR)
 async def show(call: Call) -> StreamResponse:
-    """What an organization asks of each publish."""
+    """Return an organization's publishing requirements."""
     with call.hub.store.view() as view:
         rules = publishing_rules.find(view, call.path["organization"])
     return answer(publishing_rules.answered(rules))
@@ -26,13 +26,13 @@ async def show(call: Call) -> StreamResponse:
 
 @routes.add("PATCH", "/orgs/{organization}/publishing", allow=OPERATOR)
 async def change(call: Call) -> StreamResponse:
-    """Change some of it."""
+    """Update an organization's publishing requirements."""
     return await _change(call, call.path["organization"], "")
 
 
 @routes.get("/repos/{repository}/packages/{name}/publishing", allow=OPERATOR)
 async def show_of_package(call: Call) -> StreamResponse:
-    """What a package asks beside its organization."""
+    """Return a package's own publishing requirements."""
     with call.hub.store.view() as view:
         rules = publishing_rules.of(view, call.path["repository"], call.path["name"])
     return answer(publishing_rules.answered(rules))
@@ -40,7 +40,7 @@ async def show_of_package(call: Call) -> StreamResponse:
 
 @routes.add("PATCH", "/repos/{repository}/packages/{name}/publishing", allow=OPERATOR)
 async def change_of_package(call: Call) -> StreamResponse:
-    """Change that."""
+    """Update a package's publishing requirements."""
     return await _change(call, call.path["repository"], call.path["name"])
 
 
@@ -53,7 +53,7 @@ async def _change(call: Call, repository: str, package: str) -> StreamResponse:
 
 @routes.get("/staged", allow=OPERATOR)
 async def staged(call: Call) -> StreamResponse:
-    """What waits for approval, everywhere or in one `repository`."""
+    """List releases awaiting approval, optionally in one `repository`."""
     wanted = call.query.get("repository")
     with call.hub.store.view() as view:
         stored = view.scan(StagedRelease, wanted) if wanted else view.scan(StagedRelease)
@@ -78,7 +78,7 @@ async def staged(call: Call) -> StreamResponse:
 
 @routes.post("/staged/{repository}/{name}/{version}/{act}", allow=OPERATOR)
 async def decide(call: Call) -> StreamResponse:
-    """Approve or reject a release, whoever published it."""
+    """Approve or reject a staged release as the operator."""
     path, store = call.path, call.hub.store
     where = (path["repository"], path["name"], path["version"])
     if path["act"] == "approve":
@@ -100,7 +100,7 @@ async def decide(call: Call) -> StreamResponse:
 
 @routes.get("/secrets", allow=OPERATOR)
 async def secrets(call: Call) -> StreamResponse:
-    """The releases in which something was found, or whose search did not end."""
+    """List releases with secret scan findings or an incomplete scan."""
     with call.hub.store.view() as view:
         found = list(secret_scans.marked(view, call.query.get("repository")))
     return answer(
@@ -114,7 +114,7 @@ async def secrets(call: Call) -> StreamResponse:
 
 @routes.post("/secrets/scan", allow=OPERATOR)
 async def scan(call: Call) -> StreamResponse:
-    """Search what is there already, in the background: everything, or one package."""
+    """Start a background secret scan of all releases, or those of one package."""
     hub = call.hub
     repository, package = (_optional(call.body.get(name)) for name in ("repository", "package"))
     if repository is not None:
@@ -137,7 +137,7 @@ def _optional(value: object) -> str | None:
 
 @routes.get("/jobs/{id}", allow=OPERATOR)
 async def job(call: Call) -> StreamResponse:
-    """How far a job is."""
+    """Return a job's progress."""
     with call.hub.store.view() as view:
         row = jobs.find(view, call.path["id"])
     return answer(

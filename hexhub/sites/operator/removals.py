@@ -1,4 +1,4 @@
-"""The operator's routes that list, move and remove packages, and remove releases and organizations."""
+"""Operator routes that list and move packages, and remove packages, releases and organizations."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ async def listed(call: Call) -> StreamResponse:
     async for some in table_scans.rows(store, Package, pause_s=0):
         for package in some:
             if wanted in (None, package.repository):
-                await asyncio.sleep(0)  # lets other requests go on between two packages
+                await asyncio.sleep(0)  # yield to the event loop between packages
                 with store.view() as view:
                     found.append(_shown(view, package, call))
     return answer(found)

@@ -103,7 +103,7 @@ async def run(call: Call) -> StreamResponse:
 
 @routes.post("/retention/{repository}/restore", allow=OPERATOR)
 async def restore(call: Call) -> StreamResponse:
-    """Bring a release back."""
+    """Restore a release that a retention policy deleted."""
     where, version = _place(call), str(call.body.get("version"))
     await call.hub.store.transact(
         retention.restore, BY_OPERATOR, *where, version, call.hub.admission_settings, call.now

@@ -1,4 +1,4 @@
-"""The operator's routes for rules of repositories: add, remove, list, explain, try."""
+"""Operator routes that manage and evaluate release rules."""
 
 from __future__ import annotations
 
@@ -69,11 +69,11 @@ async def remove(call: Call) -> StreamResponse:
 
 @routes.post("/rules/judge", allow=OPERATOR)
 async def judge(call: Call) -> StreamResponse:
-    """Whether the rules allow a release, together with the `extra` ones, which are only tried."""
+    """Evaluate a release against the stored rules and the simulated rules in `extra`."""
     body = call.body
     name, version, extra = body.get("name"), body.get("version"), body.get("extra", [])
     if not isinstance(name, str) or not isinstance(version, str) or not isinstance(extra, list):
-        raise Invalid({"name": "give a name and a version"})
+        raise Invalid({"name": "name and version are required"})
     repository = _repository(body)
     more = [_made(call, each) for each in extra if isinstance(each, dict)]
     verdict = await rule_verdicts.verdict(call.hub, repository, name, version, more)

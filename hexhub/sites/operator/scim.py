@@ -1,4 +1,4 @@
-"""The operator's route for the token that the company's directory shows."""
+"""Operator route for the SCIM bearer token."""
 
 from __future__ import annotations
 
@@ -17,13 +17,13 @@ routes = Routes(control)
 
 @routes.post("/sso/scim-token", allow=OPERATOR)
 async def renew(call: Call) -> StreamResponse:
-    """Make a token, which ends the one before; `remove` only ends it."""
+    """Replace the SCIM token, or only revoke it if `remove` is set."""
     hub = call.hub
     if parameters.flag(call, "remove"):
         await hub.store.revoke(settings.set_scim_token, BY_OPERATOR, None, call.now)
         return answer({"token": None, "url": None})
     if hub.provider.settings is None:
-        raise BadRequest("set HEXHUB_OIDC_ISSUER first: its sign-ins tell whose account is whose")
+        raise BadRequest("set HEXHUB_OIDC_ISSUER first: SCIM users are matched by SSO identity")
     token = hub.new_token()
     await hub.store.revoke(settings.set_scim_token, BY_OPERATOR, hub.secret_hash(token), call.now)
     return answer({"token": token, "url": f"{hub.url}/scim/v2"}, 201)

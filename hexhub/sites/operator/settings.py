@@ -1,4 +1,4 @@
-"""The operator's route that makes the running node read its settings again."""
+"""Operator route that reloads the node's settings."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ routes = Routes(control)
 
 @routes.post("/config/reload", allow=OPERATOR)
 async def reload(call: Call) -> StreamResponse:
-    """Apply the settings that can change while the node runs; `needs_restart` names the other changes."""
+    """Apply reloadable settings. `needs_restart` lists the other changed settings."""
     if call.hub.reload is None:
-        raise NotFound("this node was not started with settings that can be read again")
+        raise NotFound("this node does not support reloading settings")
     try:
         return answer(asdict(await call.hub.reload()))
     except CannotStart as error:

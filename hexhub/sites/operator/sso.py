@@ -1,4 +1,4 @@
-"""The operator's routes for what groups of the company's accounts give people here."""
+"""Operator routes for SSO group mappings and deprovisioning status."""
 
 from __future__ import annotations
 
@@ -36,14 +36,14 @@ async def status(call: Call) -> StreamResponse:
 
 @routes.get("/sso/groups", allow=OPERATOR)
 async def index(call: Call) -> StreamResponse:
-    """What each group gives."""
+    """List group-to-role mappings."""
     with call.hub.store.view() as view:
         return answer([_shown(row) for row in group_roles.mappings(view)])
 
 
 @routes.post("/sso/groups", allow=OPERATOR)
 async def put(call: Call) -> StreamResponse:
-    """Let the members of a group have a right, which those who are known have at once."""
+    """Map a group to a role, and grant it to the group's known members immediately."""
     store, body = call.hub.store, call.body
     organization, role = group_roles.parse(body.get("right"))
     row = await store.transact(
@@ -54,7 +54,7 @@ async def put(call: Call) -> StreamResponse:
 
 @routes.post("/sso/groups/remove", allow=OPERATOR)
 async def remove(call: Call) -> StreamResponse:
-    """End what a group gives: `right`, or everything without it. It ends for each person at once."""
+    """Remove a group's mapping to `right`, or all its mappings, with immediate effect."""
     store, right = call.hub.store, call.body.get("right")
     given = None if right is None else group_roles.parse(right)
     rows = await store.transact(

@@ -1,4 +1,4 @@
-"""The operator's route that returns unused space in the tables' files to the disk."""
+"""Operator route for database compaction."""
 
 from __future__ import annotations
 
@@ -13,6 +13,6 @@ routes = Routes(control)
 
 @routes.post("/compact", allow=OPERATOR)
 async def compact(call: Call) -> StreamResponse:
-    """Take a snapshot, truncate the log, and rewrite the files of tables and log. Reads and writes go on."""
+    """Take a snapshot, truncate the log and rewrite the database files while serving requests."""
     before, after = await call.hub.node.compact()
     return answer({"bytes_before": before, "bytes_after": after})

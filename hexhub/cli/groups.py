@@ -1,0 +1,51 @@
+"""The command group class, which adds aliases and untruncated summaries."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Iterable, Mapping
+
+import click
+
+ALIASES = {
+    "add": "create",
+    "create": "add",
+    "delete": "remove",
+    "remove": "delete",
+    "ls": "list",
+    "organization": "org",
+    "rule": "rules",
+    "unreserve": "release",
+    "webhook": "hook",
+    "webhooks": "hook",
+}
+"""Alternative spellings. An alias applies only where no command has that name."""
+
+
+def help_paragraphs(command: click.Command) -> list[str]:
+    """Return a command's help as unwrapped paragraphs. The first one is its summary."""
+    return [" ".join(part.split()) for part in inspect.cleandoc(command.help or "").split("\n\n")]
+
+
+class CommandGroup(click.Group):
+    """Resolves aliases, and wraps long summaries where click would truncate them."""
+
+    group_class = type  # nested groups use this class too
+
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        return self.commands.get(cmd_name) or self.commands.get(ALIASES.get(cmd_name, ""))
+
+    def sections(self) -> Mapping[str, Iterable[str]]:
+        """Return the command names to list under each heading of the help."""
+        return {"Commands": sorted(self.commands)}
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        width = max(map(len, self.commands))  # aligns the summaries across sections
+        for heading, names in self.sections().items():
+            rows = [
+                (name.ljust(width), help_paragraphs(command)[0])
+                for name in names
+                if not (command := self.commands[name]).hidden
+            ]
+            with formatter.section(heading):
+                formatter.write_dl(rows)
