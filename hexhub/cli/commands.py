@@ -93,7 +93,7 @@ EXIT_CODES = {
 
 def _set_epilogs(command: click.Command, path: str) -> None:
     """End the help of a command and its subcommands with examples and exit codes."""
-    command.epilog = "Exit codes: 0 success, 1 failure, 2 usage error. See `hexhub --help` for all."
+    command.epilog = "Exit codes: 0 success, 1 failure, 2 usage error (more: `hexhub --help`)."
     if examples := examples_for(path):
         # Click does not rewrap a paragraph that starts with \b.
         command.epilog = "\n  ".join(["\b\nExamples:", *examples]) + f"\n\n{command.epilog}"

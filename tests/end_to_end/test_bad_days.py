@@ -399,7 +399,7 @@ def test_a_backup_without_room_leaves_nothing_and_the_node_well(
         preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, 1 << 20)),
     )
     assert done.returncode == 1, done
-    assert "the backup was not made: File too large" in done.stderr
+    assert "backup failed: File too large" in done.stderr
     assert list(folder.iterdir()) == []
     assert node.request("GET", "/health").status == 200
     assert node.command("backup", "create", str(folder / "b"), "--without-secrets")

@@ -266,7 +266,7 @@ def test_a_snapshot_is_taken_by_the_operators_word(three: Members) -> None:
 def test_the_leader_can_be_moved(three: Members) -> None:
     before = three.leader
     to = three.others(before)[0]
-    assert before.command("cluster", "transfer", to.name) == f"{to.name} leads"
+    assert before.command("cluster", "transfer", to.name) == f"{to.name} is now the leader"
     until(lambda: three.leader is to, f"{to.name} leads")
 
 

@@ -75,7 +75,7 @@ def test_what_is_bad_is_said_with_its_fix(tmp_path: Path) -> None:
         "BAD   settings: HEXHUB_HOST=0.0.0.0",
         f"fix: chmod 600 {secret}",
         "BAD   dns: no-such-host.invalid",
-        "BAD   node: no node answers",
+        "BAD   node: cannot reach a node",
     ):
         assert words in output.stdout, output.stdout
 
@@ -104,9 +104,9 @@ needs_curl = pytest.mark.skipif(  # in CI a missing tool is a failure
 def test_a_machine_that_is_set_up_is_told_so(node: RunningNode, tmp_path: Path) -> None:
     output = machine(node, tmp_path, f"hub {node.url} public\n")
     assert output.code == 0, output
-    assert f"ok    the hub answers at {node.url}" in output.stdout
+    assert f"ok    the hub is reachable at {node.url}" in output.stdout
     assert "HEX_MIRROR" not in output.stdout  # this hub has nothing of hex.pm
-    assert "ok    mix knows the hub" in output.stdout
+    assert "ok    mix is configured for the hub" in output.stdout
     if shutil.which("ssh-keygen"):
         assert f"ok    the hub's key is {node.fingerprint()}" in output.stdout
 
@@ -122,12 +122,16 @@ def test_a_machine_that_is_set_up_is_told_so(node: RunningNode, tmp_path: Path) 
         ),
         ("other {url} x\n", {}, "mix hex.repo remove other; then add it as hub"),
         ("other {url}/repos/acme x\n", {}, "mix hex.repo remove other; then add it as acme"),
-        ("hub {url}/nowhere x\n", {}, "mix hex.repo remove hub; the right one is at {url}/setup"),
+        (
+            "hub {url}/nowhere x\n",
+            {},
+            "mix hex.repo remove hub; see {url}/setup for the correct URL",
+        ),
         ("hub {url}\n", {"HEX_MIRROR": "{url}"}, "unset HEX_MIRROR"),
         ("hub {url}\n", {"HEX_UNSAFE_REGISTRY": "1"}, "unset HEX_UNSAFE_REGISTRY"),
         ("hub {url}\n", {"HEX_MIRROR": "{url}/repo"}, "export HEX_MIRROR={url}"),
-        ("hub {url}\n", {"HEX_API_KEY": "no-such-key"}, "make a new key at {url}/dashboard/keys"),
-        ("hub {url}\n", {"HEX_CACERTS_PATH": "/no/such"}, "name a file of certificates"),
+        ("hub {url}\n", {"HEX_API_KEY": "no-such-key"}, "create a new key at {url}/dashboard/keys"),
+        ("hub {url}\n", {"HEX_CACERTS_PATH": "/no/such"}, "set it to a CA certificate file"),
         ("hub {url} SHA256:other x\n", {}, "curl -fsSo hub.pem {url}/public_key && mix hex.repo "),
     ],
 )
@@ -174,7 +178,7 @@ def test_a_key_that_works_is_told_so_and_never_shown(node: RunningNode, tmp_path
     repos = f"hub {node.url} {node.fingerprint()} x\n"
     output = machine(node, tmp_path, repos, HEX_API_KEY=key, HEX_API_URL=f"{node.url}/api")
     assert output.code == 0, output
-    assert "ok    HEX_API_KEY is known to the hub" in output.stdout
+    assert "ok    HEX_API_KEY is valid" in output.stdout
     assert "ok    HEX_API_URL is this hub" in output.stdout
     assert key not in output.text
 
@@ -184,7 +188,7 @@ def test_a_hub_that_is_away_is_told_apart(node: RunningNode, tmp_path: Path) -> 
     script = node.command("doctor", "client", "--url", f"http://127.0.0.1:{free_ports(1)[0]}")
     done = subprocess.run(["sh", "-c", script], capture_output=True, text=True, check=False)
     assert done.returncode == 1
-    assert "nothing listens" in done.stdout
+    assert "cannot connect to" in done.stdout
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])

@@ -232,7 +232,7 @@ def test_what_cannot_be_fetched_ahead_is_named_and_the_exit_code_tells(
     )
     output = node.try_command("mirror", "add", "--lock", str(lock))
     assert output.code == 1
-    assert "the lock file has another checksum" in output.stdout
+    assert "the checksum does not match the lock file" in output.stdout
     assert "not_there" in output.stdout
     assert "forked (git)" in output.stdout
     (tmp_path / "bad.lock").write_text("<html>")
@@ -241,7 +241,7 @@ def test_what_cannot_be_fetched_ahead_is_named_and_the_exit_code_tells(
 
 def test_kept_copies_are_evicted_by_name_and_by_quota(node: RunningNode) -> None:
     before = node.command("mirror", "show", "soil")
-    assert "would go" in node.command("mirror", "evict", "soil", "--dry-run")
+    assert "would be evicted" in node.command("mirror", "evict", "soil", "--dry-run")
     assert node.command("mirror", "show", "soil") == before
     node.command("mirror", "evict", "soil")
     assert node.try_command("mirror", "show", "soil").code == 3
@@ -284,7 +284,7 @@ def test_a_mirror_is_carried_over_an_air_gap_and_verified_on_the_other_side(
         assert output.code == 0, output.text
         assert project.fetched() == {"trunk", "soil"}
         assert inside.request("GET", INSTALL).body == BUILD
-        assert "offline by intention" in inside.command("mirror", "stats")
+        assert "offline mode" in inside.command("mirror", "stats")
     finally:
         assert inside.stop() == 0
 

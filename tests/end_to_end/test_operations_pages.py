@@ -50,12 +50,12 @@ def test_the_lines_on_installing_and_storage_do_what_the_pages_say(
         assert said["hexhub health ready"] == "ok\n"
         assert "bad" not in said["hexhub doctor"].split(), said["hexhub doctor"]
         assert said["hexhub doctor client"].startswith("#!/bin/sh")
-        assert "a start changes nothing" in said["hexhub serve --dry-run"]
+        assert "no migration is needed" in said["hexhub serve --dry-run"]
         assert ", 1 copied" in said["hexhub storage migrate --to s3"]
         assert "bytes on disk before" in said["hexhub compact"]
         # The end of moving to the bucket, as the page says it.
         assert node.stop() == 0
-        assert "1 were there, 0 copied" in node.command("storage", "migrate", "--to", "s3")
+        assert "1 already present, 0 copied" in node.command("storage", "migrate", "--to", "s3")
         node.environment["STORAGE_TYPE"] = "s3"
         (Path(node.environment["DATA_DIR"]) / "storage").rename(tmp_path / "aside")
         node.restart()

@@ -37,7 +37,7 @@ def test_a_package_with_a_private_dependency_is_published_with_its_docs(
     with issuing_beside() as issuer:
         issuer.claims = JOB
         node.command("issuer", "add", "ci", issuer.url, "--kind", "github")
-        assert "answers, with 1 keys" in node.command("issuer", "test", "ci")
+        assert "is reachable and has 1 keys" in node.command("issuer", "test", "ci")
         node.command(
             *("publisher", "add", "acme/core", "--issuer", "ci", "--claim", "repository=acme/core"),
             *("--workflow", "publish.yml", "--environment", "release"),
@@ -69,7 +69,7 @@ def test_a_package_with_a_private_dependency_is_published_with_its_docs(
     file.write_bytes(tarball("core", "1.0.0", mix_project("core", "1.0.0")))
     changed = node.try_command(*verify)
     assert changed.code == 1
-    assert "the registry names another" in changed.stderr
+    assert "with this file's checksum" in changed.stderr
 
 
 def test_a_job_publishes_a_public_package_without_api_read_access(node, mara, outside, tmp_path):

@@ -210,7 +210,7 @@ def test_an_unknown_name_is_refused_with_a_suggestion() -> None:
         ({"NODE_NAME": "run"}, "NODE_NAME must not be run: data/run is taken, not 'run'"),
         (
             {"HEXHUB_URL": "https://h/x"},
-            "HEXHUB_URL must not have a path: HexHub answers at the root of its host, "
+            "HEXHUB_URL must not have a path: HexHub is served at the root of its host, "
             "not 'https://h/x'",
         ),
     ],
@@ -338,10 +338,10 @@ def test_the_example_holds_every_setting_and_changes_none(tmp_path: Path) -> Non
     ("content", "words"),
     [
         (b"prot = 1", "prot in {file} is not a setting (did you mean port in {file}?)"),
-        (b"[server]\nport = 1", "{file} has no sections: take the line [server] out, and write"),
+        (b"[server]\nport = 1", "{file} must not have sections: remove the line [server] and keep"),
         (b"url = 'http://a'\nHEXHUB_URL = 'http://b'", "url and HEXHUB_URL in {file} are the same"),
         (b"mirror_quota = '10 X'", "mirror_quota in {file} must be a size from 0 to "),
-        (b"port = 1.5", "port in {file} must be text, a number, true or false, or a list"),
+        (b"port = 1.5", "port in {file} must be a string, an integer, a boolean or a list"),
         (b"port = 70000", "port in {file} must be a whole number from 1 to 65535, not '70000'"),
         (b"port = ", "the settings file {file} is not TOML: "),
         (b"a = " + b"[" * 100_000, "the settings file {file} is not TOML: "),
@@ -469,18 +469,18 @@ def test_test_mode_changes_defaults_and_only_defaults() -> None:
     [
         ({"HEX_TEST_MODE": "1", "CLUSTERING_ENABLED": "true"}, "HEX_TEST_MODE and CLUSTERING"),
         ({"HEX_TEST_MODE": "1", "BEHIND_PROXY": "::1"}, "HEX_TEST_MODE and BEHIND_PROXY"),
-        ({"TLS_CERT": "/a"}, "TLS_CERT and TLS_KEY go together"),
+        ({"TLS_CERT": "/a"}, "TLS_CERT and TLS_KEY must be set together"),
         ({"HEXHUB_ADMIN_USER": "mara"}, "HEXHUB_ADMIN_USER, HEXHUB_ADMIN_EMAIL and"),
         (
             {"WORKERS": "2", "TLS_CERT": "/a", "TLS_KEY": "/b"},
-            "WORKERS=2 and TLS_CERT exclude each other",
+            "WORKERS=2 and TLS_CERT are mutually exclusive",
         ),
         (
             {
                 "CLUSTERING_ENABLED": "true",
                 "CLUSTER_ADVERTISE": "0.0.0.0",
             },
-            "CLUSTERING_ENABLED=true needs an address that other nodes can dial",
+            "CLUSTERING_ENABLED=true needs an address that other nodes can reach",
         ),
         ({"CLUSTER_PORT": "4000"}, "CLUSTER_PORT and PORT are both 4000"),
     ],
@@ -548,7 +548,7 @@ def test_a_bucket_is_named_where_one_is_needed() -> None:
     assert refusal({"STORAGE_TYPE": "s3"}) == "STORAGE_TYPE=s3 needs S3_BUCKET"
     assert refusal({"STORAGE_TYPE": "hybrid"}) == "STORAGE_TYPE=hybrid needs S3_BUCKET"
     alone = {"STORAGE_TYPE": "s3", "S3_BUCKET": "b", "AWS_ACCESS_KEY_ID": "AKIA"}
-    assert refusal(alone) == ("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY go together")
+    assert refusal(alone) == ("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY must be set together")
     assert refusal({"HEXHUB_S3_KMS_KEY": "k"}).endswith("needs HEXHUB_S3_ENCRYPTION=aws:kms")
     assert configured({"HEXHUB_S3_ENCRYPTION": "aes256"}).s3_encryption == "AES256"
 

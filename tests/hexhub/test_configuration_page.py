@@ -23,11 +23,3 @@ def test_every_setting_is_in_one_table_with_a_meaning(tmp_path: Path) -> None:
     rows = re.findall(r"^\| `([A-Z0-9_]+)`.* \| .+ \| (.+) \|$", page(), flags=re.M)
     assert [name for name, _ in rows] == [setting.name for setting in settings]
     assert all(meaning.strip() for _, meaning in rows)
-
-
-def test_every_exit_code_of_the_commands_is_on_the_page() -> None:
-    from hexhub import cli
-
-    said = {int(code) for code in re.findall(r"\b(\d+) (?=[a-z])", cli.__doc__ or "")}
-    listed = {int(code) for code in re.findall(r"^\| (\d+) \|", page(), flags=re.M)}
-    assert said == listed

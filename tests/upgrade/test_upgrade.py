@@ -103,7 +103,7 @@ def test_every_number_can_be_raised(tmp_path: Path) -> None:
         cwd=tomorrow,
         environment=environment,
     )
-    assert "has format 2, which older versions refuse\nat the start, in this order" in foreseen.text
+    assert "to format 2, which older versions refuse\non startup, in this order" in foreseen.text
     node = RunningNode(tmp_path, {"SECRET_KEY_BASE": SECRET}, tomorrow)
     try:
         check(node)
@@ -145,7 +145,7 @@ def test_a_dry_run_says_what_a_start_would_do_and_does_nothing(number: str, tmp_
         CliRunner(env=environ).invoke(hexhub, ["serve", "--dry-run", "--json"]).output
     )
     assert value["members"] == ["hex_hub1"]
-    assert ("a start changes nothing" in said.output) is not value["changes"]
+    assert ("no migration is needed" in said.output) is not value["changes"]
     assert {path: path.read_bytes() for path in _files(tmp_path)} == before
 
 

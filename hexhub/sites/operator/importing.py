@@ -1,4 +1,4 @@
-"""The operator's routes that import releases published elsewhere, byte for byte, for an account here."""
+"""Operator routes that import releases from another registry, preserving their bytes."""
 
 from __future__ import annotations
 
@@ -49,14 +49,14 @@ def _publisher(call: Call, repository: str, package: str) -> Actor:
 
 @routes.post("/import/release", allow=OPERATOR)
 async def release(call: Call) -> StreamResponse:
-    """A tarball. `state`: imported or there.
+    """Import a tarball. The returned `state` is "there" if the release already exists.
 
-    `outer`, `inner`, `package` and `version` are from the registry that it comes from, if there was one.
+    The optional `outer`, `inner`, `package` and `version` are the source registry's values.
     """
     hub, repository = call.hub, _repository(call)
     async with bodies.upload(call) as spooled:
         if call.query.get("outer") not in (None, spooled.checksum.hex()):
-            raise Invalid({"tar": "does not have the checksum in its registry"})
+            raise Invalid({"tar": "the checksum does not match the source registry"})
         body = await asyncio.to_thread(spooled.read)
         try:
             read = await asyncio.to_thread(tarball.read, body)
@@ -76,7 +76,7 @@ async def release(call: Call) -> StreamResponse:
             found = view.get(Release, repository, candidate.name, candidate.version)
         if found is not None:
             if found.outer_checksum != spooled.checksum:
-                raise Invalid({"version": "exists here with different content"})
+                raise Invalid({"version": "already exists with different content"})
             return answer(value | {"state": "there"})
         clash = await _clash(call, repository, candidate.name) if new else "none"
         value["clash"] = clash
@@ -101,8 +101,8 @@ async def release(call: Call) -> StreamResponse:
 async def _clash(call: Call, repository: str, name: str) -> str:
     """Check a new name at the upstream. Raises Invalid when the upstream has it.
 
-    The import would hide the upstream's package from everybody, and folders of private packages often contain
-    copies of public ones.
+    The import would shadow the upstream package for all users, and private registries often
+    contain copies of public packages.
     """
     mirror = call.hub.mirror
     if mirror is None:
@@ -114,7 +114,10 @@ async def _clash(call: Call, repository: str, name: str) -> str:
         try:
             upstream_names.check_new(view, repository, name, clash)
         except Invalid:
-            why = f"exists at the upstream, and importing it would hide that package; to import it anyway: hexhub package allow {repository}/{name}"
+            why = (
+                "exists at the upstream, and importing it would hide that package; "
+                f"to import it anyway: hexhub package allow {repository}/{name}"
+            )
             raise Invalid({"name": why}) from None
     return clash
 
@@ -134,19 +137,19 @@ def _published_at(call: Call) -> datetime | None:
 
 
 def _compare(call: Call, read: tarball.Tarball) -> None:
-    """Raises Invalid for a tarball that differs from what its registry says."""
+    """Raise Invalid if the tarball does not match the source registry."""
     for field, seen in (
         ("inner", read.inner_checksum.hex()),
         ("package", str(read.metadata.get("name"))),
         ("version", str(read.metadata.get("version"))),
     ):
         if call.query.get(field) not in (None, seen):
-            raise Invalid({"tar": f"has another {field} than in its registry"})
+            raise Invalid({"tar": f"the {field} field does not match the source registry"})
 
 
 @routes.get("/import/releases", allow=OPERATOR)
 async def here(call: Call) -> StreamResponse:
-    """The releases of `package` here: version, outer checksum, whether retired and whether with docs."""
+    """List the existing releases of `package`, so that an import can skip them."""
     repository = _repository(call)
     with call.hub.store.view() as view:
         found = list(view.scan(Release, repository, call.query.get("package", "")))
@@ -165,7 +168,7 @@ async def here(call: Call) -> StreamResponse:
 
 @routes.post("/import/docs", allow=OPERATOR)
 async def documentation(call: Call) -> StreamResponse:
-    """The docs archive of `package` and `version`."""
+    """Import the docs archive of `package` and `version`."""
     hub, repository = call.hub, _repository(call)
     package, version = call.query.get("package", ""), call.query.get("version", "")
     async with bodies.upload(call) as spooled:
@@ -194,7 +197,7 @@ async def owner(call: Call) -> StreamResponse:
     body, repository = call.body, _repository(call)
     package, username = body.get("package"), body.get("username")
     if not isinstance(package, str) or not isinstance(username, str):
-        raise BadRequest("package and username are texts")
+        raise BadRequest("package and username must be strings")
     with call.hub.store.view() as view:
         if view.get(Owner, repository, package, username) is not None:
             return answer({"state": "there"})

@@ -16,12 +16,12 @@ from hexhub.cli.node import Failed
 @pytest.mark.parametrize(
     ("number", "said"),
     [
-        (1, "not an export of a mirror: a file without a path"),
-        (2, "not an export of a mirror: a file without a path"),
-        (3, "this export has the format 3, this program knows 2"),
-        (0, "this export has the format 0"),
-        ("1", "this export has the format 1"),
-        ([1], "this export has the format [1]"),
+        (1, "not a mirror export: a manifest entry is incomplete"),
+        (2, "not a mirror export: a manifest entry is incomplete"),
+        (3, "unsupported export format 3 (supported: 2)"),
+        (0, "unsupported export format 0"),
+        ("1", "unsupported export format 1"),
+        ([1], "unsupported export format [1]"),
     ],
 )
 def test_exports_of_every_format_up_to_todays_are_read(

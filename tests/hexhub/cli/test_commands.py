@@ -348,7 +348,7 @@ async def test_without_a_node_the_commands_say_so(tmp_path: Path) -> None:
     for arguments in (("user", "list"), ("key", "list", "--user", "a"), ("public-key",)):
         alone = run(*arguments, environ=environ)
         assert alone.code == NO_NODE
-        assert "no node answers" in alone.err
+        assert "cannot reach a node" in alone.err
         assert str(tmp_path) in alone.err
 
 

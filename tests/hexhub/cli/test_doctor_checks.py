@@ -146,7 +146,7 @@ def test_members_are_looked_at_one_by_one(tmp_path: Path) -> None:
     assert [each.about for each in found] == ["member hub2", "clock", "member hub3"]
     assert found[0].said == "follower, 3 entries behind, version 0.1.0"
     assert (found[1].level, found[1].said) == ("bad", "the clock of hub2 is 45.0 s behind ours")
-    assert (found[2].level, "no connection to" in found[2].said) == ("bad", True)
+    assert (found[2].level, "cannot connect to" in found[2].said) == ("bad", True)
 
 
 def test_a_key_file_that_others_read_or_that_is_another_key_is_named(tmp_path: Path) -> None:
@@ -174,7 +174,7 @@ def test_a_certificate_for_another_name_is_named(tmp_path: Path) -> None:
     wrong = settings(tmp_path, HEXHUB_URL="https://other.example.com", **environ)
     _, about_name = here.certificate(wrong)
     assert about_name.level == "bad"
-    assert about_name.said == "is for hub.example.com, and HEXHUB_URL says other.example.com"
+    assert about_name.said == "is for hub.example.com, but the HEXHUB_URL host is other.example.com"
     wild, wild_key = certificates.write(tmp_path, "*.example.com", "wild")
     several_names = settings(
         tmp_path, HEXHUB_URL="https://a.example.com", TLS_CERT=str(wild), TLS_KEY=str(wild_key)

@@ -24,6 +24,6 @@ class Told(Options):
 def test_a_member_that_refuses_this_node_is_named_with_the_reason() -> None:
     found = [(one.about, one.level, one.said) for one in around.members(Told(None, None))]
     assert found == [
-        ("member hub2", "bad", f"no link: {WHY}"),
-        ("node at 127.0.0.1:3", "bad", f"no link: {WHY}"),
+        ("member hub2", "bad", f"handshake failed: {WHY}"),
+        ("node at 127.0.0.1:3", "bad", f"handshake failed: {WHY}"),
     ]

@@ -73,7 +73,7 @@ def test_the_manual_has_every_command_and_every_code() -> None:
     for words in ALL:
         assert f".SS hexhub {words}" in page
     assert ".SH EXIT STATUS" in page
-    for code in ("0 done", "5 refused by a rule", "6 no node answers", "10 done in part"):
+    for code in ("0 success", "5 invalid, blocked", "6 node unreachable", "10 partial success"):
         assert code in page
 
 

@@ -39,7 +39,7 @@ async def mara(node: Node) -> Person:
 
 async def test_members_come_change_and_go(node: Node, mara: Person) -> None:
     added = await node("org", "member", "add", "forest", "olaf", "--role", "write")
-    assert (added.code, added.out) == (DONE, "olaf may write in forest\n")
+    assert (added.code, added.out) == (DONE, "olaf has the write role in forest\n")
     changed = await node("org", "member", "role", "forest", "olaf", "admin", "--json")
     assert json.loads(changed.out)["role"] == "admin"
     listed = await node("org", "member", "list", "forest", "--json")
@@ -64,7 +64,7 @@ async def test_a_package_and_a_version_are_removed_for_a_reason(node: Node, mara
 
     assert (await node("package", "remove", "hexpm/acorn", "2.0.0")).code == USAGE
     done = await node("package", "remove", "hexpm/acorn", "2.0.0", "--reason", "a secret in it")
-    assert done.out == "version 2.0.0 of hexpm/acorn is removed and stays reserved\n"
+    assert done.out == "Removed version 2.0.0 of hexpm/acorn; it stays reserved\n"
     assert (await node.hub.nobody.get("/api/packages/acorn/releases/2.0.0")).status == 404
     whole = await node("package", "remove", "hexpm/acorn", "--reason", "malware")
     assert whole.code == DONE
@@ -169,7 +169,7 @@ async def test_networks_are_blocked_and_forgotten(node: Node) -> None:
 
 async def test_a_notice_is_set_shown_and_cleared(node: Node) -> None:
     assert (await node("notice", "show")).out == "no notice is set\n"
-    assert (await node("notice", "set", "down at 18:00")).out == "clients print: down at 18:00\n"
+    assert (await node("notice", "set", "down at 18:00")).out == "Notice set: down at 18:00\n"
     answer = await node.hub.nobody.get("/api")
     assert answer.headers["X-Hex-Message"] == '"down at 18:00";level=warn'
     assert (await node("notice", "set", 'say "x"')).code == RULE

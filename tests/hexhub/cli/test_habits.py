@@ -97,7 +97,7 @@ async def test_words_and_names_that_are_no_good_say_which_are(node: Node) -> Non
     assert "repositories, repository" in output.err
     output = await node("org", "create", "My-Team", "--admin", "mara")
     assert output.code == 5
-    assert "it is made of lower-case letters, digits and `_`" in output.err
+    assert "use only lower-case letters, digits and `_`" in output.err
 
 
 @pytest.mark.parametrize(

@@ -179,7 +179,9 @@ async def test_a_tarball_that_is_not_what_is_signed_is_left_out_and_named(
     monkeypatch.setattr(other_hub.OtherHub, "tarball", changed)
     done, report = await two("--package", "changed", "--package", "same")
     assert done.code == 10
-    assert report["skipped"] == {"changed-1.0.0.tar": "does not have the checksum in its registry"}
+    assert report["skipped"] == {
+        "changed-1.0.0.tar": "the checksum does not match the source registry"
+    }
     assert report["counts"]["release imported"] == 1
 
 

@@ -62,7 +62,7 @@ async def place(tmp_path: Path, upstream_keys: tuple[Path, Path]) -> AsyncIterat
 async def test_rules_are_set_told_and_taken_back_for_a_repository(place: Place) -> None:
     node = place.node
     said = await node("rules", "deny", "core", "--version", "< 2.0.0", "--repository", "acme")
-    assert (said.code, said.out) == (DONE, "the rule 'deny core < 2.0.0' is on for acme\n")
+    assert (said.code, said.out) == (DONE, "Added rule 'deny core < 2.0.0' for acme\n")
     for arguments in (("cooldown", "1d"), ("allow", "ui"), ("retired",), ("advisory", "high")):
         assert (await node("rules", *arguments, "--repository", "acme")).code == DONE
     await node("rules", "deny", "pine")
@@ -72,7 +72,7 @@ async def test_rules_are_set_told_and_taken_back_for_a_repository(place: Place) 
     assert (await node("rules", "deny", "x", "--repository", "nowhere")).code == NOT_FOUND
     assert (await node("rules", "remove", "deny core < 2.0.0")).code == NOT_FOUND
     gone = await node("rules", "remove", "deny core < 2.0.0", "--repository", "acme")
-    assert (gone.code, gone.out) == (DONE, "the rule 'deny core < 2.0.0' is off for acme\n")
+    assert (gone.code, gone.out) == (DONE, "Removed rule 'deny core < 2.0.0' for acme\n")
 
 
 async def test_a_licence_is_denied_by_command_and_tried_before(
@@ -83,7 +83,7 @@ async def test_a_licence_is_denied_by_command_and_tried_before(
     tried = await node("rules", "test", "--lock", str(lock), "--licence", "Apache 2")
     assert (tried.code, "licence deny Apache-2.0" in tried.out) == (RULE, True)
     said = await node("rules", "licence", "deny", "AGPL-*", "--repository", "acme")
-    assert (said.code, said.out) == (DONE, "the rule 'licence deny AGPL-*' is on for acme\n")
+    assert (said.code, said.out) == (DONE, "Added rule 'licence deny AGPL-*' for acme\n")
     assert (await node("rules", "licence", "allow", "MIT", "--package", "p*")).code == DONE
     wrong = await node("rules", "licence", "deny", "APGL-*")
     assert "there is no SPDX license" in wrong.err

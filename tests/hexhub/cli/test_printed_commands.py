@@ -29,7 +29,7 @@ COMMAND = re.compile(
     r"hexhub ([a-z-](?:(?<= )\"[^\"\n]*\"|(?<= )'[^'\n]*'|\\\||(?![.,:](?:\s|$))[^`\"'\n;()<>|&#])*)",
     re.MULTILINE,
 )
-NOT_COMMANDS = {"open brackets", "--help lists all"}
+NOT_COMMANDS = {"open brackets"}
 PLACEHOLDER = re.compile(r"[A-Z_]+|…|\$.*|\[.*")
 
 

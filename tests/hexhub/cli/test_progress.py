@@ -59,7 +59,7 @@ def test_who_interrupts_long_work_hears_how_far_it_came(monkeypatch: pytest.Monk
 
     monkeypatch.setattr("hexhub.cli.hexhub.main", interrupted)
     output = run("import", environ={})
-    said = "hexhub: interrupted after 2/3 tarballs; run it again to go on\n"
+    said = "hexhub: interrupted after 2/3 tarballs; run it again to resume\n"
     assert (output.code, output.err) == (130, said)
     assert list(progress.each(["a"], "tarballs")) == ["a"]
     assert Progress.reached == ""

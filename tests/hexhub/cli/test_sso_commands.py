@@ -30,12 +30,12 @@ async def test_a_group_is_mapped_listed_and_removed(tmp_path: Path) -> None:
                 return users.find(view, "nils").admin
 
         made = await node("sso", "map", "/dev: Köln", "acme:write")
-        assert made.out == "/dev: Köln gives acme:write; 1 person has other rights now\n", made
+        assert made.out == "/dev: Köln grants acme:write; permissions changed for 1 user\n", made
         assert role() == "write"
         made = await node("sso", "map", "ops", "--admin")
         assert (made.code, admin()) == (0, True), made
         again = await node("sso", "map", "ops", "--admin")
-        assert "0 people have other rights" in again.out
+        assert "permissions changed for 0 users" in again.out
         listed = json.loads((await node("sso", "list", "--json")).out)
         assert [(row["group"], row["right"]) for row in listed] == [
             ("/dev: Köln", "acme:write"),

@@ -134,9 +134,9 @@ async def test_people_may_sign_in_elsewhere_from_now_on(hub: hubs.TestHub, tmp_p
 
 
 def test_an_issuer_needs_a_client(tmp_path: Path) -> None:
-    with pytest.raises(CannotStart, match="go together"):
+    with pytest.raises(CannotStart, match="must be set together"):
         load({"HEXHUB_OIDC_ISSUER": "https://login.example.org"}, checkout=tmp_path)
-    with pytest.raises(CannotStart, match="nobody could sign in"):
+    with pytest.raises(CannotStart, match="no user can sign in"):
         load({"PASSWORD_SIGN_IN": "false"}, checkout=tmp_path)
 
 
@@ -188,6 +188,6 @@ async def test_settings_that_are_wrong_change_nothing(tmp_path: Path) -> None:
     with pytest.raises(CannotStart, match="RATE_LIMITS"):
         await reloading.reload()
     environ |= {"RATE_LIMITS": "true", "BEHIND_PROXY": ""}
-    with pytest.raises(CannotStart, match="in clear"):
+    with pytest.raises(CannotStart, match="sent unencrypted"):
         await reloading.reload()
     assert reloading.config == before

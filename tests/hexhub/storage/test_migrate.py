@@ -93,7 +93,7 @@ def test_a_node_moves_to_a_bucket_by_its_commands(s3_server: str, tmp_path: Path
         stray.unlink()
         assert ", 1 copied" in node.command("storage", "migrate", "--to", "s3")
         assert node.stop() == 0
-        assert "1 were there, 0 copied" in node.command("storage", "migrate", "--to", "s3")
+        assert "1 already present, 0 copied" in node.command("storage", "migrate", "--to", "s3")
         node.environment["STORAGE_TYPE"] = "s3"
         (tmp_path / "data/storage" / hashlib.sha256(body).hexdigest()[:2]).rename(tmp_path / "gone")
         node.restart()

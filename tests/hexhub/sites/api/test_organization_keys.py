@@ -108,7 +108,7 @@ async def test_an_administrator_lets_a_key_administer_and_takes_it_back(node: No
     hub, role = node.hub, "/api/orgs/forest/members/vera"
     key = await _made(await hub.key("mara", "api"), "ci")
     granted = await node("key", "grant", "ci", "--org", "forest", "organization")
-    assert (granted.code, granted.out) == (0, "ci may: api organization:forest\n")
+    assert (granted.code, granted.out) == (0, "Permissions of ci: api organization:forest\n")
     assert (await key.post(role, {"role": "read"})).status == 200
     token = bearer(hub, "forest", await exchange(hub, key))
     assert (await token.post(role, {"role": "write"})).status == 200
@@ -186,7 +186,7 @@ async def test_keys_of_the_first_release_get_their_makers_and_lose_the_administr
     startup_message.tell_narrowed(less)
     assert line in capsys.readouterr().out
     found = json.loads((await node("doctor", "--json")).out)["findings"]
-    assert [each["fix"] for each in found if line in each["fix"]] == [f"if it should: {line}"]
+    assert [each["fix"] for each in found if line in each["fix"]] == [f"to restore access: {line}"]
 
     await node("key", "grant", "my chief", "--org", "forest", "organization")
     with hub.hub.store.view() as view:
@@ -208,7 +208,7 @@ async def test_keys_that_may_have_administered_by_a_token_are_named(node: Node) 
     less = await older_keys.settle(hub.hub.store, hub.hub.now)
     assert {key.name for key in less} == {"chief", "publishes"}
     found = json.loads((await node("doctor", "--json")).out)["findings"]
-    assert sum("perhaps by an access token" in each["said"] for each in found) == 2
+    assert sum("possibly through an access token" in each["said"] for each in found) == 2
 
 
 async def test_what_was_done_long_ago_is_not_lately(node: Node) -> None:
