@@ -1,4 +1,4 @@
-"""Mails: their text, and sending them."""
+"""Email rendering and delivery."""
 
 from hexhub.mail.sender import Sender
 from hexhub.mail.text import Written, write

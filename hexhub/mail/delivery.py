@@ -1,4 +1,4 @@
-"""One connection to the mail server. The only file that imports aiosmtplib."""
+"""SMTP connections. This is the only module that imports aiosmtplib."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ QUIT_S = 5.0
 NO_SUCH_MAILBOX = frozenset({550, 551, 553})
 ENHANCED = re.compile(r"\b5\.\d{1,3}\.\d{1,3}\b")
 ABOUT_RECIPIENT = frozenset({"5.1.1", "5.1.2", "5.1.3", "5.1.6", "5.1.10", "5.2.1"})
-"""Codes of RFC 3463 that say that the recipient's address is wrong or gone."""
+"""RFC 3463 status codes for an invalid or disabled recipient address."""
 ABOUT_US = re.compile(r"relay|sender|rcpthosts|not verified|authenticat", re.I)
 
 
 class Connection:
-    """Call `open` first and `close` last. `name` is how this machine introduces itself."""
+    """An SMTP session. Call `open` first and `close` last. `name` is the EHLO hostname."""
 
     def __init__(self, server: MailServer, name: str | None) -> None:
         self._server = server
@@ -39,18 +39,18 @@ class Connection:
         )
 
     async def open(self) -> Failure | None:
-        """Connect, start TLS and sign in. Returns the error, if there is one."""
+        """Connect, start TLS and authenticate. Return the failure, if any."""
         try:
             context = None
             if self._server.verify:
                 context = await asyncio.to_thread(trust_store.client_context, self._server.ca_file)
             await self._client.connect(tls_context=context)
         except (aiosmtplib.SMTPException, OSError, ValueError) as error:
-            return Failure(f"no connection: {_said(error)}")
+            return Failure(f"connection failed: {_said(error)}")
         return None
 
     async def send(self, message: EmailMessage, recipient: str) -> Failure | None:
-        """Send a message. Returns why the server refused it, if it did."""
+        """Send a message. Return the failure, if any."""
         try:
             await self._client.send_message(message, recipients=[recipient])
         except aiosmtplib.SMTPRecipientsRefused as error:
@@ -64,7 +64,7 @@ class Connection:
         return None
 
     async def close(self) -> None:
-        """Say goodbye, as the server expects, and close."""
+        """Send QUIT and close the connection."""
         try:
             if self._client.is_connected:
                 await self._client.quit(timeout=QUIT_S)
@@ -75,10 +75,10 @@ class Connection:
 
 
 def _is_final(code: int, text: str) -> bool:
-    """Whether the refused recipient does not exist.
+    """Return whether a rejection means that the recipient does not exist.
 
-    Errors on our side, such as a sender that the server does not know yet, are fixed by an
-    operator, and the mail is sent then.
+    Configuration errors, such as an unverified sender, are retried so that the email is
+    delivered once an operator fixes them.
     """
     if found := ENHANCED.findall(text):
         return bool(ABOUT_RECIPIENT.intersection(found))
@@ -86,5 +86,5 @@ def _is_final(code: int, text: str) -> bool:
 
 
 def _said(error: Exception) -> str:
-    """The error on one line, without the server's address and our password."""
+    """Format an error as one line of at most 300 characters."""
     return " ".join(f"{type(error).__name__}: {error}".split())[:300]

@@ -1,7 +1,7 @@
-"""Sends the queued mails.
+"""Background delivery of queued email.
 
-It runs beside the requests. Only the leader sends; a claim in the table prevents sending a mail
-twice when the leadership changes.
+Only the leader sends. It claims each message in the store first, so that a leadership change
+does not cause a duplicate.
 """
 
 from __future__ import annotations
@@ -36,10 +36,7 @@ FORGET_EVERY_S = 3600.0
 
 
 class Sender:
-    """Sends mails for one node.
-
-    Without `smtp_url` mails stay in the table and can be read there.
-    """
+    """Delivers the email queue. Without `smtp_url`, messages remain queued."""
 
     def __init__(
         self,
@@ -60,12 +57,12 @@ class Sender:
         self._store.subscribe(self._changed)
 
     def adjust(self, smtp_url: str | None, sender: str | None) -> None:
-        """Use another server and sender from the next mail on."""
+        """Set the SMTP server and From address for subsequent messages."""
         self.sender = mail_server.parse_sender(sender) if sender else None
         self._server = mail_server.parse(smtp_url) if smtp_url else None
         if self._server is not None and self._server.ignored:
             _log().warning(
-                "options of SMTP_URL are ignored",
+                "ignoring unknown SMTP_URL options",
                 options=self._server.ignored,
                 known=mail_server.OPTIONS,
             )
@@ -102,7 +99,7 @@ class Sender:
             pass
 
     async def send_due(self) -> int:
-        """Send what is due now. Returns how many mails the server accepted."""
+        """Send all due messages and return how many the server accepted."""
         if self._server is None:
             return 0
         sent = 0
@@ -114,10 +111,10 @@ class Sender:
             sent += await self._send_all(keys)
 
     async def _send_all(self, keys: list[mails.MailKey]) -> int:
-        """Use one connection for all; without one, each mail has failed."""
+        """Send a batch over one connection. A connection error fails every message."""
         assert self._server is not None
         host = urlsplit(self._url).hostname or "localhost"
-        # a hub without an address of its own uses the machine's name
+        # Without a public hostname, aiosmtplib falls back to the machine's name.
         name = None if host == "localhost" else mail_server.domain_of(host)
         connection = Connection(self._server, name)
         sent = 0
@@ -133,7 +130,7 @@ class Sender:
                     sent += 1
                 else:
                     _log().warning(
-                        "a mail was not sent", template=mail.template, reason=failure.text
+                        "email delivery failed", template=mail.template, reason=failure.text
                     )
         finally:
             await connection.close()
@@ -143,11 +140,11 @@ class Sender:
         try:
             message = compose(mail, self._url, self._now(), self.sender, self._off_link(mail))
         except ValueError as error:
-            return mails.Failure(f"cannot be written: {error}", final=True)
+            return mails.Failure(f"cannot compose message: {error}", final=True)
         return await connection.send(message, mail.to)
 
     def _off_link(self, mail: Mail) -> str | None:
-        """The address at which its recipient ends mails of this kind, where that is possible."""
+        """Return the recipient's unsubscribe URL, or None for mandatory email."""
         if mail.username is None or mail.template not in mails.OPTIONAL:
             return None
         key = mails.off_key(self._hashing_key, mail.username, mail.template)
@@ -156,8 +153,9 @@ class Sender:
 
 
 class _Unfolded(UnstructuredHeader, BaseHeader):
-    """A header with one long address. Python would encode it to break the line (as RFC 2047 says),
-    which no mail program reads here.
+    """A header that is never folded.
+
+    Python would fold a long URL with RFC 2047 encoding, which email clients do not decode here.
     """
 
     def fold(self, *, policy: Policy) -> str:
@@ -176,7 +174,7 @@ def compose(
     sender: Address | None = None,
     off_link: str | None = None,
 ) -> EmailMessage:
-    """The message of a mail. Raises ValueError for an invalid address or template."""
+    """Build the MIME message. Raises ValueError for an invalid address or template."""
     written = write(mail.template, mail.values, url)
     domain = mail_server.domain_of(urlsplit(url).hostname or "localhost")
     message = EmailMessage(_POLICY)
@@ -184,13 +182,13 @@ def compose(
     message["To"] = Address(addr_spec=mail.to)
     message["Subject"] = written.subject
     message["Date"] = email.utils.format_datetime(now)
-    # the same for every attempt, so that a server can recognise a duplicate
+    # The ID is stable across retries so that servers can detect duplicates.
     digest = hashlib.sha256("\0".join((mail.moment, mail.to, mail.n)).encode()).hexdigest()
     message["Message-ID"] = f"<{digest[:32]}@{domain}>"
     message["Auto-Submitted"] = "auto-generated"
     if off_link is not None:
         message["List-Unsubscribe"] = f"<{off_link}>"
-        if off_link.startswith("https://"):  # RFC 8058 asks for that
+        if off_link.startswith("https://"):  # required by RFC 8058
             message["List-Unsubscribe-Post"] = "List-Unsubscribe=One-Click"
     message.set_content(written.text)
     message.add_alternative(written.html, subtype="html")

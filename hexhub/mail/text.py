@@ -1,5 +1,7 @@
-"""The text of mails: a template is a subject, a blank line and paragraphs, with links on their own
-lines. The HTML is made from the same paragraphs, so that both always say the same.
+"""Email template rendering.
+
+The first line of a template is the subject. Paragraphs follow, with each link on its own line.
+The HTML part is generated from the plain text, so the two always match.
 """
 
 from __future__ import annotations
@@ -20,12 +22,12 @@ from hexhub.schema import PUBLIC
 SUBJECT_PREFIX = "HexHub - "
 VALUE_LENGTH_MAX = 2_000
 ADDRESSES = frozenset({"address", "link", "provider"})
-"""Values that are addresses. All others are names and words that somebody chose."""
+"""Variables that may hold a URL or an email address. All others are defanged."""
 
 
 @dataclass(frozen=True, slots=True)
 class Written:
-    """A mail without its recipient."""
+    """The subject and bodies of a rendered email."""
 
     subject: str
     text: str
@@ -43,16 +45,16 @@ def _templates() -> Environment:
 
 
 def names() -> list[str]:
-    """Every template."""
+    """Return the names of all email templates."""
     return [name.removesuffix(".txt") for name in _templates().list_templates(extensions=["txt"])]
 
 
 def write(template: str, values: Mapping[str, str], url: str) -> Written:
-    """The mail of a template; `url` is the base address of the hub. Raises ValueError.
+    """Render an email template. `url` is the hub's base URL. Raises ValueError.
 
-    A value is limited to one line, so that nobody can add a header, a line or a paragraph. An address in
-    a name cannot be clicked: readers trust what the hub sends. For a list of values, templates find in
-    `lines` all whose name begins with `line`, in the order of their names.
+    Values are reduced to one line to prevent header and content injection. URLs in user input
+    are defanged because recipients trust email from the hub. The `lines` template variable
+    lists all values whose name starts with `line`, sorted by name.
     """
     clean = {
         name: _one_line(value) if name in ADDRESSES else defang(_one_line(value))
@@ -70,7 +72,7 @@ def write(template: str, values: Mapping[str, str], url: str) -> Written:
     subject, _, body = rendered.strip().partition("\n")
     text = f"{body.strip()}\n\n-- \nHexHub at {url}\n"
     if template in mails.OPTIONAL:
-        text += f"Choose which mails you get:\n{url}/dashboard/mails\n"
+        text += f"Manage email notifications:\n{url}/dashboard/mails\n"
     return Written(SUBJECT_PREFIX + subject.strip(), text, _html(text, subject, url))
 
 
@@ -96,9 +98,7 @@ def _html(text: str, subject: str, url: str) -> str:
 
 
 def _linked(line: str, url: str) -> str:
-    """Turn a line that is one of our own addresses into a
-    link; an address inside a name stays text.
-    """
+    """Escape a line, and link it only if the entire line is a URL on this hub."""
     shown = escape(line)
     own = line == url or line.startswith(f"{url}/")
     return f'<a href="{shown}">{shown}</a>' if own and " " not in line else shown

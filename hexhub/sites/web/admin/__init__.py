@@ -1,4 +1,4 @@
-"""The administration pages. They answer 404 to everybody but administrators."""
+"""Administration pages. Users who are not administrators receive a 404."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from hexhub.sites.web.admin import (
 
 
 def routes(metrics: Metrics) -> Iterator[Route]:
-    """Every administration page; the overview shows these metrics."""
+    """Yield all administration routes. `metrics` feeds the overview page."""
     used = usage.Usage()
     yield from overview.routes(metrics, used).under("/admin")
     for summed in (repositories, storage, backups):

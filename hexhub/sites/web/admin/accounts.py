@@ -18,12 +18,12 @@ from hexhub.sites.web.admin import gate
 
 routes = Routes(gate.administration)
 
-NOT_YOURSELF = "Another administrator has to do this to your account."
+NOT_YOURSELF = "You cannot disable, suspend or demote your own account. Ask another administrator."
 
 
 @routes.get("/users", allow=gate.LOOKS)
 async def list_users(call: Call) -> StreamResponse:
-    """Every account that matches."""
+    """List the users that match the search."""
     return _users(call)
 
 
@@ -63,7 +63,7 @@ def _has(user: User, wanted: str) -> bool:
 
 @routes.post("/users/new", allow=gate.CHANGES)
 async def create_user(call: Call) -> StreamResponse:
-    """Create a verified account, and a link for its first password."""
+    """Create a verified account and show a link to set its password."""
     try:
         user = await call.hub.store.transact(
             users.create,
@@ -131,7 +131,7 @@ async def change_user(call: Call) -> StreamResponse:
 
 @routes.get("/organizations", allow=gate.LOOKS)
 async def list_organizations(call: Call) -> StreamResponse:
-    """Every organization, with its members."""
+    """List organizations and their members."""
     return _organizations(call)
 
 

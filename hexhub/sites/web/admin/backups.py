@@ -30,12 +30,12 @@ COMPRESSED = 3
 
 
 def routes(used: usage.Usage) -> Routes:
-    """The page of a node; `used` tells how much there is to back up."""
+    """Build the backup routes. `used` provides the size estimate for the progress bar."""
     found = Routes(gate.administration)
 
     @found.get("/backups", allow=gate.LOOKS)
     async def show(call: Call) -> StreamResponse:
-        """The files, newest first, and the results of the latest backups on all nodes."""
+        """List this node's backups, newest first, and the latest result on each node."""
         hub, schedule = call.hub, call.hub.backups
         files = await asyncio.to_thread(_files, schedule) if schedule else []
         with hub.store.view() as view:
@@ -95,7 +95,7 @@ def routes(used: usage.Usage) -> Routes:
 
 def _schedule(call: Call) -> Schedule:
     if call.hub.backups is None:
-        raise NotFound("No folder for backups is set on this node (HEXHUB_BACKUP_DIR).")
+        raise NotFound("Backups are not configured on this node. Set HEXHUB_BACKUP_DIR.")
     return call.hub.backups
 
 
@@ -110,7 +110,7 @@ def _files(schedule: Schedule) -> list[dict[str, object]]:
 
 
 def making(hub: Hub, schedule: Schedule) -> Work:
-    """The job that makes a backup on this node, and stores its result for all nodes to see."""
+    """Return a job that creates a backup on this node and records the result in the store."""
 
     async def work(progress: Progress) -> str:
         try:
@@ -121,7 +121,7 @@ def making(hub: Hub, schedule: Schedule) -> Work:
             raise
         made = path.stat().st_size
         await _note(hub, Outcome(at=hub.now(), file=path.name, size=made))
-        return f"{path.name}, {size(made)}. Verify it before you rely on it."
+        return f"Created {path.name} ({size(made)}). Verify it before you rely on it."
 
     return work
 
@@ -131,7 +131,7 @@ async def _note(hub: Hub, outcome: Outcome) -> None:
 
 
 def verifying(path: Path) -> Work:
-    """The job that verifies a backup."""
+    """Return a job that verifies a backup."""
 
     async def work(progress: Progress) -> str:
         loop, ended = asyncio.get_running_loop(), threading.Event()
@@ -139,7 +139,7 @@ def verifying(path: Path) -> Work:
         def take(name: str, pieces: Iterator[bytes]) -> None:
             for piece in pieces:
                 if ended.is_set():
-                    raise NotWhole("nobody waits for this any more")
+                    raise NotWhole("verification was canceled")
                 loop.call_soon_threadsafe(progress.step, len(piece))
 
         try:
@@ -149,7 +149,7 @@ def verifying(path: Path) -> Work:
         if checked.manifest.missing:
             progress.step(0, failed=True, note=f"{len(checked.manifest.missing):,} objects missing")
         return (
-            f"Whole: {counted(len(checked.manifest.members), 'file')}, "
+            f"Backup verified: {counted(len(checked.manifest.members), 'file')}, "
             f"{counted(checked.objects, 'object')}, {size(checked.size)}, "
             f"as of {checked.header.created_at:%Y-%m-%d %H:%M} UTC, key {checked.header.fingerprint}."
         )

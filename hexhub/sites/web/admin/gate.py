@@ -1,4 +1,4 @@
-"""The pipeline of the administration pages: for administrators only; changes need a recently given password."""
+"""Access control and navigation for the administration pages. Changes need a recent sign-in."""
 
 from __future__ import annotations
 
@@ -20,18 +20,18 @@ EVENTS = {
     "Cache-Control": "no-store",
     "X-Accel-Buffering": "no",
 }
-"""Headers of server-sent events; the last one keeps nginx from holding them back."""
+"""Response headers for server-sent events. X-Accel-Buffering disables nginx buffering."""
 PER_PAGE = paging.PER_PAGE
 paged = paging.paged
 
 SECTIONS = (
     ("", (("/admin", "Overview"), ("/admin/jobs", "Jobs"))),
     (
-        "People",
+        "Access",
         (
             ("/admin/users", "Users"),
             ("/admin/organizations", "Organizations"),
-            ("/admin/keys", "Keys"),
+            ("/admin/keys", "API keys"),
             ("/admin/identity", "Single sign-on"),
         ),
     ),
@@ -41,7 +41,7 @@ SECTIONS = (
             ("/admin/repositories", "Repositories"),
             ("/admin/packages", "Published packages"),
             ("/admin/names", "Name conflicts"),
-            ("/admin/secrets", "Secrets"),
+            ("/admin/secrets", "Secret scanning"),
         ),
     ),
     (
@@ -53,7 +53,7 @@ SECTIONS = (
         ),
     ),
     (
-        "This hub",
+        "System",
         (
             ("/admin/storage", "Storage"),
             ("/admin/backups", "Backups"),
@@ -64,11 +64,11 @@ SECTIONS = (
         ),
     ),
 )
-"""The pages in groups, as the menu shows them."""
+"""The navigation menu, as (group, ((path, label), ...))."""
 
 
 async def administration(call: Call, handler: Handler) -> StreamResponse:
-    """The pipeline of these pages."""
+    """Run the form pipeline, and return 404 unless the user is an administrator."""
 
     async def checked(call: Call) -> StreamResponse:
         if call.actor.user is None or not call.actor.user.admin:
@@ -79,7 +79,7 @@ async def administration(call: Call, handler: Handler) -> StreamResponse:
 
 
 def section(path: str) -> tuple[str, str]:
-    """The menu entry that a path belongs to, and its title."""
+    """Return the (path, label) of the menu entry that contains a path."""
     path = path.partition("?")[0]
     found = SECTIONS[0][1][0]
     for _, entries in SECTIONS:
@@ -90,12 +90,12 @@ def section(path: str) -> tuple[str, str]:
 
 
 def page(template: str, *, status: int = 200, **values: Any) -> Response:
-    """A page of the administration."""
+    """Render an administration template with the navigation menu."""
     return pages.page(
         f"admin/{template}", status=status, sections=SECTIONS, section_of=section, **values
     )
 
 
 def wanted(call: Call, name: str = "q") -> str:
-    """The search text, in lower case."""
+    """Return the search text, lowercased and truncated."""
     return str(call.query.get(name, "")).strip().lower()[:200]

@@ -1,4 +1,4 @@
-"""The webhooks of the whole hub."""
+"""The administration pages for hub-wide webhooks."""
 
 from __future__ import annotations
 
@@ -18,23 +18,23 @@ PAGE = partial(gate.page, "hooks.html")
 
 @routes.get("/hooks", allow=gate.LOOKS)
 async def index(call: Call) -> StreamResponse:
-    """The webhooks, and a form for one more."""
+    """List webhooks and show the form to add one."""
     return webhooks.overview(call, "", PAGE)
 
 
 @routes.post("/hooks", allow=gate.CHANGES)
 async def add(call: Call) -> StreamResponse:
-    """Make a webhook."""
+    """Create a webhook."""
     return await webhooks.add(call, "", PAGE)
 
 
 @routes.get("/hooks/{id}", allow=gate.LOOKS)
 async def show(call: Call) -> StreamResponse:
-    """A webhook with its last deliveries."""
+    """Show a webhook and its recent deliveries."""
     return webhooks.detail(call, "", PAGE)
 
 
 @routes.post("/hooks/{id}", allow=gate.CHANGES)
 async def act(call: Call) -> StreamResponse:
-    """Test, switch, renew or remove it, or send an event again."""
+    """Test, enable, disable or remove a webhook, rotate its secret, or redeliver an event."""
     return await webhooks.act(call, "", PAGE)

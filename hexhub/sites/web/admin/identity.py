@@ -1,4 +1,4 @@
-"""The administration page for signing in with the company's account: settings, groups, failures, a test."""
+"""The SSO administration page: settings, group mappings, failures and test sign-in."""
 
 from __future__ import annotations
 
@@ -34,25 +34,25 @@ NO_ERRORS: Mapping[str, str] = {}
 
 @dataclass(frozen=True, slots=True)
 class Meaning:
-    """What a sign-in would do for the person of a test."""
+    """The account and roles that a test sign-in would produce."""
 
     lets_in: bool
     account: str
     rights: list[tuple[str, str]]
-    """Groups, each with what it gives."""
+    """(group, role) pairs for the mapped groups."""
     others: tuple[str, ...]
-    """Groups that give nothing."""
+    """Groups without a mapping."""
     unknown: str
-    """Why the groups are not known; empty where they are."""
+    """The reason that the groups could not be determined, or an empty string."""
     without_claim: bool
-    """Whether no groups claim came, which counts as no group here."""
+    """Whether the groups claim is missing and treated as an empty list."""
     asks_again: bool
     is_watched: bool
 
 
 @routes.get("/identity", allow=gate.LOOKS)
 async def show(call: Call) -> StreamResponse:
-    """The settings in force, what groups give, and the last failures."""
+    """Show the effective settings, group mappings and recent failures."""
     return _page(call, gaps=await sso_status.load(call.hub))
 
 
@@ -83,8 +83,8 @@ def _page(call: Call, *, status: int = 200, **values: Any) -> Response:
 
 
 def _facts(call: Call, settings: ProviderSettings) -> tuple[tuple[str, str, str], ...]:
-    """Each setting: what it is, its value, its name."""
-    missing = "no groups" if settings.missing_means_none else "roles by groups stay"
+    """Return (label, value, environment variable) for each setting."""
+    missing = "treat as no groups" if settings.missing_means_none else "keep existing roles"
     recheck = f"every {_span(settings.recheck)}" if settings.recheck else "never"
     return (
         ("Name", settings.name, "HEXHUB_OIDC_NAME"),
@@ -98,13 +98,17 @@ def _facts(call: Call, settings: ProviderSettings) -> tuple[tuple[str, str, str]
         ("SCIM claim", settings.scim_claim, "HEXHUB_OIDC_SCIM_CLAIM"),
         ("Required group", settings.required_group or "none", "HEXHUB_OIDC_REQUIRED_GROUP"),
         ("Re-check", recheck, "HEXHUB_OIDC_RECHECK"),
-        ("Passwords", "accepted" if call.hub.password_sign_in else "refused", "PASSWORD_SIGN_IN"),
+        (
+            "Password sign-in",
+            "enabled" if call.hub.password_sign_in else "disabled",
+            "PASSWORD_SIGN_IN",
+        ),
         ("Grace period", _span(settings.grace, "none"), "HEXHUB_OIDC_GRACE"),
     )
 
 
 def _span(time: timedelta, nothing: str = "") -> str:
-    """`hour`, `3 days`."""
+    """Format a duration, such as `hour` or `3 days`. Return `nothing` for zero."""
     seconds = int(time.total_seconds())
     for unit, length in (("day", 86400), ("hour", 3600), ("minute", 60), ("second", 1)):
         if seconds and seconds % length == 0:
@@ -115,7 +119,7 @@ def _span(time: timedelta, nothing: str = "") -> str:
 
 @routes.post("/identity/groups", allow=gate.CHANGES)
 async def add(call: Call) -> StreamResponse:
-    """Let the members of a group have a right, which those who are known have at once."""
+    """Map a group to a role and apply it to known members immediately."""
     store, organization = call.hub.store, text(call, "organization") or HUB
     try:
         await store.transact(
@@ -134,7 +138,7 @@ async def add(call: Call) -> StreamResponse:
 
 @routes.post("/identity/groups/remove", allow=gate.CHANGES)
 async def remove(call: Call) -> StreamResponse:
-    """End what a group gives, for each person at once."""
+    """Remove a group mapping and revoke the role from its members immediately."""
     store, given = call.hub.store, group_roles.parse(text(call, "right"))
     lockouts.check_group_removal(call, text(call, "group"), given[0])
     await store.transact(group_roles.remove, call.origin, text(call, "group"), given, call.now)
@@ -142,11 +146,11 @@ async def remove(call: Call) -> StreamResponse:
     return pages.redirect(ADDRESS)
 
 
-# The test: an administrator signs in at the provider, and nothing else happens (sites/web/sso.py)
+# The SSO callback renders these pages after a test sign-in, which creates no session.
 
 
 def trial(call: Call, told: Told) -> Response:
-    """What came of a person, and what it would give."""
+    """Show the claims received in a test sign-in and the roles that they map to."""
     sources = (("ID token", told.token), ("userinfo", told.userinfo or {}))
     claims = [
         (name, _written(value), source)
@@ -160,12 +164,12 @@ def trial(call: Call, told: Told) -> Response:
 
 
 def failed(call: Call, said: str, cause: str, status: int) -> Response:
-    """What the person would read, and the cause."""
+    """Show the user-facing error of a failed test sign-in, and its cause."""
     return _page(call, status=status, wrong=(said, cause))
 
 
 def _written(value: object) -> str:
-    """A claim as a person reads it: texts without quotes."""
+    """Format a claim value: strings verbatim, other types as JSON."""
     return value if isinstance(value, str) else msgspec.json.encode(value).decode()
 
 
@@ -200,11 +204,11 @@ def _lacks_claim(settings: ProviderSettings | None, told: Told) -> bool:
 
 
 def _account(view: View, linked: str | None, preferred: str) -> str:
-    """Which account the person would come to."""
+    """Describe the account that the user would sign in to."""
     if linked is not None:
-        state = ", which is disabled or suspended" if users.find(view, linked).disabled else ""
-        return f"{linked}, which is linked{state}"
+        state = ", disabled or suspended" if users.find(view, linked).disabled else ""
+        return f"{linked} (linked{state})"
     name = identities.username_from(preferred)
     if name and view.get(User, name) is not None:
-        return f"{name} is taken: the person links it by its password, or chooses another name"
-    return f"a new one, {name}" if name else "a new one, whose name the person chooses"
+        return f"{name} already exists. The user must link that account or choose another username."
+    return f"{name} (new account)" if name else "New account. The user must choose a username."

@@ -23,21 +23,21 @@ from hexhub.sites.web.formatting import counted, size
 routes = Routes(gate.administration)
 
 TICKS, TICK_S = 20, 0.5
-"""A stream ends after some ticks; the browser connects again, and its session is checked again."""
+"""Streams are short so that the browser reconnects and its session is validated again."""
 
 KINDS = {
     "mirror.refresh": "Refresh cached packages",
     "mirror.evict": "Remove packages from cache",
     "backup.create": "Create a backup",
     "backup.verify": "Verify a backup",
-    "release.scan": "Search releases for secrets",
+    "release.scan": "Scan releases for secrets",
     "storage.count": "Count stored objects",
 }
 
 
 @routes.get("/jobs", allow=gate.LOOKS)
 async def list_jobs(call: Call) -> StreamResponse:
-    """The newest jobs of all nodes, and the background tasks of this node."""
+    """List recent jobs on all nodes and the background tasks of this node."""
     with call.hub.store.view() as view:
         found = jobs.newest(view)
     return gate.page(
@@ -50,7 +50,7 @@ async def list_jobs(call: Call) -> StreamResponse:
 
 @routes.get("/jobs/{id}", allow=gate.LOOKS)
 async def show(call: Call) -> StreamResponse:
-    """The progress of a job."""
+    """Show the progress of a job."""
     with call.hub.store.view() as view:
         job = jobs.find(view, call.path["id"])
     return gate.page("job.html", shown=shown(job, call.now))
@@ -58,7 +58,7 @@ async def show(call: Call) -> StreamResponse:
 
 @routes.get("/jobs/{id}/live", allow=gate.LOOKS)
 async def live(call: Call) -> StreamResponse:
-    """The progress as server-sent events; the last event says that the job has ended."""
+    """Stream job progress as server-sent events. The final event sets `ended`."""
     id, hub = call.path["id"], call.hub
     with hub.store.view() as view:
         jobs.find(view, id)
@@ -94,7 +94,7 @@ def to(id: str) -> StreamResponse:
 
 
 def shown(job: Job, now: datetime) -> dict[str, object]:
-    """A job as the page shows it."""
+    """Return the template values for a job."""
     alive = jobs.alive(job, now)
     state = job.state if alive or job.state != "running" else "interrupted"
     return {

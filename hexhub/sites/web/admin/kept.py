@@ -26,12 +26,12 @@ routes = Routes(gate.administration)
 
 EVICTED_AT_ONCE = 200
 REGISTRY = ""
-"""Stands for lists and builds, which belong to no package."""
+"""The placeholder package name for registry indexes and installers."""
 
 
 @dataclass(slots=True)
 class CachedPackage:
-    """The cached files of a package in numbers; sizes in bytes."""
+    """File counts and total size in bytes for one cached package."""
 
     name: str
     files: int = 0
@@ -50,7 +50,7 @@ class CachedPackage:
 
 
 def package_of(path: str) -> str:
-    """The package of a cached file; REGISTRY for a list or a build."""
+    """Return the package that a cached path belongs to, or REGISTRY."""
     kind, _, rest = path.partition("/")
     if kind == "packages":
         return rest
@@ -60,7 +60,7 @@ def package_of(path: str) -> str:
 
 
 async def sums(hub: Hub) -> dict[str, CachedPackage]:
-    """The cached files by package. Read in steps, since there can be very many."""
+    """Total the cached files by package, scanning in batches to keep the event loop free."""
     found: dict[str, CachedPackage] = {}
     async for rows in table_scans.rows(hub.store, CachedFile, pause_s=0):
         for row in rows:
@@ -70,7 +70,7 @@ async def sums(hub: Hub) -> dict[str, CachedPackage]:
 
 
 def mirror_of(call: Call) -> Mirror:
-    """The mirror. Raises NotFound without an upstream."""
+    """Return the mirror. Raises NotFound if mirroring is disabled."""
     if call.hub.mirror is None:
         raise NotFound("This hub has no upstream: UPSTREAM_ENABLED is false.")
     return call.hub.mirror
@@ -78,7 +78,7 @@ def mirror_of(call: Call) -> Mirror:
 
 @routes.get("/kept", allow=gate.LOOKS)
 async def list_kept(call: Call) -> StreamResponse:
-    """The cached packages with their sizes; first those of which the upstream removed a version."""
+    """List cached packages by size, starting with those that have versions removed upstream."""
     mirror = call.hub.mirror
     if mirror is None:
         return gate.page("kept_list.html", mirror=None)
@@ -105,9 +105,7 @@ async def list_kept(call: Call) -> StreamResponse:
 
 
 def _shadow(call: Call, mirror: Mirror, name: str) -> str | None:
-    """Which package is served when one published here has this name: `own` or `upstream`. None when there is
-    none.
-    """
+    """Return the side served in a name conflict (`own` or `upstream`), or None without one."""
     if name.lower() not in mirror.own_names:
         return None
     return "upstream" if name.lower() in mirror.preferred else "own"
@@ -115,11 +113,11 @@ def _shadow(call: Call, mirror: Mirror, name: str) -> str | None:
 
 @routes.get("/kept/{name}", allow=gate.LOOKS)
 async def show(call: Call) -> StreamResponse:
-    """The cached files of one package, by version."""
+    """Show the cached files of a package by version."""
     mirror, name = mirror_of(call), call.path["name"]
     rows = {row.path: row for row in _rows(call.hub, {name})}
     if not rows:
-        raise NotFound(f"Nothing of {name[:100]} is cached.")
+        raise NotFound(f"Package {name[:100]} is not cached.")
     return gate.page(
         "kept.html",
         name=name,
@@ -176,7 +174,7 @@ def _version(
 
 
 def _rows(hub: Hub, names: set[str]) -> list[CachedFile]:
-    """The cached files of some packages."""
+    """Return the cached files of the named packages."""
     found: list[CachedFile] = []
     with hub.store.view() as view:
         for name in sorted(names):
@@ -193,7 +191,7 @@ def _rows(hub: Hub, names: set[str]) -> list[CachedFile]:
 
 @routes.post("/kept/evict", allow=gate.CHANGES)
 async def evict(call: Call) -> StreamResponse:
-    """Evict the chosen packages; their files are fetched again when somebody asks for them."""
+    """Evict the selected packages. They are fetched again on the next request."""
     mirror, names = mirror_of(call), await _chosen(call)
     work = evicting(call.hub, mirror, names)
     return await _begun(call, "mirror.evict", names, work)
@@ -201,14 +199,14 @@ async def evict(call: Call) -> StreamResponse:
 
 @routes.post("/kept/refresh", allow=gate.CHANGES)
 async def refresh(call: Call) -> StreamResponse:
-    """Check the chosen packages at the upstream now."""
+    """Revalidate the selected packages against the upstream."""
     mirror, names = mirror_of(call), await _chosen(call)
     work = refreshing(call.hub, mirror, names)
     return await _begun(call, "mirror.refresh", names, work)
 
 
 async def _chosen(call: Call) -> list[str]:
-    """The ticked packages, or all that match the search."""
+    """Return the selected package names, or all that match the search."""
     if "all" in call.body:
         wanted = str(call.body.get("q", "")).strip().lower()
         return sorted(name for name in await sums(call.hub) if name and wanted in name)
@@ -222,18 +220,22 @@ async def _begun(call: Call, kind: str, names: list[str], work: Work) -> StreamR
         return gate.page(
             "said.html",
             status=422,
-            title="Nothing was chosen",
-            said="Tick packages in the list first, then press the button.",
+            title="No packages selected",
+            said="Select at least one package and try again.",
             back="/admin/kept",
         )
-    about = names[0] if len(names) == 1 else f"{counted(len(names), 'package')}, {names[0]} first"
+    about = (
+        names[0]
+        if len(names) == 1
+        else f"{names[0]} and {counted(len(names) - 1, 'other package')}"
+    )
     begin = call.hub.jobs.begin
     id = await begin(call.origin, kind, about, work, total=len(names), unit="package")
     return jobs.to(id)
 
 
 def evicting(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
-    """The job that evicts the files of these packages."""
+    """Return a job that evicts these packages from the cache."""
 
     async def work(progress: Progress) -> str:
         files = size = 0
@@ -245,13 +247,13 @@ def evicting(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
             files, size = files + len(rows), size + sum(row.size for row in rows)
             progress.step(len(batch))
             await asyncio.sleep(0)
-        return f"{counted(files, 'file')} forgotten. What is asked for again is fetched again."
+        return f"{counted(files, 'file')} removed from the cache."
 
     return work
 
 
 def refreshing(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
-    """The job that validates these packages at the upstream again."""
+    """Return a job that revalidates these packages against the upstream."""
 
     async def work(progress: Progress) -> str:
         changed = 0
@@ -262,19 +264,19 @@ def refreshing(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
                 progress.step(failed=True, note=f"{name}: {error}")
                 continue
             changed += new
-            progress.step(note=f"{name}: changed at the upstream" if new else "")
-        asked = f"{counted(len(names) - progress.job.failed, 'package')} asked for"
-        return f"{asked}; {changed or 'none'} had changed at the upstream."
+            progress.step(note=f"{name}: changed upstream" if new else "")
+        checked = counted(len(names) - progress.job.failed, "package")
+        return f"{checked} checked; {changed or 'none'} changed upstream."
 
     return work
 
 
 async def _refreshed(hub: Hub, mirror: Mirror, name: str) -> bool:
-    """Whether the registry entry of a package has changed. Raises the error of the upstream, if any."""
+    """Revalidate a package and return whether its registry entry changed. Raises HubError."""
     before = mirror.copies.get(f"packages/{name}")
     copy, _ = await mirror.package(name, newer_than=hub.now())
     if copy.failed:
-        raise HubError("the upstream did not answer; the cached copy stays")
+        raise HubError("the upstream request failed; the cached copy was retained")
     for row in _rows(hub, {name}):
         if row.path.startswith("docs/"):
             await mirror.mirrored.get(row.path, mirror.verified.docs, newer_than=hub.now())
@@ -283,7 +285,7 @@ async def _refreshed(hub: Hub, mirror: Mirror, name: str) -> bool:
 
 @routes.post("/kept/{name}/forget", allow=gate.CHANGES)
 async def forget(call: Call) -> StreamResponse:
-    """Evict one version at once."""
+    """Evict one version immediately."""
     mirror, name, version = mirror_of(call), call.path["name"], str(call.body.get("version", ""))
     paths = {f"tarballs/{name}-{version}.tar", f"docs/{name}-{version}.tar.gz"}
     rows = [row for row in _rows(call.hub, {name}) if row.path in paths]

@@ -1,4 +1,4 @@
-"""The administration page for API keys of people and organizations: permissions, last use, expiry."""
+"""The administration page for user and organization API keys."""
 
 from __future__ import annotations
 
@@ -20,18 +20,18 @@ from hexhub.sites.web.admin import gate
 routes = Routes(gate.administration)
 
 SHOWS = (
-    ("", "All"),
-    ("user", "Of people"),
-    ("org", "Of organizations"),
+    ("", "All keys"),
+    ("user", "User keys"),
+    ("org", "Organization keys"),
     ("unused", "Unused for 90 days"),
-    ("lasting", "Without an end"),
+    ("lasting", "No expiration"),
 )
 UNUSED = timedelta(days=90)
 
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """A live key and its last use."""
+    """An active key and its last use."""
 
     key: Key
     use: KeyUse | None
@@ -55,7 +55,7 @@ class Row:
 
 @routes.get("/keys", allow=gate.LOOKS)
 async def list_keys(call: Call) -> StreamResponse:
-    """Live keys that match, by owner."""
+    """List the active keys that match the filter, sorted by owner."""
     wanted, show = gate.wanted(call), str(call.query.get("show", ""))
     show = show if show in dict(SHOWS) else ""
     store, now = call.hub.store, call.now
@@ -86,17 +86,17 @@ def _used_at(row: Row) -> datetime:
 
 @routes.post("/keys/revoke", allow=gate.CHANGES)
 async def revoke(call: Call) -> StreamResponse:
-    """Revoke a key, on all nodes at once, and notify its owner."""
+    """Revoke a key on all nodes and notify its owner."""
     try:
         await call.hub.store.revoke(
             keys.revoke, call.origin, text(call, "owner"), text(call, "name"), call.now
         )
     except NotFound:
-        raise NotFound("That key has ended already.") from None
+        raise NotFound("This API key has expired or was already revoked.") from None
     return pages.redirect(pages_after(call))
 
 
 def pages_after(call: Call) -> str:
-    """The path of the list, with the reader's search and page."""
+    """Return the path of the key list, preserving the search and page number."""
     back = call.body.get("back")
     return back if isinstance(back, str) and back.startswith("/admin/keys?") else "/admin/keys"

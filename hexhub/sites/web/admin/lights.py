@@ -12,11 +12,11 @@ from hexhub.sites.web.formatting import ago
 A_DAY = timedelta(days=1)
 
 Light = tuple[str, str]
-"""What it says, and the class of its badge."""
+"""The status text and the CSS class of its badge."""
 
 
 def all_of(hub: Hub) -> dict[str, Light]:
-    """Each by its name in the live numbers."""
+    """Return all indicators, keyed by their name in the live event stream."""
     return {
         "light:cluster": _cluster(hub),
         "light:backup": _backup(hub),
@@ -36,7 +36,7 @@ def _cluster(hub: Hub) -> Light:
     status = hub.node.status()
     away = [member.name for member in status.members if not member.reachable]
     if not status.quorum:
-        return "no quorum: writes are refused", "badge bad"
+        return "no quorum: read-only", "badge bad"
     if away:
         return f"{', '.join(away[:3])} unreachable", "badge warn"
     if hub.node.drained:
@@ -48,7 +48,7 @@ def _cluster(hub: Hub) -> Light:
 
 
 def _backup(hub: Hub) -> Light:
-    """The newest backup of any node; it is late when two should have been made since."""
+    """Report the age of the newest backup on any node. It is overdue after two intervals."""
     with hub.store.view() as view:
         outcomes = backups.outcomes(view).values()
     made = [each.at for each in outcomes if each.error is None]
@@ -57,7 +57,7 @@ def _backup(hub: Hub) -> Light:
         made.append(schedule.last)
     if not made:
         if schedule is None:
-            return "none is made", "badge warn"
+            return "not configured", "badge warn"
         return ("failed", "badge bad") if schedule.failures else ("none yet", "badge warn")
     late = now - max(made) > 2 * (schedule.every if schedule else A_DAY)
     return ago(max(made), now), "badge bad" if late else "badge good"
@@ -66,7 +66,7 @@ def _backup(hub: Hub) -> Light:
 def _upstream(hub: Hub) -> Light:
     state = upstream.state(hub)
     if state is None:
-        return "none", "badge"
+        return "disabled", "badge"
     last = state["last_answer"]
     said = f"{state['words']}, {ago(last, hub.now())}" if last else str(state["words"])
     return said, f"badge {state['mark']}".strip()

@@ -1,4 +1,4 @@
-"""The last hour of this node as lines of a drawing."""
+"""SVG sparklines of this node's metrics over the last hour."""
 
 from __future__ import annotations
 
@@ -7,10 +7,10 @@ from collections.abc import Callable
 from hexhub.metrics.history import SPAN_S, Figures, History, Sample
 
 WIDTH, HEIGHT = 240, 48
-"""Of the drawing; pages stretch it."""
+"""The SVG viewBox size. Pages scale it to fit."""
 MARGIN = 2
 SPAN_MIN_S = 600.0
-"""A node that has just started does not draw an hour."""
+"""The minimum time span of the x axis, which grows with uptime."""
 
 VALUES: dict[str, Callable[[Figures], float | None]] = {
     "rate": lambda each: each.rate,
@@ -19,11 +19,11 @@ VALUES: dict[str, Callable[[Figures], float | None]] = {
     "hits": lambda each: each.hits,
 }
 LEAST = {"rate": 1.0, "errors": 1.0, "latency": 1.0, "hits": 1.0}
-"""What at least reaches the top, so that nearly nothing does not look like much."""
+"""The minimum range of each y axis, so that noise does not look like a spike."""
 
 
 def points(history: History, now: Sample) -> dict[str, str]:
-    """The corners of each line, as `points` of SVG has them; a moment without a value has no corner."""
+    """Return the SVG `points` attribute of each sparkline, skipping samples without a value."""
     figures = list(history.figures(now))
     return {f"{name}:line": _points(figures, name) for name in VALUES}
 

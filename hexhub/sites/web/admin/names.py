@@ -1,4 +1,4 @@
-"""The administration page for names that exist here and at the upstream, and for reserved names."""
+"""The administration page for upstream name conflicts and reserved names."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ routes = Routes(gate.administration)
 
 @routes.get("/names", allow=gate.LOOKS)
 async def names(call: Call) -> StreamResponse:
-    """The names that exist here and at the upstream, and the reserved ones."""
+    """List name conflicts, exceptions and reserved names."""
     return _names(call)
 
 
@@ -40,7 +40,7 @@ def _names(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response
 
 @routes.post("/names/allow", allow=gate.CHANGES)
 async def allow(call: Call) -> StreamResponse:
-    """Allow a name in a repository, and say which of the two packages is served."""
+    """Add an exception for a conflicting name and select the package to serve."""
     try:
         await call.hub.store.transact(
             upstream_names.allow,
@@ -59,7 +59,7 @@ async def allow(call: Call) -> StreamResponse:
 
 @routes.post("/names/disallow", allow=gate.CHANGES)
 async def disallow(call: Call) -> StreamResponse:
-    """Remove that permission."""
+    """Remove the exception for a conflicting name."""
     await call.hub.store.transact(
         upstream_names.disallow,
         call.origin,

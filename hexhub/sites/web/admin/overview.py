@@ -1,4 +1,4 @@
-"""The administration overview: the state of this node and its cluster, with live numbers."""
+"""The administration overview: node and cluster status with live metrics."""
 
 from __future__ import annotations
 
@@ -25,21 +25,21 @@ from hexhub.storage.hybrid import HybridStorage
 from hexhub.tasks import unattended
 
 TICKS, TICK_S = 5, 2.0
-"""A stream ends after some ticks; the browser connects again, and its session is checked again."""
+"""Streams are short so that the browser reconnects and its session is validated again."""
 
 SOME_S = 5.0
 
 Value: TypeAlias = "str | tuple[str, str]"
-"""A text, or a text with the class of its badge."""
+"""Display text, optionally paired with the CSS class of its badge."""
 
 
 def routes(metrics: Metrics, used: usage.Usage) -> Routes:
-    """The overview of a node, with its metrics and totals."""
+    """Build the routes of the overview page and its event stream."""
     found = Routes(gate.administration)
 
     @found.get("", allow=gate.LOOKS)
     async def show(call: Call) -> StreamResponse:
-        """The page."""
+        """Show status indicators, warnings, totals and cluster members."""
         hub, sums = call.hub, await used.sums(call.hub)
         with hub.store.view() as view:
             counts = {
@@ -69,7 +69,7 @@ def routes(metrics: Metrics, used: usage.Usage) -> Routes:
 
     @found.get("/live", allow=gate.LOOKS)
     async def live(call: Call) -> StreamResponse:
-        """The live numbers as server-sent events."""
+        """Stream the live metrics as server-sent events."""
 
         async def ticks() -> AsyncIterator[bytes]:
             yield b"retry: 1000\n\n"
@@ -89,7 +89,7 @@ def routes(metrics: Metrics, used: usage.Usage) -> Routes:
 
 
 def _lately(metrics: Metrics, hub: Hub) -> tuple[Sample, Sample]:
-    """The newest sample that is some seconds old, and one of now."""
+    """Return a sample from a few seconds ago and a current one."""
     now = sample(metrics, hub.mirror)
     older = [each for each in metrics.history.samples if now.at - each.at > SOME_S]
     return (older[-1] if older else Sample(now.at)), now
@@ -98,7 +98,7 @@ def _lately(metrics: Metrics, hub: Hub) -> tuple[Sample, Sample]:
 def numbers(
     hub: Hub, sums: usage.Sums, history: History, before: Sample, now: Sample
 ) -> dict[str, Value]:
-    """The live numbers as texts; rate and latency are computed between two samples."""
+    """Format the live metrics. Rate and latency are computed between the two samples."""
     status, lately = hub.node.status(), between(before, now)
     elapsed, latency = now.at - before.at, lately.latency_ms
     found: dict[str, Value] = {
@@ -142,7 +142,7 @@ def _mirror(hub: Hub) -> dict[str, Value]:
     return {
         "hits": f"{hits / asked:.0%}" if asked else "–",
         "upstream": (state["words"], f"badge {state['mark']}"),
-        "answered": ago(last, hub.now()) if last else "not since this node started",
+        "answered": ago(last, hub.now()) if last else "none since startup",
         "trouble": state["last_error"] or "none",
         "under_way": short(state["under_way"]),
     }

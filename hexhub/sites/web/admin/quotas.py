@@ -1,4 +1,4 @@
-"""Sets the quota of a repository, from the list of repositories."""
+"""The repository quota form."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from hexhub.sites.web.account import text
 
 MEBIBYTE = 1 << 20
 DIGITS_MAX = 9
-NO_REPOSITORY = "There is no repository of this name."
+NO_REPOSITORY = "Repository not found. Check the name."
 
 
 async def put(call: Call) -> dict[str, str]:
-    """Limit a repository; with both fields empty its quota is removed. What is wrong, by field."""
+    """Set a quota, or remove it if both limits are blank. Return errors by field."""
     repository, store = text(call, "repository"), call.hub.store
     try:
         size, packages = _number(call, "mebibytes"), _number(call, "packages")
@@ -35,7 +35,7 @@ async def put(call: Call) -> dict[str, str]:
 
 
 def _number(call: Call, field: str) -> int | None:
-    """The number in a field; None for an empty one. Raises Invalid."""
+    """Parse an optional integer field. Raises Invalid."""
     typed = text(call, field).strip()
     if not typed:
         return None

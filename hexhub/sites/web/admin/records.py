@@ -1,4 +1,4 @@
-"""The administration pages for the notice, the audit log and the mail queue."""
+"""The administration pages for the announcement, the audit log and the email queue."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ MAILS_SHOWN = 1_000
 
 @routes.get("/audit", allow=gate.LOOKS)
 async def show_audit_log(call: Call) -> StreamResponse:
-    """The matching records, newest first, as a page or a download."""
+    """Show or export the matching audit records, newest first."""
     if "export" in call.query:
         return await audit_log.export(call, None)
     return gate.page("audit.html", results=await audit_log.search(call, None))
@@ -30,7 +30,7 @@ async def show_audit_log(call: Call) -> StreamResponse:
 
 @routes.get("/mails", allow=gate.LOOKS)
 async def mail_queue(call: Call) -> StreamResponse:
-    """The newest mails and their state."""
+    """List recent emails with their delivery status."""
     wanted, state = gate.wanted(call), str(call.query.get("state", ""))
     with call.hub.store.view() as view:
         newest = mails.newest(view, MAILS_SHOWN)
@@ -54,7 +54,7 @@ async def mail_queue(call: Call) -> StreamResponse:
 
 
 def _state(mail: Mail) -> str:
-    """`sent`, `waiting`, `failed` (it is tried again) or `given up`."""
+    """Return `sent`, `waiting`, `failed` (will be retried) or `given up`."""
     if mail.sent_at is not None:
         return "sent"
     if mail.due is None:
@@ -64,7 +64,7 @@ def _state(mail: Mail) -> str:
 
 @routes.post("/mails/again", allow=gate.CHANGES)
 async def send_again(call: Call) -> StreamResponse:
-    """Send a mail again now, also one that was given up."""
+    """Retry an email immediately, even if it has failed permanently."""
     key = (text(call, "moment"), text(call, "to"), text(call, "n"))
     await call.hub.store.transact(mails.try_again, call.origin, key, call.now)
     return pages.redirect("/admin/mails")
@@ -72,7 +72,7 @@ async def send_again(call: Call) -> StreamResponse:
 
 @routes.get("/notice", allow=gate.LOOKS)
 async def notice(call: Call) -> StreamResponse:
-    """The notice that every page shows and every client prints."""
+    """Show the current announcement and the form to replace it."""
     return _notice(call)
 
 
@@ -86,7 +86,7 @@ def _notice(call: Call, *, status: int = 200, errors: Errors | None = None) -> R
 
 @routes.post("/notice", allow=gate.CHANGES)
 async def set_notice(call: Call) -> StreamResponse:
-    """Set the notice."""
+    """Publish an announcement to all pages and Hex clients."""
     try:
         await call.hub.store.transact(
             notices.put, call.origin, text(call, "text"), text(call, "level"), call.now
@@ -98,6 +98,6 @@ async def set_notice(call: Call) -> StreamResponse:
 
 @routes.post("/notice/clear", allow=gate.CHANGES)
 async def clear_notice(call: Call) -> StreamResponse:
-    """Remove the notice."""
+    """Remove the announcement."""
     await call.hub.store.transact(notices.clear, call.origin, call.now)
     return pages.redirect("/admin/notice")

@@ -20,12 +20,12 @@ SORTS = (("name", "Name"), ("updated_at", "Updated"), ("total_downloads", "Downl
 
 
 def routes(used: usage.Usage) -> Routes:
-    """The pages of a node, with its totals."""
+    """Build the repository and package routes. `used` provides the storage totals."""
     found = Routes(gate.administration)
 
     @found.get("/repositories", allow=gate.LOOKS)
     async def list_repositories(call: Call) -> StreamResponse:
-        """The public one, and one for each organization."""
+        """List the public repository and each organization's repository."""
         return await listing(call)
 
     @found.post("/repositories/quota", allow=gate.CHANGES)
@@ -67,7 +67,7 @@ def routes(used: usage.Usage) -> Routes:
 
 
 async def list_packages(call: Call) -> StreamResponse:
-    """The packages published here."""
+    """List the packages published on this hub."""
     with call.hub.store.view() as view:
         every = [PUBLIC, *(each.name for each in view.scan(Organization))]
         clashes = {(each.repository, each.name) for each in upstream_names.clashes(view)}
@@ -95,7 +95,7 @@ async def list_packages(call: Call) -> StreamResponse:
 
 
 async def show_package(call: Call) -> StreamResponse:
-    """One package with its releases and owners, and forms to remove them."""
+    """Show a package's releases and owners, and the deletion form."""
     return _package(call)
 
 
@@ -104,7 +104,7 @@ def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Respon
     with call.hub.store.view() as view:
         package = view.get(Package, repository, name)
         if package is None:
-            raise NotFound(f"There is no package {name[:100]} in {repository[:100]}.")
+            raise NotFound(f"Package {name[:100]} was not found in {repository[:100]}.")
         releases = packages.releases(view, package)
         found = owners.all_of(view, package)
         allowed = view.get(AllowedName, name, repository)
@@ -118,8 +118,8 @@ def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Respon
         package=package,
         releases=releases,
         choices=[
-            ("", "the whole package"),
-            *((each.version, f"release {each.version}") for each in releases),
+            ("", "Entire package"),
+            *((each.version, each.version) for each in releases),
         ],
         owners=found,
         allowed=allowed,
@@ -130,10 +130,10 @@ def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Respon
 
 
 async def remove(call: Call) -> StreamResponse:
-    """Remove a release or a whole package. The name has to be typed, against mistakes."""
+    """Delete a release or an entire package. The user must type its name to confirm."""
     repository, name, version = call.path["repository"], call.path["name"], text(call, "version")
     if text(call, "confirm") != name:
-        return _package(call, {"confirm": f"Type {name}."})
+        return _package(call, {"confirm": f"The name does not match. Type {name}."})
     reason = text(call, "reason")
     try:
         if version:

@@ -1,4 +1,4 @@
-"""The administration page for rules: which releases they block, and a test for a single release."""
+"""The administration page for the rules that block release downloads."""
 
 from __future__ import annotations
 
@@ -20,19 +20,19 @@ from hexhub.sites.web.formatting import counted
 routes = Routes(gate.administration)
 
 KINDS = (
-    ("cooldown", "Cooldown: block releases until they have an age"),
+    ("cooldown", "Cooldown: require a minimum release age"),
     ("advisory", "Advisory: block releases with a known vulnerability"),
-    ("licence", "Licence: block or allow a licence"),
+    ("licence", "License: block or allow a license"),
     ("retired", "Retired: block releases that were retired for security"),
     ("deny", "Deny: block packages by name"),
-    ("allow", "Allow: let packages through, whatever other rules say"),
+    ("allow", "Allow: exempt packages from other rules"),
 )
 SEVERITIES = tuple(each for each in release_rules.SEVERITIES if each != "none")
 
 
 @routes.get("/rules", allow=gate.LOOKS)
 async def show(call: Call) -> StreamResponse:
-    """The rules, and whether they allow a release."""
+    """List the rules and, if the query names a release, evaluate it."""
     verdict = None
     name, version = str(call.query.get("name", "")), str(call.query.get("version", ""))
     if name and version:
@@ -73,7 +73,7 @@ def _rules(
 
 @routes.post("/rules/new", allow=gate.CHANGES)
 async def add_rule(call: Call) -> StreamResponse:
-    """Switch a rule on, on all nodes; one that blocks every package only once that was confirmed."""
+    """Add a rule. A rule that denies every package requires confirmation."""
     kind, value = text(call, "kind"), text(call, "value")
     if kind == "advisory":
         value = text(call, "severity") or value
@@ -97,7 +97,7 @@ async def add_rule(call: Call) -> StreamResponse:
 
 
 async def _in_use(call: Call, repository: str) -> str:
-    """How many packages a rule would block that matches all of a repository."""
+    """Return the formatted number of packages that a deny-all rule would block."""
     if repository != PUBLIC:
         with call.hub.store.view() as view:
             return counted(view.count(Package, repository), "package")

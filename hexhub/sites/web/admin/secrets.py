@@ -1,4 +1,4 @@
-"""The administration page for secrets in releases: what was found, and a search of what is there already."""
+"""The administration page for secret scanning."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ routes = Routes(gate.administration)
 
 @routes.get("/secrets", allow=gate.LOOKS)
 async def show(call: Call) -> StreamResponse:
-    """The releases in which something was found, or whose search did not end."""
+    """List releases with findings or an incomplete scan."""
     with call.hub.store.view() as view:
         marked = list(secret_scans.marked(view))
     part, pager = gate.paged(call, marked, "/admin/secrets")
@@ -27,7 +27,7 @@ async def show(call: Call) -> StreamResponse:
 
 @routes.post("/secrets/scan", allow=gate.CHANGES)
 async def scan(call: Call) -> StreamResponse:
-    """Search every release, in the background."""
+    """Start a job that scans all releases."""
     hub = call.hub
     with hub.store.view() as view:
         total = view.count(Release)

@@ -1,4 +1,4 @@
-"""The administration page for storage: its size, a check of all objects, and a test that writes one."""
+"""The administration page for storage: usage, object count and a read/write test."""
 
 from __future__ import annotations
 
@@ -20,12 +20,12 @@ COUNTED_AT_ONCE = 500
 
 
 def routes(used: usage.Usage) -> Routes:
-    """The page of a node, with its totals."""
+    """Build the storage routes. `used` provides the totals."""
     found = Routes(gate.administration)
 
     @found.get("/storage", allow=gate.LOOKS)
     async def show(call: Call) -> StreamResponse:
-        """What is stored, and where."""
+        """Show the storage backend and its usage."""
         return await _page(call, used)
 
     @found.post("/storage/test", allow=gate.CHANGES)
@@ -69,19 +69,19 @@ async def _page(call: Call, used: usage.Usage, steps: list[Step] | None = None) 
 
 
 def kind_of(hub: Hub) -> str:
-    """The storage in words, as STORAGE_TYPE configured it."""
+    """Describe the storage backend, completing the sentence "Tarballs are stored ..."."""
     storage = hub.storage
     if isinstance(storage, S3Storage):
-        return f"the bucket {storage.bucket_name}"
+        return f"in the bucket {storage.bucket_name}"
     if isinstance(storage, HybridStorage):
-        return f"the bucket {storage.bucket.bucket_name}, with copies on this node's disk"
+        return f"in the bucket {storage.bucket.bucket_name} and cached on this node's disk"
     if isinstance(storage, PeerStorage) and len(hub.node.members()) > 1:
-        return "the disk of every member of the cluster"
-    return "the disk of this node"
+        return "on the disk of every cluster member"
+    return "on the disk of this node"
 
 
 def counting(hub: Hub) -> Work:
-    """The job that counts all objects, and the unused and missing ones."""
+    """Return a job that counts stored, unreferenced and missing objects."""
 
     async def work(progress: Progress) -> str:
         keep = await table_scans.pointed_to(hub.store, settle_s=0)
@@ -104,7 +104,7 @@ def counting(hub: Hub) -> Work:
             said += " and will be deleted." if collects else "."
         if keep:
             progress.step(0, failed=True, note=f"missing: {sorted(keep)[0].hex()}")
-            said += f" {counted(len(keep), 'object')} missing here."
+            said += f" {counted(len(keep), 'object')} missing from this node's storage."
         return said
 
     return work

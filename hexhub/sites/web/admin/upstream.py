@@ -1,4 +1,4 @@
-"""The administration page for the upstream: its state, a test request, and settings for all nodes."""
+"""The administration page for the upstream: status, connection test and cluster-wide settings."""
 
 from __future__ import annotations
 
@@ -23,22 +23,22 @@ routes = Routes(gate.administration)
 SITES: tuple[tuple[Site, str], ...] = (
     ("repo", "Repository"),
     ("api", "API"),
-    ("builds", "Builds of Hex and rebar3"),
+    ("builds", "Hex and rebar3 installers"),
 )
 FIELDS = (
-    ("wait", "Wait before a stale copy is served", "ms", "HEXHUB_UPSTREAM_WAIT"),
+    ("wait", "Timeout before serving stale data", "ms", "HEXHUB_UPSTREAM_WAIT"),
     ("timeout", "Request timeout", "ms", "UPSTREAM_TIMEOUT"),
     ("retry_attempts", "Retries", "", "UPSTREAM_RETRY_ATTEMPTS"),
     ("retry_delay", "Delay before the first retry", "ms", "UPSTREAM_RETRY_DELAY"),
-    ("connections", "Maximum connections of each node", "", "HEXHUB_UPSTREAM_CONNECTIONS"),
-    ("quota", "Maximum size of the cache; 0: no limit", "bytes", "HEXHUB_MIRROR_QUOTA"),
+    ("connections", "Maximum connections per node", "", "HEXHUB_UPSTREAM_CONNECTIONS"),
+    ("quota", "Maximum cache size (0 for unlimited)", "bytes", "HEXHUB_MIRROR_QUOTA"),
 )
-"""For each setting: its name, label, unit, and the setting of a single node that it overrides."""
+"""The name, label and unit of each setting, and the environment variable that it overrides."""
 
 
 @routes.get("/upstream", allow=gate.LOOKS)
 async def show(call: Call) -> StreamResponse:
-    """State and settings."""
+    """Show the upstream status and settings."""
     return _page(call)
 
 
@@ -83,25 +83,25 @@ def _page(
 
 
 def state(hub: Hub) -> dict[str, Any] | None:
-    """The state of the upstream as this node sees it; None without one."""
+    """Return the upstream status on this node, or None if mirroring is disabled."""
     if hub.mirror is None or hub.settings_override is None:
         return None
     upstream = hub.mirror.upstream
     circuit = upstream.circuit
     if hub.settings_override.offline:
-        words, mark = "offline by intention", "warn"
+        words, mark = "offline mode", "warn"
     elif upstream.settings.key_unknown:
         words, mark = "key unknown", "bad"
     elif upstream.settings.paused:
         words, mark = "paused", "warn"
     elif circuit.state == "closed":
         untried = circuit.last_answer is None and circuit.last_error is None
-        words, mark = ("not asked yet", "") if untried else ("answers", "good")
+        words, mark = ("no requests yet", "") if untried else ("healthy", "good")
         if circuit.last_error:
             words, mark = "failing", "warn"
     else:
         words, mark = (
-            ("paused after failures" if circuit.state == "open" else "being tried again"),
+            ("paused after failures" if circuit.state == "open" else "retrying"),
             "bad",
         )
     return {

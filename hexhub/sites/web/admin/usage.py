@@ -1,4 +1,4 @@
-"""Totals over whole tables: read in steps, and cached for half a minute."""
+"""Storage usage totals, computed in batches and cached for 30 seconds."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from hexhub.schema import CachedFile, Release
 
 GOOD_FOR_S = 30.0
 PARTS = (("tables", "state"), ("log", "raft"), ("snapshot", "snapshots"))
-"""What takes space on the disk, with the folders of each."""
+"""The disk usage categories and their directories."""
 
 
 @dataclass(slots=True)
@@ -58,7 +58,7 @@ def _together(sums: dict[str, Sum]) -> Sum:
 
 
 class Usage:
-    """The totals of one node."""
+    """A per-node cache of the usage totals."""
 
     def __init__(self) -> None:
         self._sums = Sums()
@@ -66,14 +66,14 @@ class Usage:
         self._turn = asyncio.Lock()
 
     async def sums(self, hub: Hub) -> Sums:
-        """The totals, at most half a minute old."""
+        """Return the totals, recomputing them if the cache has expired."""
         async with self._turn:
             if time.monotonic() - self._at > GOOD_FOR_S:
                 self._sums, self._at = await _read(hub), time.monotonic()
             return self._sums
 
     def known(self) -> Sums:
-        """The totals as they were last read."""
+        """Return the cached totals without refreshing them."""
         return self._sums
 
 
@@ -91,7 +91,7 @@ async def _read(hub: Hub) -> Sums:
 
 
 async def disk(hub: Hub) -> dict[str, int]:
-    """Bytes that tables, log and snapshot take on the disk of this node."""
+    """Return the bytes used by the database, Raft log and snapshots on this node."""
     return await asyncio.to_thread(_disk, hub.node.settings.directory)
 
 

@@ -14,5 +14,5 @@ routes = Routes(gate.administration)
 
 @routes.get("/users/{who}/access", allow=gate.LOOKS)
 async def show(call: Call) -> StreamResponse:
-    """Everything that a user can reach or has granted."""
+    """Show a user's access and the grants that they created."""
     return gate.page("user_access.html", report=await access_review.of_user(call, call.path["who"]))

@@ -1,4 +1,4 @@
-// What pages gain with script: search as you type, copying, the theme without a reload, live numbers.
+// Progressive enhancement: search suggestions, copy buttons, theme switching and live metrics.
 "use strict";
 
 const field = document.querySelector("#search");
@@ -13,7 +13,7 @@ document.addEventListener("keydown", (event) => {
   }
 });
 
-// Copy buttons are made here: without script they could do nothing.
+// Copy buttons are created here because they require JavaScript.
 for (const block of document.querySelectorAll(".copy")) {
   const button = document.createElement("button");
   button.type = "button";
@@ -49,7 +49,7 @@ for (const form of document.querySelectorAll("form.theme")) {
   });
 }
 
-// Times in the reader's own zone, on hover.
+// Show the local time on hover.
 for (const time of document.querySelectorAll("time[datetime]")) {
   const date = new Date(time.dateTime);
   if (!Number.isNaN(date.valueOf())) time.title = date.toLocaleString();
@@ -110,7 +110,7 @@ if (field && hits) {
       none.role = "option";
       none.ariaDisabled = "true";
       none.id = "hit-0";
-      none.textContent = "Nothing found";
+      none.textContent = "No results";
       hits.append(none);
     }
     chosen = -1;
@@ -151,7 +151,7 @@ if (field && hits) {
   field.addEventListener("blur", close);
 }
 
-// What is shown as it was written, while it is drawn, is replaced when that is done.
+// Poll with backoff, and replace the plain-text placeholder once the server has rendered it.
 const follow = (wait) => {
   const rough = document.querySelector("[data-follows]");
   if (!rough || wait > 20000) return;
@@ -164,14 +164,14 @@ const follow = (wait) => {
         document.querySelector(rough.dataset.follows).replaceWith(drawn);
       }
     } catch {
-      // The hub is away for a moment.
+      // The next poll retries.
     }
     follow(wait * 2);
   }, wait);
 };
 follow(1000);
 
-// The home page draws its list anew when something was published.
+// Refresh the home page list when a release is published.
 const recent = document.querySelector("[data-newest]");
 if (recent) {
   const look = async () => {
@@ -185,7 +185,7 @@ if (recent) {
       recent.replaceChildren(...drawn.children);
       recent.dataset.newest = drawn.dataset.newest;
     } catch {
-      // The hub is away for a moment: the next look will tell.
+      // The next poll retries.
     }
   };
   setInterval(look, 10000);
@@ -193,8 +193,8 @@ if (recent) {
   document.addEventListener("visibilitychange", look);
 }
 
-// Numbers that move: an element with data-live names the stream, those inside with data-number a
-// value, a text or a text and a class; data-line the corners of a line, data-share a part of a whole. What has ended is shown anew.
+// Live updates: data-live is the event stream URL. Inside it, data-number takes text or [text, class],
+// data-line takes polyline points and data-share a progress fraction. The page reloads when a job ends.
 for (const live of document.querySelectorAll("[data-live]")) {
   const stream = new EventSource(live.dataset.live);
   stream.addEventListener("message", (event) => {

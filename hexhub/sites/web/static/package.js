@@ -1,4 +1,4 @@
-// What the pages of a package gain with script: checksums in one click, files found while typing.
+// Progressive enhancement for package pages: checksum copying, file search and lazy diffs.
 "use strict";
 
 for (const sum of document.querySelectorAll(".sum")) {
@@ -13,7 +13,7 @@ for (const sum of document.querySelectorAll(".sum")) {
     try {
       await navigator.clipboard.writeText(value);
     } catch {
-      // Without a secure address there is no clipboard: then the value is shown.
+      // The clipboard API requires a secure context, so fall back to showing the value.
       button.replaceWith(sum);
       sum.open = true;
       getSelection().selectAllChildren(sum.querySelector("code"));
@@ -52,7 +52,7 @@ if (finder) {
       const found = page.querySelector("#files");
       if (found) document.querySelector("#files").replaceWith(found);
     } catch {
-      // Another letter was typed, or the hub is away for a moment.
+      // A newer search aborted this request, or the hub is unavailable.
     }
   };
   input.addEventListener("input", () => {
@@ -61,20 +61,20 @@ if (finder) {
   });
 }
 
-// Long differences are fetched when they are opened.
+// Load large diffs when they are expanded.
 for (const file of document.querySelectorAll("details.file:has(.later)")) {
   file.addEventListener("toggle", async () => {
     const link = file.querySelector(".later a");
     if (!file.open || !link) return;
-    link.textContent = "Comparing …";
+    link.textContent = "Loading diff…";
     try {
       const answer = await fetch(link.href, { headers: { Accept: "text/html" } });
       const page = new DOMParser().parseFromString(await answer.text(), "text/html");
       const drawn = page.querySelector("details.file .code");
       if (drawn) return file.querySelector(".code").replaceWith(drawn);
     } catch {
-      // The link still leads there.
+      // The link remains as a fallback.
     }
-    link.textContent = "Show the changes of this file";
+    link.textContent = "Load diff";
   });
 }
