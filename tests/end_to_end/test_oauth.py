@@ -54,7 +54,7 @@ def account(node: RunningNode) -> Account:
     (shown,) = set(re.findall(r"<code>((?:[A-Z2-7]{4} ?){8})</code>", page.body.decode()))
     secret = str(shown).replace(" ", "")
     done = browser.submit(page, "/dashboard/security/confirm", code=pyotp.TOTP(secret).now())
-    assert b"is on" in done.body
+    assert b"is enabled" in done.body
     return Account(browser, secret)
 
 

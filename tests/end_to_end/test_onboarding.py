@@ -33,7 +33,7 @@ def create_key(person, name):
     page = person.submit(
         form, "/dashboard/keys", name=name, api="write", repositories="on", days="30"
     )
-    return copy(page, "Secret of the new key")
+    return copy(page, "New API key")
 
 
 def with_key(command, key):
@@ -86,7 +86,7 @@ def test_an_invited_member_publishes_with_mix(node, admin, machine, private_rele
     path = "/orgs/acme/invitations"
     invited = admin.submit(admin.get(path), path, email="nia@example.org", role="write")
     member = Person(node)
-    form = member.get(copy(invited, "Link of the invitation"))
+    form = member.get(copy(invited, "Invitation link"))
     member.submit(form, "/invitation", username="nia", password=PASSWORD)
     command = copy(member.get("/help/publishing"), "Publish with mix")
 

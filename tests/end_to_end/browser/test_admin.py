@@ -15,11 +15,11 @@ def test_a_setting_that_is_changed_holds_for_everybody_at_once(
     mara_page.goto("/admin/upstream")
     mara_page.check("input[name=paused]")
     mara_page.fill("input[name=wait]", "70000")
-    mara_page.click("text=Set on all nodes")
+    mara_page.click("text=Save settings")
     expect(mara_page.locator(".wrong")).to_have_text("must be 0 to 60,000")
     mara_page.fill("input[name=wait]", "1500")
     mara_page.check("input[name=paused]")
-    mara_page.click("text=Set on all nodes")
+    mara_page.click("text=Save settings")
     expect(mara_page.locator(".banner.warn >> nth=0")).to_contain_text("Paused")
     expect(mara_page.locator("input[name=wait]")).to_have_value("1500")
     mara_page.goto("/admin/notice")
@@ -47,21 +47,21 @@ def test_the_numbers_of_the_overview_move(mara_page: Page) -> None:
 
 def test_work_in_the_background_shows_its_end_by_itself(mara_page: Page) -> None:
     mara_page.goto("/admin/backups")
-    mara_page.click("text=Create one now")
+    mara_page.click("button:text-is('Create backup')")
     expect(mara_page.locator("[role=status]")).to_contain_text("Verify it")
     mara_page.goto("/admin/backups")
-    mara_page.click("main button:text-is('Open') >> nth=0")
+    mara_page.click("main button:text-is('Manage') >> nth=0")
     mara_page.click("main button:text-is('Verify') >> nth=0")
-    expect(mara_page.locator("[role=status]")).to_contain_text("Whole:")
+    expect(mara_page.locator("[role=status]")).to_contain_text("Backup verified:")
 
 
 def test_work_in_the_background_needs_no_script(window: Window) -> None:
     page = window(java_script_enabled=False)
     sign_in(page, "mara")
     page.goto("/admin/storage")
-    page.click("text=Test the storage")
-    expect(page.locator("[role=status]")).to_contain_text("It works")
-    page.click("text=Count what is there")
+    page.click("text=Test storage")
+    expect(page.locator("[role=status]")).to_contain_text("Storage test passed")
+    page.click("text=Count objects")
     while page.locator("text=Refresh").count():
         page.click("text=Refresh")
     expect(page.locator("[role=status]")).to_have_text(re.compile(r"\d+ objects, "))

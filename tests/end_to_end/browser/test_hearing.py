@@ -98,8 +98,8 @@ def status(page: Page, address: str) -> int:
 
 def test_a_readme_shows_the_badge_of_a_private_package(page: Page, chromium: Browser) -> None:
     page.goto("/packages/acme/core")
-    page.click("text=For a feed reader or a README")
-    page.click("button:text-is('README badge')")
+    page.click("text=Private feed and badge URLs")
+    page.click("button:text-is('Create badge URL')")
     picture = page.locator("main img")
     expect(picture).to_be_visible()
     assert picture.evaluate("each => each.complete && each.naturalWidth > 20")
@@ -124,9 +124,9 @@ def test_somebody_joins_by_a_link_and_leaves(
     page: Page, chromium: Browser, node: RunningNode
 ) -> None:
     page.goto("/orgs/acme?show=members")
-    page.click("text=Invite them by email")
+    page.click("text=invite them by email")
     page.fill("input[name=email]", "tomas@example.org")
-    page.click("button:text-is('Invite')")
+    page.click("button:text-is('Invite member')")
     found = re.search(r"/invitation\?key=[\w-]+", page.content())
     assert found is not None
     context = chromium.new_context(base_url=node.url)
@@ -147,7 +147,7 @@ def test_somebody_joins_by_a_link_and_leaves(
 
 def test_mails_are_chosen_on_one_page(page: Page) -> None:
     page.goto("/dashboard")
-    page.click("nav[aria-label=Account] >> text=Mails")
+    page.click("nav[aria-label=Account] >> text=Notifications")
     page.uncheck("input[name='mail:advisory']")
     page.click("main form button:text-is('Save')")
     expect(page.locator("[role=status]")).to_have_text("Saved.")

@@ -79,7 +79,7 @@ def page(node: RunningNode, chromium: Browser, secrets: dict[str, str]) -> Itera
     assert page.locator("figure svg").bounding_box()
     page.fill("input[name=code]", pyotp.TOTP(secret).now())
     page.click("button:has-text('Enable')")
-    assert "is on" in page.locator("h1").inner_text()
+    assert "is enabled" in page.locator("h1").inner_text()
     yield page
     context.close()
 
@@ -132,7 +132,7 @@ def test_a_key_is_made_and_shown_once(node: RunningNode, page: Page) -> None:
     page.goto("/dashboard/keys")
     page.fill("input[name=name]", "laptop")
     page.check("input[name=api][value=write]")
-    page.click("button:has-text('Create key')")
+    page.click("button:has-text('Create API key')")
     (secret,) = set(re.findall(r"\b[0-9a-f]{32}\b", page.content()))
     assert node.request("GET", "/api/keys/laptop", key=secret).status == 200
     page.goto("/dashboard/keys")

@@ -57,7 +57,7 @@ def test_a_package_page_leads_everywhere(page: Page) -> None:
     page.keyboard.press("Escape")
     page.click(".tabs >> text=Dependencies")
     page.click("main >> text=decimal")
-    page.click(".tabs >> text=Dependants")
+    page.click(".tabs >> text=Dependents")
     page.click("main .rows >> text=lantern")
     page.click("text=Changes since 1.0.0")
     expect(page.locator(".news")).to_contain_text("1.1.0")

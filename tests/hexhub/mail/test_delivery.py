@@ -44,7 +44,7 @@ async def test_a_server_with_a_certificate_of_its_own(
             await hub.hub.sender.send_due()
             if secured is None:
                 (mail,) = waiting(hub)
-                assert "no connection" in (mail.error or "")
+                assert "connection failed" in (mail.error or "")
             else:
                 assert mailbox.secured == [secured]
 

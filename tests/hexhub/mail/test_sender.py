@@ -148,7 +148,7 @@ async def test_no_server_at_all_is_tried_again(tmp_path: Path) -> None:
         assert await hub.hub.sender.send_due() == 0
         (mail,) = waiting(hub)
         assert mail.error is not None
-        assert "no connection" in mail.error
+        assert "connection failed" in mail.error
 
 
 async def test_a_value_cannot_add_headers_lines_or_markup(hub: TestHub, mailbox: Mailbox) -> None:

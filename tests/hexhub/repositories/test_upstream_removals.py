@@ -139,7 +139,7 @@ async def test_kept_tarballs_of_removed_releases_are_marked_until_they_come_back
     await hub.user("root", password="a good password", admin=True)
     root = Browser(hub)
     await root.sign_in("root", "a good password")
-    assert "1 cached release removed at the upstream" in (await root.get("/admin")).text
+    assert "1 cached release removed upstream" in (await root.get("/admin")).text
     assert "1 removed upstream" in (await root.get("/admin/kept")).text
     assert "removed upstream" in (await root.get("/admin/kept/larch")).text
     said = await rule_verdicts.verdict(hub.hub, "hexpm", "larch", "1.0.0")

@@ -37,7 +37,7 @@ async def test_an_organization_that_lost_its_last_administrator_is_told_once(hub
     assert await look(hub) == []
     browser = Browser(hub)
     await browser.sign_in("boss", PASSWORD)
-    assert "Nobody who can sign in" not in (await browser.get("/admin")).text
+    assert "No active administrator" not in (await browser.get("/admin")).text
     await leaves(hub, "mara")
     told = [("boss@example.org", "acme")]
     assert await look(hub) == told

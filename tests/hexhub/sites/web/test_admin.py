@@ -187,7 +187,7 @@ async def test_a_suspended_account_keeps_its_keys_and_a_disabled_one_loses_them(
 ) -> None:
     uma = await hub.user("uma")
     page = await root.get("/admin/users?q=uma")
-    assert "1 key, never used. They end for good" in page.text
+    assert "1 key, never used. All keys will be permanently revoked" in page.text
     await root.submit(page, "/admin/users/uma/suspend")
     assert (await uma.get("/api/users/me")).status == 401
     page = await root.get("/admin/users?q=uma")
@@ -216,7 +216,7 @@ async def test_a_rule_keeps_what_was_typed_and_blocks_everything_only_when_confi
     assert 'id="requirement-wrong"' in both.text
     asked = await root.send("/admin/rules", new, kind="deny", pattern="**")
     assert (asked.status, rules()) == (422, [])
-    assert "This blocks every package of hexpm" in asked.text
+    assert "This rule blocks every package in hexpm" in asked.text
     await root.submit(asked, new, kind="deny", sure="yes")
     assert rules() == ["deny **"]
     await root.send("/admin/rules", "/admin/rules/remove")
@@ -273,7 +273,7 @@ async def test_every_page_is_there_with_an_upstream_too(tmp_path: Path) -> None:
         for path in PAGES:
             assert (await browser.get(path)).status == 200, path
         tested = await browser.send("/admin/upstream", "/admin/upstream/test")
-        assert "offline by intention" in tested.text
+        assert "offline mode" in tested.text
 
 
 async def test_members_are_taken_in_and_let_go(hub: TestHub, root: Browser) -> None:
@@ -304,12 +304,12 @@ async def test_every_key_is_found_and_can_be_revoked(hub: TestHub, root: Browser
     assert hubs.AGENT in everything  # who used it last
     assert "keyed" in (await root.get("/admin/keys?q=keyed&show=org")).text
     nothing = (await root.get("/admin/keys?q=keyed&show=user")).text
-    assert "No key matches" in nothing
+    assert "No matching API keys" in nothing
     assert (await machine.get("/repos/keyed/names")).status == 200
     sent = await root.send("/admin/keys?q=keyed&show=org", "/admin/keys/revoke")
     assert sent.location == "/admin/keys?q=keyed&show=org&page=1"
     assert (await machine.get("/repos/keyed/names")).status in (401, 403, 404)
-    assert "No key matches" in (await root.get("/admin/keys?q=keyed&show=org")).text
+    assert "No matching API keys" in (await root.get("/admin/keys?q=keyed&show=org")).text
     with hub.hub.store.view() as view:
         last = next(r for r in view.scan(AuditRecord, reverse=True) if r.action == "key.remove")
     assert (last.by, last.organization) == ("user:root", "keyed")

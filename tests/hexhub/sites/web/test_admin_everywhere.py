@@ -117,7 +117,7 @@ async def test_any_node_tells_how_far_work_at_another_is(two: tuple[Browser, Bro
     assert "<dd>a</dd>" in page  # the node that made it
     backups = (await there.get("/admin/backups")).text
     assert backups.count("badge good") == 1
-    assert "No backup yet" in backups  # the file lies at the other node
+    assert "No backups yet" in backups  # the file lies at the other node
 
 
 async def test_the_overview_shows_both_members(two: tuple[Browser, Browser]) -> None:

@@ -94,8 +94,8 @@ async def test_a_test_shows_what_came_and_what_it_gives_and_does_nothing(hub, ac
     assert page.status == 200
     assert acme.asked_for["prompt"] == "login"
     for shown in (
-        "This person may sign in",
-        "a new one, mara",
+        "This user can sign in",
+        "mara (new account)",
         "<code>acme:write</code> by developers",
     ):
         assert shown in page.text, shown
@@ -110,7 +110,7 @@ async def test_a_test_shows_what_came_and_what_it_gives_and_does_nothing(hub, ac
 
 @pytest.mark.parametrize(
     ("missing", "said"),
-    [("keep", "stay as they are: the provider sends"), ("none", "did not come")],
+    [("keep", "remain unchanged: the provider sends"), ("none", "claim is missing")],
 )
 async def test_a_test_says_that_the_groups_are_missing(tmp_path, acme, missing, said):
     del acme.person["groups"]

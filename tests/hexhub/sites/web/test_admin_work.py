@@ -131,13 +131,13 @@ async def test_all_that_match_are_refreshed_and_failures_are_told(place: Place) 
     again = await place.worked(
         await place.press("/admin/kept", "/admin/kept/refresh", all="on", q="elm")
     )
-    assert "changed at the upstream" in again.text
+    assert "changed upstream" in again.text
     await place.press("/admin/upstream", "/admin/upstream", paused="on")
     failed = await place.worked(
         await place.press("/admin/kept", "/admin/kept/refresh", all="on", q="fir")
     )
     assert "1 failure" in failed.text
-    assert "the upstream did not answer" in failed.text
+    assert "the upstream request failed" in failed.text
     await place.press("/admin/upstream", "/admin/upstream", "paused")
 
 
@@ -157,7 +157,7 @@ async def test_a_package_that_an_own_one_shadows_is_marked(place: Place) -> None
     assert (
         await place.pair.mara.publish(tarball("oak", "0.1.0", {"README.md": b"ours"}))
     ).status == 201
-    assert "shadowed by a package here" in (await place.root.get("/admin/kept")).text
+    assert "shadowed by a local package" in (await place.root.get("/admin/kept")).text
     assert "hexpm/oak is published here" in (await place.root.get("/admin/kept/oak")).text
     taken = await place.press(
         "/admin/packages/hexpm/oak",
@@ -205,7 +205,7 @@ async def test_the_storage_is_tried_out_and_nothing_stays_of_it(
 ) -> None:
     before = place.pair.hub.traces()
     tried = await place.press("/admin/storage", "/admin/storage/test")
-    assert "It works" in tried.text
+    assert "Storage test passed" in tried.text
     assert "written" in tried.text
     assert "deleted" in tried.text
     assert place.pair.hub.traces() == before
@@ -215,7 +215,7 @@ async def test_the_storage_is_tried_out_and_nothing_stays_of_it(
 
     monkeypatch.setattr(place.hub.storage, "put", full)
     failed = await place.press("/admin/storage", "/admin/storage/test")
-    assert "It does not work" in failed.text
+    assert "Storage test failed" in failed.text
     assert "no space left" in failed.text
 
 
@@ -236,7 +236,7 @@ async def test_a_backup_is_made_listed_verified_and_given(place: Place) -> None:
     verified = await place.worked(
         await place.press("/admin/backups", "/admin/backups/verify", file=file)
     )
-    assert "Whole:" in verified.text
+    assert "Backup verified:" in verified.text
     given = await place.root.send("/admin/backups", "/admin/backups/download", file=file)
     assert given.answer.body == path.read_bytes()
     assert file in given.answer.headers["Content-Disposition"]
@@ -293,7 +293,7 @@ async def test_work_of_a_node_that_fell_silent_counts_as_broken_off(place: Place
     await place.hub.store.transact(jobs.begin, OPERATOR, row)
     page = await place.root.get("/admin/jobs/0-gone")
     assert "interrupted" in page.text
-    assert "gone stopped while it did this" in page.text
+    assert "gone stopped while running this job" in page.text
     assert (await place.root.get("/admin/jobs/nothing")).status == 404
 
 

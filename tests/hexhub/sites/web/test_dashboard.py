@@ -399,7 +399,7 @@ async def test_a_key_is_made_shown_once_and_revoked(hub: TestHub, browser: Brows
     await browser.post("/dashboard/keys/revoke", {"csrf": token, "name": "ci"})
     assert (await ci.get("/api/keys")).value["message"] == "API key revoked"
     await browser.post("/dashboard/keys/revoke-all", {"csrf": token})
-    assert "You have no keys" in (await browser.get("/dashboard/keys")).text
+    assert "You have no API keys" in (await browser.get("/dashboard/keys")).text
 
 
 async def test_a_key_whose_old_name_holds_controls_is_shown_and_revoked(
@@ -435,7 +435,7 @@ async def test_only_administrators_make_keys_for_the_set_up(
         lambda tx: tx.put(msgspec.structs.replace(tx.get(User, "mara"), admin=admin))
     )
     page = await browser.get("/dashboard/keys")
-    assert ("set-up of this hub" in page.text) == admin
+    assert ("hub configuration" in page.text) == admin
     sent = {"csrf": page.form("/dashboard/keys").fields["csrf"], "name": "ci", "hub": "on"}
     made = await browser.post("/dashboard/keys", sent)
     assert made.status == (200 if admin else 422)
@@ -448,7 +448,7 @@ async def test_only_administrators_make_keys_for_the_set_up(
 async def test_tokens_of_keys_are_listed_and_ended_one_by_one(
     hub: TestHub, browser: Browser, mara: Person
 ) -> None:
-    assert "Tokens of your keys" not in (await browser.get("/dashboard/keys")).text
+    assert "Access tokens" not in (await browser.get("/dashboard/keys")).text
     ci = await hub.key("mara", "api")
     first, second = [bearer(hub, "mara", await exchange(hub, ci)) for _ in range(2)]
 
@@ -469,7 +469,7 @@ async def test_tokens_of_keys_are_listed_and_ended_one_by_one(
     assert (await browser.submit(page, actions[1])).status == 404, "only once"
 
     hub.clock.ahead += timedelta(minutes=31)
-    assert "Tokens of your keys" not in (await browser.get("/dashboard/keys")).text
+    assert "Access tokens" not in (await browser.get("/dashboard/keys")).text
 
 
 async def test_nobody_ends_the_token_of_another_or_of_a_session(
@@ -480,7 +480,7 @@ async def test_nobody_ends_the_token_of_another_or_of_a_session(
     mine = bearer(hub, "mara", await let_in(hub, "mara"))
     page = await browser.get("/dashboard/keys")
     proof = page.form("/logout").fields["csrf"]
-    assert "Tokens of your keys" not in page.text
+    assert "Access tokens" not in page.text
     with hub.hub.store.view() as view:
         tokens = [row.jti for row in view.scan(Token)]
 

@@ -64,7 +64,7 @@ async def test_permissions_of_another_machine_are_no_change_of_every_file(
     await mara.publish(tarball("oak", "1.0.0", {"a": b"a", "b": b"b"}))
     await mara.publish(tarball("oak", "1.1.0", {"a": b"a", "b": b"b"}, modes={"a": 0o664}))
     diff = await text(hub, "/diff/oak/1.0.0..1.1.0")
-    assert "hold the same files" in diff
+    assert "contain identical files" in diff
     assert "Permissions differ for 1 file, such as a." in diff
 
 
@@ -75,7 +75,7 @@ async def test_a_readme_may_be_a_link_or_no_markdown(hub: TestHub, mara: Person)
     assert b">Hello</h2>" in page.body
     assert b'href="/packages/oak/1.0.0/files/docs/more.md"' in page.body
     linked = await text(hub, "/packages/oak/1.0.0/files/README.md")
-    assert "A link to docs/intro.md." in linked
+    assert "Symbolic link to docs/intro.md." in linked
     assert "# Hello" in linked
     await mara.publish(tarball("ash", "1.0.0", {"README.rst": b"Ash\n===\n"}))
     assert "Ash\n===" in await text(hub, "/packages/ash")

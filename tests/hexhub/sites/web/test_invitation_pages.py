@@ -133,4 +133,4 @@ async def test_administrators_invite_on_a_page(hub: TestHub, mara: Person) -> No
     assert "/invitation?key=" in sent.text
     assert "nia@example.org" in (await browser.get(page)).text
     assert (await browser.send(page, page, act="withdraw")).location == page
-    assert "Nobody is invited" in (await browser.get(page)).text
+    assert "No pending invitations" in (await browser.get(page)).text

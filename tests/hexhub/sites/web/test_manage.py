@@ -90,7 +90,7 @@ async def test_a_ci_job_is_let_in_and_out_again(hub: TestHub, owner: Browser) ->
     assert (await owner.send(PAGE, f"{BASE}/publisher", **form)).status == 303
     assert "mara/pine" in (await owner.get(PAGE)).text
     assert (await owner.send(PAGE, f"{BASE}/trusted-only", only="yes")).status == 303
-    assert "Let owners publish too" in (await owner.get(PAGE)).text
+    assert "Allow owners to publish" in (await owner.get(PAGE)).text
     warning = await owner.send(PAGE, f"{BASE}/unpublisher")
     assert (await owner.submit(warning, f"{BASE}/unpublisher")).status == 303
     assert "mara/pine" not in (await owner.get(PAGE)).text

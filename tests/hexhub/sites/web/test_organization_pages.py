@@ -59,7 +59,7 @@ async def test_a_tab_that_is_not_for_everybody_leads_to_the_packages(
 
 async def test_administrators_see_who_is_expected(hub: TestHub, acme: Browser) -> None:
     members = "/orgs/acme?show=members"
-    assert "Expected" not in (await acme.get(members)).text
+    assert "Pending members" not in (await acme.get(members)).text
     await hub.hub.store.transact(
         expected_members.expect, audit.OPERATOR, "acme", "ida@example.com", "write", hub.hub.now()
     )

@@ -100,9 +100,9 @@ async def test_the_changelog_has_a_tab_and_its_new_part_stands_above_differences
     assert "Warmer acorns" in page
     assert "First" in page
     diff = words((await browser.get("/diff/acorn/1.0.0..1.2.0")).text)
-    assert "No file differs" in diff
+    assert "No file changes" in diff
     await acorn.hub.catalogue.ready(acorn.hub.now().date())
-    assert "without one" in words((await browser.get("/packages/oak?show=changelog")).text)
+    assert "No changelog" in words((await browser.get("/packages/oak?show=changelog")).text)
 
 
 async def test_versions_have_downloads_and_checksums(acorn: TestHub) -> None:
@@ -135,7 +135,7 @@ async def test_what_happened_in_private_stays_there(acorn: TestHub) -> None:
     page = await Browser(acorn).get("/packages/vault?show=audit")
     assert page.status == 200
     assert "acme" not in page.text
-    assert "Nothing yet" in page.text
+    assert "No activity yet" in page.text
 
 
 async def test_every_advisory_names_affected_and_fixed_versions(acorn: TestHub) -> None:
@@ -146,9 +146,9 @@ async def test_every_advisory_names_affected_and_fixed_versions(acorn: TestHub) 
     assert "Affected &lt; 1.2.0" in page
     assert "Fixed in 1.2.0" in page
     assert "CVE-2026-0001" in page
-    assert "1.0.0 too" not in page
+    assert "includes 1.0.0" not in page
     old = words((await Browser(acorn).get("/packages/acorn/1.0.0?show=advisories")).text)
-    assert "1.0.0 too" in old
+    assert "includes 1.0.0" in old
 
 
 async def test_files_are_found_by_words(acorn: TestHub) -> None:

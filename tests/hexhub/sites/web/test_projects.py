@@ -53,7 +53,7 @@ async def test_a_project_shows_what_to_do(browser: Browser) -> None:
 async def test_who_has_old_versions_is_one_search(browser: Browser) -> None:
     found = (await browser.get("/projects?package=acorn&versions=%3C+1.1")).text
     assert "2 branches with acorn &lt; 1.1" in found
-    assert "No lock file names it." in (await browser.get("/projects?package=birch")).text
+    assert "No matching dependencies" in (await browser.get("/projects?package=birch")).text
     wrong = (await browser.get("/projects?package=acorn&versions=old")).text
     assert "Write it as &lt; 2.1 or ~&gt; 1.4" in wrong
 

@@ -114,7 +114,7 @@ async def test_files_are_listed_shown_and_given(ecto: Person) -> None:
     assert folder.status == 200
     assert (await page(ecto, "/packages/ecto/1.0.0/files/none")).status == 404
     binary = (await page(ecto, "/packages/ecto/1.0.0/files/data.bin")).body.decode()
-    assert "Not shown here" in binary
+    assert "Preview not available" in binary
 
 
 async def test_nothing_raw_can_run(ecto: Person) -> None:
@@ -171,7 +171,7 @@ async def test_lists_are_searched_and_sorted(ecto: Person) -> None:
     body = (await page(ecto, "/packages?search=name:dec*")).body.decode()
     assert "1 package for" in body
     body = (await page(ecto, "/packages?search=nothinglikeit")).body.decode()
-    assert "Nothing is called or described like that" in body
+    assert "No matching packages" in body
     hits = (await ecto.get("/search.json?q=ect")).value
     assert hits[0]["url"] == "/packages/ecto"
 

@@ -59,7 +59,7 @@ async def test_it_is_set_up_by_scanning_and_typing_a_code(hub: TestHub, browser:
     assert (await Browser(hub).sign_in("mara", PASSWORD)).status == 303, "not on yet"
     done = await browser.submit(page, "/dashboard/security/confirm", code=code(hub, secret))
     assert len(set(_recovery(done))) == 10
-    assert "It is <strong>on</strong>" in (await browser.get("/dashboard/security")).text
+    assert "<strong>enabled</strong>" in (await browser.get("/dashboard/security")).text
     half = await Browser(hub).sign_in("mara", PASSWORD)
     assert half.status == 200
 
@@ -114,7 +114,7 @@ async def test_a_factor_that_is_on_is_not_set_up_anew(hub: TestHub, browser: Bro
     assert (await browser.submit(page, "/dashboard/security/begin")).status == 422
     token = page.form("/dashboard/security/begin").fields["csrf"]
     await browser.post("/dashboard/security/confirm", {"csrf": token, "code": "000000"})
-    assert (await browser.get("/dashboard/security")).text.count("It is <strong>on</strong>") == 1
+    assert (await browser.get("/dashboard/security")).text.count("<strong>enabled</strong>") == 1
 
 
 def test_the_address_in_the_code_is_one_that_authenticators_know() -> None:

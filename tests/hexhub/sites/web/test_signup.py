@@ -26,7 +26,7 @@ async def open_hub(tmp_path: Path) -> AsyncIterator[TestHub]:
 
 async def test_it_is_closed_unless_the_operator_opens_it(hub: TestHub) -> None:
     browser = Browser(hub)
-    assert "An administrator of this hub creates your account" in (await browser.get("/login")).text
+    assert "Need an account? Contact an administrator" in (await browser.get("/login")).text
     assert (await browser.get("/signup")).status == 404
     token = (await browser.get("/login")).form("/login").fields["csrf"]
     fields = {"csrf": token, "username": "mara", "email": "m@example.org", "password": PASSWORD}

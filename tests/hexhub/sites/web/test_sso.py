@@ -167,7 +167,7 @@ async def test_a_provider_that_never_says_when_leaves_the_second_factor(hub, acm
 async def test_an_account_is_linked_and_unlinked_from_its_own_page(hub, acme, browser):
     await hub.user("lena", password=PASSWORD)
     await browser.sign_in("lena", PASSWORD)
-    assert "Link it" in (await browser.get("/dashboard/sso")).text
+    assert "Link account" in (await browser.get("/dashboard/sso")).text
     page = await visit(browser, acme, "/login/sso?return=/dashboard/sso")
     assert page.location == "/login/sso/link"
     await browser.send("/login/sso/link", "/login/sso/link")

@@ -102,5 +102,5 @@ async def test_each_is_a_sentence_and_a_line(hub, acme, meet, status, said, caus
     await hub.user("root", password=PASSWORD, admin=True)
     root = Browser(hub)
     await root.sign_in("root", PASSWORD)
-    shown = (await root.get("/admin/identity")).text.partition("Last failures")[2]
+    shown = (await root.get("/admin/identity")).text.partition("Recent sign-in failures")[2]
     assert cause in shown
