@@ -152,6 +152,8 @@ def _zipped(data: bytes, problems: list[str]) -> Iterator[tuple[str, object]]:
 
 def _decoded(data: bytes, prefix: str, problems: list[str]) -> Iterator[tuple[str, object]]:
     text = text_file.decode(data)
+    if not text.strip():  # what a failed download leaves
+        raise ValueError("the file is empty")
     try:
         value = msgspec.json.decode(text)
     except msgspec.DecodeError:
@@ -181,6 +183,9 @@ def read(value: object) -> Vulnerability:
         raise Malformed(f"{id}: modified is required")
     problems: list[str] = []
     listed = _required_objects(value.get("affected"), "affected", problems)
+    for key in value if not listed else ():
+        if key != "affected" and str(key).strip().lower().startswith(("affect", "package")):
+            problems.append(f"{key!r:.60} is ignored: list the packages under 'affected'")
     packages = [(one, name) for one in listed if (name := _package(one.get("package"), problems))]
     if len(packages) > PACKAGES_MAX:
         raise Malformed(f"{id}: more than {PACKAGES_MAX:,} affected packages")

@@ -196,3 +196,17 @@ def test_wrong_types_at_any_depth_are_tolerated():
     for _ in range(1000):
         entry = osv.read(advisory(affected=mutate(advisory()["affected"])))
         assert entry.problems or all(each.ranges or each.versions for each in entry.affected)
+
+
+@pytest.mark.parametrize("data", [b"", b"\xef\xbb\xbf\r\n"])
+def test_an_empty_file_is_not_a_successful_import(data):
+    with pytest.raises(Malformed, match="the file is empty"):
+        list(osv.read_export(data, []))
+
+
+@pytest.mark.parametrize("key", ["Affected", "affects", "package"])
+def test_packages_under_another_key_are_reported(key):
+    record = advisory()
+    record[key] = record.pop("affected")
+    (problem,) = osv.read(record).problems
+    assert key in problem
