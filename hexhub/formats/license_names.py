@@ -17,6 +17,7 @@ _OR_LATER = re.compile(
 _ID = re.compile(r"[A-Za-z0-9]++(?:[.-][A-Za-z0-9]++)*")
 _WORD = re.compile(r"[a-z]+|[0-9]+(?:\.[0-9]+)*|\+")
 _VERSION_PREFIX = re.compile(r"v(?=\.? ?[0-9])")
+_JOINED_GNU = re.compile(r"gnu(?=[al]?gpl)")
 _FILLER = frozenset(
     {"the", "license", "licence", "licensed", "version", "versions", "software", "clause", "only"}
 )
@@ -96,6 +97,7 @@ def abbreviate_or_later(text: str) -> str:
 def _normalize(text: str) -> list[str]:
     """The distinguishing words: `The Apache License, Version 2.0` becomes `apache`, `2`."""
     text = abbreviate_or_later(text.casefold()).replace("-or-later", "+")
+    text = _JOINED_GNU.sub("", text)
     words = _WORD.findall(_VERSION_PREFIX.sub(" ", text))
     short = (word.removesuffix(".0").removesuffix(".0") for word in words if word not in _FILLER)
     text = f" {' '.join(short)} "

@@ -26,6 +26,10 @@ _PARENTHESES = re.compile(r"\(([^()]*)\)")
 _URL = re.compile(r"(?:://|\.(?:org|com|net|io)/)[^ ()]*")
 _EXCEPTION = re.compile(r" with ([A-Za-z0-9.-]++)\Z", re.I)
 _REFERENCE = re.compile(r"\bsee\b", re.I)
+_PARTIAL = re.compile(
+    r"\bw/|(?<![\w-])(?:parts?|portions?|partly|partially|bundled|vendored)\b", re.I
+)
+"""A license for a part of the package is not an alternative: `AGPL-3.0 w/ MIT parts`."""
 _RESTRICTION = re.compile(
     r"\b(?:not?|non|except|proprietary|(?:non)?commercial|commons.clause|like|style|based"
     r"|restrict\w*|additional|use only)\b",
@@ -70,7 +74,7 @@ def _read(text: str) -> Terms:
     if name := license_names.identify(text):
         return Terms(name)
     tokens = list(_tokenize(text))
-    if terms := _parse(tokens):
+    if not _PARTIAL.search(text) and (terms := _parse(tokens)):
         return terms
     found = (each for token in tokens if isinstance(token, Terms) for each in token.licenses())
     return _join(replace(each, inferred=True) for each in found)
