@@ -15,6 +15,7 @@ from hexhub.sites.shared.lock_reports import Report
 
 SECURITY_SEVERITY = {"critical": "9.5", "high": "8.0", "medium": "5.5", "low": "2.0"}
 """The middle of each CVSS range, which code scanning maps back to the severity."""
+URI_PUNCTUATION = "%/:?#@!$&'()*+,;="
 TITLES = {
     "checksum": "Locked checksum differs from the registry",
     "retired": "Retired release ({id})",
@@ -98,4 +99,4 @@ def _rule(id: str, one: Finding) -> dict[str, Any]:
         "help": {"text": f"{details} {one.url or ''}".strip()},
         "properties": {"security-severity": SECURITY_SEVERITY[one.severity], "tags": ["security"]},
     }
-    return rule | ({"helpUri": one.url} if one.url else {})
+    return rule | ({"helpUri": quote(one.url, safe=URI_PUNCTUATION)} if one.url else {})

@@ -199,3 +199,11 @@ async def test_third_party_lists_the_only_repositories_that_are_skipped(hub, mar
     ):
         answer = await caller.post(f"/api/check?fail=low&{query}", data=lock_from(repository))
         assert answer.status == expected, (repository, query)
+
+
+async def test_a_reference_becomes_a_valid_uri_in_sarif(hub):
+    references = [{"type": "ADVISORY", "url": "https://example.org/a b|ü?c=%20#d"}]
+    await put(hub, advisory(id="ACME-1", references=references))
+    answer = await hub.nobody.post("/api/check?format=sarif", data=AFFECTED)
+    (rule,) = json.loads(answer.body)["runs"][0]["tool"]["driver"]["rules"]
+    assert rule["helpUri"] == "https://example.org/a%20b%7C%C3%BC?c=%20#d"
