@@ -1,0 +1,65 @@
+"""The gate, retention and hub.yaml while one member still runs the previous release."""
+
+import json
+
+import pytest
+
+from tests.support.locks import mix_lock
+from tests.support.members import start
+from tests.upgrade import releases
+from tests.upgrade.test_mixed_access_control import send
+from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
+from tests.upgrade.write import fill
+
+pytestmark = pytest.mark.release
+
+PROJECT = "/api/orgs/acme/projects/shop"
+ACCEPTED = f"{PROJECT}/accepted-advisories/ACME-1"
+ADVISORY = {
+    "id": "ACME-1",
+    "modified": "2026-01-01T00:00:00Z",
+    "affected": [{"package": {"ecosystem": "Hex", "name": "decimal"}, "versions": ["1.0.0"]}],
+}
+KEEP_ALL = "organizations: {acme: {packages: {inner: {retention: {only: none}}}}}\n"
+
+
+def upload(node, key, *more):
+    lock = mix_lock({"decimal": "1.0.0", "acme/inner": "1.0.0"}, *more)
+    return node.request("PUT", f"{PROJECT}/lock?fail=high", key=key, body=lock).status
+
+
+def test_members_share_projects_advisories_and_policies(tmp_path):
+    root = releases.check_out(releases.PREVIOUS, tmp_path / "old")
+    members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2")
+    file = tmp_path / "input"
+    try:
+        members.wait_until_healthy()
+        new, old = members
+        fill(old)
+        key = old.create_key("mara", "api")
+        upgrade(new, members)
+
+        file.write_text(json.dumps(ADVISORY))
+        new.command("advisory", "import", str(file))
+        vendor = '"paid": {:hex, :paid, "1.0.0", "", [:mix], [], "some-vendor"}'
+        for writer, reader, more in ((old, new, ()), (new, old, (vendor,))):
+            assert upload(writer, key, *more) == 422
+            assert send(reader, key, "GET", PROJECT)["worst"] == "high"
+            assert len(send(reader, key, "GET", f"{PROJECT}/sbom")["components"]) == 2 + len(more)
+
+        file.write_text(KEEP_ALL + "reserved_names: [first_*]")
+        new.command("apply", "-f", str(file))
+        file.write_text("reserved_names: [second_*]")
+        old.command("apply", "-f", str(file), "--prune")
+        policy = send(old, key, "GET", "/api/repos/acme/packages/inner/retention")
+        assert policy["rules"]["keep"] == 10**9
+
+        terms = {"reason": "Not reachable", "expires_on": "2999-01-01"}
+        with pytest.raises(AssertionError, match="hub2 runs"):
+            send(new, key, "PUT", ACCEPTED, terms)
+        upgrade(old, members)
+        wait_for_migration(members)
+        send(new, key, "PUT", ACCEPTED, terms)
+        assert upload(old, key) == 200
+    finally:
+        members.stop()
