@@ -215,9 +215,15 @@ class RunningNode:
         folder = self.root / self.environment["DATA_DIR"]
         deadline = time.monotonic() + START_S
         while True:
-            status, value = control_socket.ask(
-                folder, method, path, body or None, timeout_s=COMMAND_S
-            )
+            try:
+                status, value = control_socket.ask(
+                    folder, method, path, body or None, timeout_s=COMMAND_S
+                )
+            except FileNotFoundError:
+                # A node recreates its socket when it restarts its servers in the same process.
+                if self.process.poll() is not None:
+                    raise
+                status, value = 503, "the control socket does not exist"
             if status != 503 or time.monotonic() > deadline:
                 break
             time.sleep(0.05)
