@@ -183,9 +183,12 @@ def read(value: object) -> Vulnerability:
         raise Malformed(f"{id}: modified is required")
     problems: list[str] = []
     listed = _required_objects(value.get("affected"), "affected", problems)
-    for key in value if not listed else ():
-        if key != "affected" and str(key).strip().lower().startswith(("affect", "package")):
-            problems.append(f"{key!r:.60} is ignored: list the packages under 'affected'")
+    if "affected" not in value:
+        problems += (
+            f"{key!r:.60} is ignored: list the packages under 'affected'"
+            for key in value
+            if str(key).strip().lower().startswith(("affect", "package"))
+        )
     packages = [(one, name) for one in listed if (name := _package(one.get("package"), problems))]
     if len(packages) > PACKAGES_MAX:
         raise Malformed(f"{id}: more than {PACKAGES_MAX:,} affected packages")
