@@ -49,7 +49,7 @@ def github(**changes):
         (
             Expected({"repository": "acme/core"}, environment="release"),
             github(environment=None),
-            "environment must be release, and is not said",
+            "environment must be release, but is missing",
         ),
         (Expected({"repository": "acme/core"}), github(event_name="pull_request"), "anybody"),
         (

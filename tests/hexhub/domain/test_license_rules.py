@@ -78,7 +78,7 @@ def test_no_surrounding_text_hides_a_denied_license():
 
 def test_a_verdict_says_how_a_spelling_was_read() -> None:
     assert verdict(("Apache 2",), rule("deny AGPL-*")).why == (
-        'its licence is Apache-2.0 ("Apache 2" is read as Apache-2.0)'
+        'its license is Apache-2.0 ("Apache 2" is read as Apache-2.0)'
     )
     found = verdict(("GPLv3",), rule("deny GPL-*"))
     assert found.why == 'it is under GPL-3.0-only ("GPLv3" is read as GPL-3.0-only)'
