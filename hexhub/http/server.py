@@ -19,9 +19,8 @@ from hexhub.http.response_cache import socket_io
 from hexhub.http.response_cache.cache_admission import OnCached
 from hexhub.http.response_cache.framing import Framing
 from hexhub.http.response_cache.lookup import CacheLookup, Hit
-from hexhub.http.response_cache.socket_io import HEAD_S, JOINED_MAX, KEEPALIVE_S
+from hexhub.http.response_cache.socket_io import HEAD_S, JOINED_MAX, KEEPALIVE_S, STALL_S
 
-A_DAY_S = 86_400.0
 HEADER_SIZE_MAX = 32 * 1024
 """Of one header: sign-on proxies set cookies for a whole domain that pass 8 KB together."""
 
@@ -66,6 +65,8 @@ class Connection(RequestHandler):
 
     __slots__ = (
         "_body",
+        "_completed",
+        "_deferred",
         "_fd",
         "_framing",
         "_handed",
@@ -87,6 +88,10 @@ class Connection(RequestHandler):
         self._framing = Framing()
         self._body: StreamReader = EMPTY_PAYLOAD
         """The body of the last request that aiohttp parsed."""
+        self._completed = 0
+        """Responses that aiohttp has finished, and after which the connection stayed open."""
+        self._deferred = b""
+        """Bytes that arrived while `_rest` was sending."""
         self._idle = False
         """Whether `_is_idle` is known to be true; consecutive hits skip that check."""
         self.cache_consulted = False
@@ -115,6 +120,11 @@ class Connection(RequestHandler):
             self._idle = False
             if idle and (hit := cache.find(data, self._peer)) and self._send(cache, hit):
                 return
+            if self._rest is not None and self.transport is not None:
+                # uvloop starts reading after `connection_made`, even if that call paused it.
+                self.transport.pause_reading()
+                self._deferred += data
+                return
             self.cache_consulted = idle
             self._framing.feed(data)
         if data.startswith(b"POST ") and self._current_request is None and not self._messages:
@@ -134,6 +144,15 @@ class Connection(RequestHandler):
             return
         if isinstance(self._messages[-1][0], _ErrInfo):
             request.content.set_exception(RequestPayloadError("these bytes are no chunk"))
+
+    async def finish_response(
+        self, request: BaseRequest, resp: StreamResponse, start_time: float | None
+    ) -> tuple[StreamResponse, bool]:
+        """Count responses: no state of aiohttp marks a request whose task has yet to start."""
+        resp, reset = await super().finish_response(request, resp, start_time)
+        if resp.keep_alive and not reset:
+            self._completed += 1
+        return resp, reset
 
     def handle_error(
         self,
@@ -162,11 +181,9 @@ class Connection(RequestHandler):
         """Whether no response is pending, and both parsers agree that a request starts next."""
         return (
             self._framing.at_boundary
-            and self._framing.requests == self._request_count
+            and self._framing.requests == self._request_count == self._completed
             and self._body.is_eof()
-            and self._current_request is None
-            and not self._messages
-            and not self._request_in_progress
+            and self._rest is None
             and not self._force_close
             and not self._close
             and self.transport is not None
@@ -228,8 +245,9 @@ class Connection(RequestHandler):
             assert self.transport is not None
             self.transport.pause_reading()
             self._request_in_progress = True
-            self._next_keepalive_close_time = self._loop.time() + A_DAY_S
             self._rest = self._loop.create_task(self._send_rest(hot, hit, sending))
+            # A task that is cancelled before it starts runs no `finally`.
+            self._rest.add_done_callback(lambda _: sending.close())
         return True
 
     async def _send_rest(self, hot: CacheLookup, hit: Hit, sending: socket_io.Sending) -> None:
@@ -237,6 +255,7 @@ class Connection(RequestHandler):
         sock = os.dup(self._fd)
         try:
             while not sending.go(sock):
+                self._next_keepalive_close_time = self._loop.time() + STALL_S + KEEPALIVE_S
                 await sendfile.writable(sock)
             hot.record(hit)
         except (OSError, TimeoutError):
@@ -244,7 +263,6 @@ class Connection(RequestHandler):
                 self.transport.abort()
         finally:
             os.close(sock)
-            sending.close()
             self._request_in_progress = False
             self._rest = None
             if self._handler_waiter is not None and not self._handler_waiter.done():
@@ -252,6 +270,9 @@ class Connection(RequestHandler):
             if self.transport is not None and not self.transport.is_closing():
                 self.transport.resume_reading()
                 self._next_keepalive_close_time = self._loop.time() + KEEPALIVE_S
+                deferred, self._deferred = self._deferred, b""
+                if deferred:
+                    self.data_received(deferred)
 
     def _give_back(self, lender: Lender, hit: Hit) -> None:
         transport = self.transport
@@ -274,7 +295,7 @@ class Connection(RequestHandler):
         super().connection_lost(exc)
 
     def _close_unless_started(self) -> None:
-        if self._current_request is not None or self._rest is not None:
+        if self._current_request is not None:
             return
         if self._next_keepalive_close_time == self._untouched:
             self.force_close()

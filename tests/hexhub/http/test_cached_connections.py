@@ -1,0 +1,97 @@
+"""Cached responses follow the connection's rules: request order and the idle timeout."""
+
+import asyncio
+import random
+import socket
+from contextlib import asynccontextmanager
+from types import SimpleNamespace
+
+import pytest
+import uvloop
+
+from hexhub.http.server import Handed, HttpServer
+from tests.hexhub import hubs
+from tests.hexhub.raw import Wire, wire
+from tests.support.packages import tarball
+
+BUSY_READER = SimpleNamespace(give_back=lambda *_: False)
+
+
+def request(path):
+    return f"GET {path} HTTP/1.1\r\nHost: hub\r\nUser-Agent: x\r\n\r\n".encode()
+
+
+@pytest.fixture
+def servers(monkeypatch):
+    """The server of each accepted connection."""
+    found, accept = [], HttpServer.__call__
+    monkeypatch.setattr(HttpServer, "__call__", lambda self: found.append(self) or accept(self))
+    return found
+
+
+async def warm(hub, path):
+    async with wire(hub.url) as client:
+        for _ in range(2):
+            client.send(request(path))
+            assert (await client.answer()).status == 200
+
+
+@asynccontextmanager
+async def connected(factory, pending=b""):
+    ours, theirs = socket.socketpair()
+    ours.sendall(pending)
+    _, connection = await asyncio.get_running_loop().connect_accepted_socket(factory, theirs)
+    client = Wire(*await asyncio.open_connection(sock=ours))
+    try:
+        yield client, connection
+    finally:
+        client.writer.close()
+
+
+async def test_a_hit_never_overtakes_an_earlier_request(tmp_path, servers):
+    async with hubs.running(tmp_path) as hub:
+        await warm(hub, "/names")
+        for iterations in range(6):
+            async with connected(servers[0]) as (client, connection):
+                connection.data_received(request("/packages/missing"))
+                for _ in range(iterations):
+                    await asyncio.sleep(0)
+                connection.data_received(request("/names"))
+                assert [(await client.answer()).status for _ in range(2)] == [404, 200]
+        assert servers[0].answered_hot > 1
+
+
+def test_a_file_is_not_interrupted_on_a_connection_from_a_reader(tmp_path, servers):
+    """Runs on uvloop, which ignores `pause_reading` inside `connection_made`."""
+    path = "/tarballs/acorn-1.0.0.tar"
+    package = tarball("acorn", "1.0.0", {"data": random.Random(1).randbytes(3 << 20)})
+
+    async def scenario():
+        async with hubs.running(tmp_path) as hub:
+            await (await hub.user("mara")).request("POST", "/api/publish", data=package)
+            await warm(hub, path)
+            server, hits = servers[0], servers[0].answered_hot
+            handed = Handed(request(path), 0.0, BUSY_READER)
+            following = request("/packages/missing")
+            async with connected(lambda: server.handed(handed), following) as (client, _):
+                intact = (await client.answer()).body == package
+                assert intact
+                assert (await client.answer()).status == 404
+                client.send(following)
+                assert (await client.answer()).status == 404
+            assert server.answered_hot > hits
+
+    uvloop.run(scenario())
+
+
+async def test_an_idle_connection_is_closed_even_if_it_only_had_hits(
+    tmp_path, servers, monkeypatch
+):
+    async with hubs.running(tmp_path) as hub:
+        await warm(hub, "/names")
+        monkeypatch.setitem(servers[0]._kwargs, "keepalive_timeout", 0.01)
+        monkeypatch.setattr("hexhub.http.server.KEEPALIVE_S", 0.02)
+        handed = Handed(request("/names"), 0.0, BUSY_READER)
+        async with connected(lambda: servers[0].handed(handed)) as (client, _):
+            assert (await client.answer()).status == 200
+            assert await client.closed()
