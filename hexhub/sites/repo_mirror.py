@@ -146,7 +146,8 @@ def has_permanent_files(call: Call) -> bool:
 
 
 def _stamp(call: Call, package: str, path: str) -> Stamp:
-    return call.hub.topics.stamp((PUBLIC, package), invalidation.of_file(path))
+    # Publishing `pine` here also withholds the upstream's `Pine`.
+    return call.hub.topics.stamp((PUBLIC, package.lower()), invalidation.of_file(path))
 
 
 def _allow_caching(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp) -> None:

@@ -3,6 +3,7 @@
 import re
 from collections import Counter
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 from aiohttp.web import BaseRequest
@@ -11,6 +12,7 @@ from hexhub.http import dispatch
 from hexhub.http.request_log import RequestLog
 from hexhub.http.response_cache.lookup import CacheLookup
 from hexhub.http.response_cache.request_matcher import BYPASS_HEADERS, CAPTURED_HEADERS
+from hexhub.sites import repo_mirror
 from hexhub.telemetry import tracing
 from tests.hexhub import hubs
 from tests.hexhub.mirrors import mirroring
@@ -158,6 +160,15 @@ async def test_a_mirrored_file_is_cached_while_it_is_fresh(tmp_path, upstream_ke
         await pair.get("/packages/pine")
         pair.hub.clock.ahead += timedelta(seconds=61)
         assert (await pair.get("/packages/pine")).headers["X-Cache"] == "STALE"
+
+
+async def test_publishing_a_name_invalidates_its_capitalized_upstream_namesake(owner):
+    hub = owner.hub.hub
+    stamp = repo_mirror._stamp(SimpleNamespace(hub=hub), "Pine", "packages/Pine")
+    assert hub.topics.holds(stamp)
+    package = tarball("pine", "1.0.0", {"a": b"x"})
+    await owner.request("POST", "/api/repos/acme/publish", data=package)
+    assert not hub.topics.holds(stamp)
 
 
 async def test_metrics_name_the_reason_of_each_bypass(owner):
