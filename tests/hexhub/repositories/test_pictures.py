@@ -135,10 +135,13 @@ async def test_a_kept_picture_outlives_its_host(
     assert elsewhere.asked["/a.png"] == 2
 
 
-async def test_memory_is_bounded(
-    fetcher: Pictures, elsewhere: Elsewhere, monkeypatch: pytest.MonkeyPatch
-) -> None:
+@pytest.fixture
+def little_memory(monkeypatch):
     monkeypatch.setattr(pictures, "MEMORY_MAX", 1500)
+
+
+@pytest.mark.usefixtures("little_memory")
+async def test_memory_is_bounded(fetcher: Pictures, elsewhere: Elsewhere) -> None:
     for number in range(4):
         await fetcher.get(f"{elsewhere.url}/a.png?{number}")
     await fetcher.get(f"{elsewhere.url}/a.png?3")
