@@ -12,6 +12,7 @@ from aiohttp.web import BaseRequest, Response, StreamResponse
 from hexhub.errors import Unavailable
 from hexhub.http import conditional, sendfile
 from hexhub.storage import Blob, Storage, open_referenced
+from hexhub.storage.backends import backend_of
 from hexhub.storage.memory import SmallBlobs
 
 SMALL = 256 * 1024
@@ -98,7 +99,7 @@ async def _bucket_serves(storage: Storage, checksum: bytes) -> bool:
     """
     try:
         async with asyncio.timeout(REDIRECT_CHECK_S):
-            return await storage.writable() and not await storage.missing([checksum])
+            return await storage.writable() and not await backend_of(storage).missing([checksum])
     except (Unavailable, TimeoutError):
         return False
 
