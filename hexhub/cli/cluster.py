@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 
 import click
 
@@ -107,6 +108,8 @@ def _wait_until_counted(options: Options) -> None:
 def leave(options: Options, as_json: bool) -> None:
     """Leave the cluster. This node then serves no clients until `join` or `init`."""
     value = options.ask("POST", "/cluster/leave", timeout_s=JOIN_S)
+    if not _reopens(options, cleared="removed"):
+        click.echo("The node left, but does not accept commands yet. Check its log.", err=True)
     show(value, as_json, f"{value['left']} has left the cluster")
 
 
@@ -119,19 +122,21 @@ def init(options: Options, as_json: bool) -> None:
     Remove the node from the old cluster's load balancer first: it passes health checks again.
     """
     value = options.ask("POST", "/cluster/init")
-    deadline = time.monotonic() + REOPEN_S
-    while not _serves_again(options):
-        if time.monotonic() > deadline:
-            raise Failed("the node did not reopen as a new hub; check its log", 6)
-        time.sleep(0.1)
+    if not _reopens(options, cleared="former_member"):
+        raise Failed("the node did not reopen as a new hub; check its log", 6)
     show(value, as_json, f"{value['node']} is now a separate hub")
 
 
-def _serves_again(options: Options) -> bool:
-    try:
-        return not options.ask("GET", "/cluster")["former_member"]
-    except Failed:  # the node is reopening
-        return False
+def _reopens(options: Options, *, cleared: str) -> bool:
+    """Wait until the node accepts commands again, with this flag of its status cleared."""
+    deadline = time.monotonic() + REOPEN_S
+    while time.monotonic() < deadline:
+        with suppress(Failed):  # the node is reopening
+            state = read_state(options)
+            if state["quorum"] and not state[cleared]:
+                return True
+        time.sleep(0.1)
+    return False
 
 
 @cluster.command("drain")
