@@ -42,6 +42,7 @@ PARTIAL = ".partial"
 """Suffix of an object that is being copied from another file system."""
 ARRIVING = ".arriving"
 """Suffix of a small object that is being written."""
+FREE_BYTES_MIN = 1 << 20
 VERIFIED_MAX = 100_000
 """How many checksums are remembered as verified by this process."""
 
@@ -333,7 +334,7 @@ class LocalStorage:
             self.damage.discard(checksum)
 
     async def writable(self) -> bool:
-        return not is_read_only(self._folder)
+        return not (is_read_only(self._folder) or _is_full(self._folder))
 
     async def close(self) -> None:
         together, self._together = self._together, None
@@ -398,6 +399,15 @@ def full_or(error: OSError) -> Exception:
     if error.errno == errno.EROFS:
         return Unavailable("the disk is read-only")
     return error
+
+
+def _is_full(folder: Path) -> bool:
+    """STORAGE_PATH can be a separate volume, which the reserve of DATA_DIR does not cover."""
+    try:
+        usage = shutil.disk_usage(folder)
+    except OSError:
+        return False
+    return usage.total > 0 and usage.free < FREE_BYTES_MIN  # some FUSE mounts report no size
 
 
 def is_read_only(folder: Path) -> bool:
