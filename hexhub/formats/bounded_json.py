@@ -11,13 +11,18 @@ from hexhub.errors import TooLarge
 
 
 def decode(data: bytes, values_max: int) -> object:
-    """Raises TooLarge, and msgspec's errors. An empty array or object counts as two values."""
+    """Raises TooLarge, and msgspec's errors."""
+    check_size(data, values_max)
+    return msgspec.json.decode(data)
+
+
+def check_size(data: bytes, values_max: int) -> None:
+    """Raises TooLarge. An empty array or object counts as two values."""
     if len(data) > values_max and _separators(data) > values_max:
         # Count again without the strings. A value has at most four quotes, including its key's.
         pieces = data.replace(b"\\\\", b"__").replace(b'\\"', b"__").split(b'"', 4 * values_max)
         if _separators(b"".join(pieces[::2])) > values_max:
             raise TooLarge(f"The JSON document has more than {values_max:,} values.")
-    return msgspec.json.decode(data)
 
 
 def _separators(data: bytes) -> int:

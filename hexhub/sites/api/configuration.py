@@ -31,7 +31,7 @@ async def show(call: Call) -> StreamResponse:
     """The set-up as a file has it; its ETag is that of the content, whatever the format."""
     permissions.require_set_up(call.actor)
     file = await exported(call.hub)
-    response = responses.plain(call, hub_parts.plain(file))
+    response = await asyncio.to_thread(lambda: responses.plain(call, hub_parts.plain(file)))
     response.headers["ETag"] = f'"{hub_setup.version(file)}"'
     return response
 
@@ -54,7 +54,9 @@ async def put(call: Call) -> StreamResponse:
         plan=plan,
         first=partial(_require_unchanged, call.request.headers.get("If-Match", "")),
     )
-    response = responses.plain(call, {"changes": list(map(hub_setup.shown, changes))})
+    response = await asyncio.to_thread(
+        lambda: responses.plain(call, {"changes": list(map(hub_setup.shown, changes))})
+    )
     response.headers["ETag"] = f'"{version}"'
     return response
 

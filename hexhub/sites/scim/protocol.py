@@ -21,6 +21,7 @@ from scim2_server.requests import ScimRequest
 from scim2_server.responses import ScimResponse
 from scim2_server.service import ScimService
 
+from hexhub.formats import bounded_json
 from hexhub.sites.scim import resources
 from hexhub.sites.scim.asked import Answer, Asked
 from hexhub.sites.scim.tables import Tables
@@ -29,11 +30,14 @@ TRIES = 5
 """How often a change is tried again when somebody else changed the same meanwhile."""
 ONE_MEMBER = re.compile(r'members\[value eq "([^"\\]+)"\]', re.IGNORECASE)
 _STRING = r'"(?:[^"\\]|\\.)*+"?'
+JSON_VALUES_MAX = 300_000
+"""Enough for a group of 100,000 members in one request."""
 MANAGER_OR_STRING = re.compile(rf"(?<![^\s(])(manager(?:\.value)? eq )?{_STRING}", re.IGNORECASE)
 
 
 def answer(asked: Asked) -> Answer:
     """The answer to a request. Raises HubError and ClusterError where the tables cannot be used."""
+    bounded_json.check_size(asked.body, JSON_VALUES_MAX)
     service = _service(asked.hub.url)
     request = ScimRequest(
         method=asked.method,

@@ -30,6 +30,7 @@ async def test_bodies_that_are_none_are_refused(directory):
         assert (await send(directory, "POST", "/Users", body)).status == 400
     assert (await send(directory, "POST", "/Users", b"x", "text/plain")).status == 415
     assert (await send(directory, "POST", "/Users", b" " * 9_000_000)).status == 413
+    assert (await send(directory, "POST", "/Users", b"[" + b"[]," * 200_000 + b"0]")).status == 413
 
 
 async def test_values_that_do_not_fit_are_refused(directory):
