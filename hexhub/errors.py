@@ -1,4 +1,4 @@
-"""What can go wrong, in the words of the domain. `http/responses.py` turns each into a status."""
+"""Application errors. `http/responses.py` maps each to an HTTP status."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ Errors: TypeAlias = "Mapping[str, str | Errors]"
 
 
 NO_PAGE = "Page not found"
-"""What hexpm says of everything that is not there."""
+"""hex.pm's message for every 404 response."""
 
 
 class HubError(Exception):
-    """Base of every error that this application raises on purpose."""
+    """Base class of all expected application errors."""
 
 
 class Malformed(HubError):
-    """Bytes that are not what they claim to be; the text says where and why."""
+    """Data that cannot be parsed. The message gives the location and the cause."""
 
 
 class BadRequest(HubError):
-    """A request that cannot be understood (400)."""
+    """A malformed request (400)."""
 
 
 class Unauthenticated(HubError):
@@ -36,18 +36,18 @@ class Unauthenticated(HubError):
 
 
 class Forbidden(HubError):
-    """The actor is known and may not do this (403)."""
+    """The actor is authenticated but lacks permission (403)."""
 
 
 class NotFound(HubError):
-    """Nothing here, or nothing that this actor may know of (404)."""
+    """The resource does not exist, or is hidden from this actor (404)."""
 
     def __init__(self, message: str = NO_PAGE) -> None:
         super().__init__(message)
 
 
 class Unacceptable(HubError):
-    """No format that the client accepts (406)."""
+    """No response format matches the `Accept` header (406)."""
 
 
 class TimedOut(HubError):
@@ -55,7 +55,7 @@ class TimedOut(HubError):
 
 
 class LengthRequired(HubError):
-    """A body that must announce its length did not (411)."""
+    """The request lacks a required `Content-Length` header (411)."""
 
 
 class StateConflict(HubError):
@@ -67,15 +67,15 @@ class MemberTooOld(StateConflict):
 
 
 class Outdated(HubError):
-    """What the request is about has changed since the client looked at it (412)."""
+    """The resource has changed since the client read it (412)."""
 
 
 class TooLarge(HubError):
-    """A body above its limit (413)."""
+    """The request body exceeds its size limit (413)."""
 
 
 class Invalid(HubError):
-    """Values that break a rule (422): a map from field to text or to a nested map."""
+    """Validation failed (422). `errors` maps each field to a message or to nested errors."""
 
     def __init__(self, errors: Errors) -> None:
         super().__init__(str(errors))
@@ -83,7 +83,7 @@ class Invalid(HubError):
 
 
 class InvalidAsText(Invalid):
-    """The same, where `errors` of hexpm is a bare text: only for organizations."""
+    """An organization validation error, for which hex.pm returns `errors` as a plain string."""
 
     def __init__(self, text: str) -> None:
         super().__init__({"organization": text})
@@ -91,7 +91,7 @@ class InvalidAsText(Invalid):
 
 
 class TooManyRequests(HubError):
-    """More than the limit allows (429)."""
+    """A rate limit was exceeded (429)."""
 
 
 class OauthRefused(HubError):
@@ -103,7 +103,7 @@ class OauthRefused(HubError):
 
 
 class Unavailable(HubError):
-    """Not possible now; the client may try again (503)."""
+    """A temporary failure. The client may retry (503)."""
 
     def __init__(self, message: str, retry_after_s: int = 2) -> None:
         super().__init__(message)
@@ -111,11 +111,11 @@ class Unavailable(HubError):
 
 
 class Unreachable(Unavailable):
-    """The upstream does not answer, or is not asked at the moment (503)."""
+    """The upstream is unavailable, or requests to it are paused (503)."""
 
 
 class BadUpstreamResponse(HubError):
-    """The upstream's answer is not valid, and is neither stored nor passed on (502)."""
+    """The upstream's response is invalid, and is neither cached nor served (502)."""
 
 
 class RefusedByRule(Forbidden):
@@ -123,8 +123,8 @@ class RefusedByRule(Forbidden):
 
 
 class StorageFull(Unavailable):
-    """No room for an object (503)."""
+    """The storage backend has no space for an object (503)."""
 
 
 class CannotStart(HubError):
-    """A node cannot start, or work, as it is set up; the text tells the operator what to do."""
+    """The node's configuration prevents it from running. The message states the fix."""

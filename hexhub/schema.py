@@ -1,7 +1,8 @@
-"""Every table of HexHub: the records, and what keys them.
+"""All HexHub tables, with their keys and indexes.
 
-Add a field with a default; never change the meaning or the type of one that exists.
-Times are aware UTC datetimes, checksums raw 32 bytes.
+Table and field names are a storage format. Give a new field a default, and never change the name,
+meaning or type of an existing one. Times are timezone-aware UTC datetimes. Checksums are 32 raw
+bytes. `domain/table_lifecycles.py` declares how the rows of each table are deleted.
 """
 
 from __future__ import annotations
@@ -22,7 +23,10 @@ PUBLIC = "hexpm"
 
 @dataclass_transform(frozen_default=True, field_specifiers=(msgspec.field,))
 class Value(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """A part of a record."""
+    """Base class of values that are nested in a record."""
+
+
+# --- Users and organizations ---
 
 
 class Email(Value, kw_only=True):
@@ -34,7 +38,7 @@ class Email(Value, kw_only=True):
 
 @schema.table("users", key=("username",), indexes={"email": ("verified_addresses",)})
 class User(Record, kw_only=True):
-    """A person's account. `password_hash` is an argon2id PHC string, None for no password."""
+    """A user account. `password_hash` is an argon2id PHC string, or None without a password."""
 
     username: str
     emails: tuple[Email, ...] = ()
@@ -47,7 +51,7 @@ class User(Record, kw_only=True):
     suspended_by: tuple[str, ...] = ()
     """The sources that suspend the account; read it with `suspension_state.sources`."""
     muted: tuple[str, ...] = ()
-    """Templates of mails that this person does not want."""
+    """The email templates that the user unsubscribed from."""
     created_at: datetime
     updated_at: datetime
 
@@ -70,7 +74,7 @@ class User(Record, kw_only=True):
 
 @schema.table("organizations", key=("name",))
 class Organization(Record, kw_only=True):
-    """People who share a private repository of the same name. `seats` bounds how many."""
+    """An organization, with a private repository of the same name. `seats` limits its members."""
 
     name: str
     seats: int | None = None
@@ -89,17 +93,21 @@ class Membership(Record, kw_only=True):
     role: str
 
 
+# --- API keys, sessions and OAuth ---
+
+
 class Permission(Value, kw_only=True):
-    """What a key may do."""
+    """A permission of an API key, optionally limited to one resource."""
 
     domain: str
     resource: str | None = None
 
 
 class Provenance(Value, kw_only=True):
-    """Who made a release. `kind`: `ci`, else the credential of `by`: `key`, `oauth`, `password`.
+    """How a release was published.
 
-    The rest is what a CI job's issuer said of it; `issuer_kind` says how to read that.
+    `kind` is `ci`, or the type of credential that `by` used: `key`, `oauth` or `password`. The
+    other fields come from a CI job's token, in the format of `issuer_kind`.
     """
 
     kind: str
@@ -113,16 +121,17 @@ class Provenance(Value, kw_only=True):
     run: str | None = None
     environment: str | None = None
     started_by: str | None = None
-    """What the CI system calls the person who started the run."""
+    """The CI system's username for the user who started the run."""
 
 
 @schema.table("keys", key=("lookup",), indexes={"owner": ("owner", "name")})
 class Key(Record, kw_only=True):
-    """An API key. Of its secret only a keyed hash is kept, split into lookup and verifier.
+    """An API key. Only a keyed hash of the secret is stored, split into lookup and verifier.
 
-    `owner` is `user:NAME` or `org:NAME`. `made_by` is `user:NAME` or `operator`, empty when nobody
-    knows, None in rows of the first release. `narrowed`: it administered its organization lately,
-    and no longer may (domain/organization_keys.py).
+    `owner` is `user:NAME` or `org:NAME`. `made_by` is `user:NAME` or `operator`; it is empty if the
+    creator is unknown, and None in rows written by the first release. `narrowed` marks a key that
+    recently administered its organization and lost that permission in an upgrade
+    (domain/organization_keys.py).
     """
 
     lookup: str
@@ -133,7 +142,7 @@ class Key(Record, kw_only=True):
     made_by: str | None = None
     narrowed: bool = False
     provenance: Provenance | None = None
-    """The CI job that got this key (domain/publishers.py); None for all others."""
+    """The CI job that the key was issued to (domain/publishers.py), if any."""
     publishers: tuple[str, ...] = ()
     """For a CI job's key, the publishers that matched, as `repository/package/id`."""
     revoke_at: datetime | None = None
@@ -141,14 +150,17 @@ class Key(Record, kw_only=True):
     updated_at: datetime
 
     def revoked(self, now: datetime) -> bool:
-        """Whether it has ended. One that was ended by somebody is so for every clock, behind or not."""
+        """Whether the key is expired or revoked.
+
+        A revocation also applies on a node whose clock is behind.
+        """
         end = self.revoke_at
         return end is not None and (end <= now or end <= self.updated_at)
 
 
 @schema.table("key_uses", key=("lookup",))
 class KeyUse(Record, kw_only=True):
-    """When and from where a key was last used. Apart from the key, so that use never conflicts."""
+    """The last use of an API key. A separate row, so that recording it never conflicts."""
 
     lookup: str
     used_at: datetime
@@ -158,10 +170,10 @@ class KeyUse(Record, kw_only=True):
 
 @schema.table("links", key=("token_hash",), indexes={"user": ("username", "purpose", "token_hash")})
 class Link(Record, kw_only=True):
-    """A one-time link for a person; `username` is whom it is for.
+    """A one-time link issued to a user.
 
-    `purpose` is `password` (set one), `email` (verify `address`), `two_factor` (the second half of
-    a sign-in) or `confirm` (prove that it is still them).
+    `purpose` is `password` (set a password), `email` (verify `address`), `two_factor` (complete a
+    sign-in) or `confirm` (reauthenticate).
     """
 
     token_hash: str
@@ -169,16 +181,16 @@ class Link(Record, kw_only=True):
     username: str
     address: str | None = None
     provider_session: str | None = None
-    """As in the session that a half-done sign-in becomes."""
+    """Copied to `Session.provider_session` when the sign-in completes."""
     expires_at: datetime
 
 
 @schema.table("sessions", key=("id",), indexes={"owner": ("owner", "id")})
 class Session(Record, kw_only=True):
-    """A sign-in of a browser (`browser`) or of a client by OAuth (`oauth`).
+    """A sign-in session. `kind` is `browser` or `oauth`.
 
-    `owner` is `user:NAME`. Of a browser's cookie only a keyed hash is kept, split into id and
-    verifier. `confirmed_at` is when the password was last given.
+    `owner` is `user:NAME`. Only a keyed hash of a browser's cookie is stored, split into `id` and
+    `verifier`. `confirmed_at` is when the user last authenticated.
     """
 
     id: str
@@ -190,7 +202,7 @@ class Session(Record, kw_only=True):
     ip: str = ""
     user_agent: str = ""
     provider_session: str | None = None
-    """The session at the provider that a browser signed in by (`sid`), empty where it has no name."""
+    """The SSO provider's session ID (`sid`). Empty if the provider sent none."""
     created_at: datetime
     confirmed_at: datetime
     expires_at: datetime
@@ -198,7 +210,7 @@ class Session(Record, kw_only=True):
 
 @schema.table("session_uses", key=("session",))
 class SessionUse(Record, kw_only=True):
-    """When and from where a session was last used. Apart, so that use never conflicts."""
+    """The last use of a session. A separate row, so that recording it never conflicts."""
 
     session: str
     used_at: datetime
@@ -217,10 +229,11 @@ class SessionUse(Record, kw_only=True):
     },
 )
 class Token(Record, kw_only=True):
-    """An access token and, where there is one, the refresh token that came with it.
+    """An OAuth access token and its optional refresh token.
 
-    `granted` is what was agreed to, `scopes` what that came to when the token was made.
-    `key` is the lookup of the API key that was exchanged for it, and ends the token with itself.
+    `granted` holds the approved scopes, and `scopes` their expansion when the token was issued.
+    `key` is the lookup of the API key that was exchanged for the token. Revoking that key
+    invalidates the token.
     """
 
     jti: str
@@ -244,9 +257,9 @@ class Token(Record, kw_only=True):
     indexes={"user_code": ("user_code",), "owner": ("owner", "code_hash")},
 )
 class DeviceCode(Record, kw_only=True):
-    """A client that waits for a person to let it in. `state`: `pending`, `approved`, `denied`.
+    """A device authorization request (RFC 8628).
 
-    `nonce` is what the device code is derived from.
+    `state` is `pending`, `approved` or `denied`. The device code is derived from `nonce`.
     """
 
     code_hash: str
@@ -266,7 +279,7 @@ class DeviceCode(Record, kw_only=True):
 
 @schema.table("authorization_codes", key=("code_hash",), indexes={"owner": ("owner", "code_hash")})
 class AuthorizationCode(Record, kw_only=True):
-    """What a web application exchanges for tokens, once (PKCE, RFC 7636)."""
+    """A single-use OAuth authorization code with a PKCE challenge (RFC 7636)."""
 
     code_hash: str
     client: str
@@ -281,7 +294,7 @@ class AuthorizationCode(Record, kw_only=True):
 
 @schema.table("oauth_clients", key=("client_id",))
 class OauthClient(Record, kw_only=True):
-    """A program that asks people for access. `secret_hash`: confidential."""
+    """A registered OAuth client. Only confidential clients have a `secret_hash`."""
 
     client_id: str
     name: str
@@ -289,6 +302,9 @@ class OauthClient(Record, kw_only=True):
     grants: tuple[str, ...] = ()
     redirect_uris: tuple[str, ...] = ()
     scopes: tuple[str, ...] = ()
+
+
+# --- Single sign-on and group mappings ---
 
 
 class RecheckFailure(Value, kw_only=True):
@@ -303,9 +319,9 @@ class RecheckFailure(Value, kw_only=True):
 
 @schema.table("identities", key=("id",), indexes={"user": ("username", "id")})
 class Identity(Record, kw_only=True):
-    """The account that somebody of an OpenID provider signs in to. `name` is what it calls them.
+    """Links a user of an OpenID provider to an account. `name` is the provider's username.
 
-    `id` is a hash of issuer and subject, which may be longer than a key.
+    `id` is a hash of the issuer and subject, which may exceed the key size limit.
     """
 
     id: str
@@ -314,12 +330,12 @@ class Identity(Record, kw_only=True):
     username: str
     name: str = ""
     refresh_token: bytes | None = None
-    """Wrapped; the provider takes it for as long as it knows the person."""
+    """Encrypted. Used to check that the provider still recognizes the user."""
     checked_at: datetime | None = None
     lapsed_at: datetime | None = None
-    """Since when the provider refuses the token, and nobody signed in there."""
+    """When the provider rejected the user. Cleared at the next SSO sign-in."""
     suspended_at: datetime | None = None
-    """When the account was suspended for that (domain/rechecks.py)."""
+    """When the account was suspended after lapsing (domain/rechecks.py)."""
     failure: RecheckFailure | None = None
     created_at: datetime
     signed_in_at: datetime
@@ -339,8 +355,9 @@ class PendingSignUp(Record, kw_only=True):
 
 @schema.table("group_mappings", key=("group", "organization"))
 class GroupMapping(Record, kw_only=True):
-    """What members of a company's group are here: `role` in an organization, or without one
-    administrators of the hub.
+    """Grants a role to the members of an identity provider group.
+
+    An empty `organization` makes them hub administrators.
     """
 
     group: str
@@ -351,7 +368,7 @@ class GroupMapping(Record, kw_only=True):
 
 @schema.table("user_groups", key=("username", "source"))
 class UserGroups(Record, kw_only=True):
-    """The groups in which a source knows a person: `oidc`, the provider, or `scim`."""
+    """A user's groups according to one source: `oidc` or `scim`."""
 
     username: str
     source: str
@@ -365,10 +382,11 @@ class UserGroups(Record, kw_only=True):
     indexes={"user": ("username", "organization")},
 )
 class GroupRole(Record, kw_only=True):
-    """The role that somebody has by groups, in an organization or (without one) the hub.
+    """A role that a user has through groups. `organization` is empty for the hub.
 
-    What counts is in `Membership` and `User.admin`, as without groups: the higher one of `role` and
-    `by_hand`. `counts` is what was written there (domain/memberships.py).
+    `by_hand` is the manually assigned role. The effective role is the higher of the two, and is
+    stored in `Membership` or `User.admin`. `counts` is the value that was last written there
+    (domain/memberships.py).
     """
 
     organization: str
@@ -385,7 +403,7 @@ class GroupRole(Record, kw_only=True):
     indexes={"user": ("username", "organization")},
 )
 class FormerMember(Record, kw_only=True):
-    """Whose membership ended with a group, and whose keys still name the organization."""
+    """A user who lost a group-based membership, and whose keys still name the organization."""
 
     organization: str
     username: str
@@ -393,7 +411,10 @@ class FormerMember(Record, kw_only=True):
 
 
 class SignInFailure(Value, kw_only=True):
-    """What went wrong, in words without a token or a claim; `username` is the account here, if any."""
+    """A failed SSO sign-in.
+
+    `cause` contains no token or claim. `username` is the local account, if known.
+    """
 
     at: datetime
     cause: str
@@ -403,29 +424,32 @@ class SignInFailure(Value, kw_only=True):
 
 @schema.table("sign_in_failures", key=("node",))
 class SignInFailures(Record, kw_only=True):
-    """The last failures of sign-ins at the company's provider that a node met."""
+    """The most recent SSO sign-in failures on one node."""
 
     node: str
     failures: tuple[SignInFailure, ...] = ()
 
 
+# --- SCIM provisioning ---
+
+
 def digest(text: str) -> str:
-    """A text that may be longer than a key, for an index."""
+    """Hash a string that may exceed the key size limit, for use in an index."""
     return hashlib.sha256(text.encode()).hexdigest()
 
 
 @schema.table("scim_users", key=("id",), indexes={"name": ("named",), "external": ("external",)})
 class ScimUser(Record, kw_only=True):
-    """Somebody whom the company's directory tells of by SCIM; `ScimAccount` knows whose account it is.
+    """A user provisioned through SCIM. `ScimAccount` maps it to an account.
 
-    `attributes` is what it said beside the fields here, as SCIM spells it.
+    `attributes` holds the remaining attributes under their SCIM names.
     """
 
     id: str
     user_name: str
     external_id: str | None = None
     active: bool | None = None
-    """As SCIM said it; nothing but False switches somebody off."""
+    """The value that the directory sent. Only False deactivates the user."""
     attributes: dict[str, Any] = msgspec.field(default_factory=dict)
     version: int = 1
     created_at: datetime
@@ -446,7 +470,7 @@ class ScimUser(Record, kw_only=True):
 
 @schema.table("scim_groups", key=("id",), indexes={"name": ("named",), "external": ("external",)})
 class ScimGroup(Record, kw_only=True):
-    """A group of the company's directory."""
+    """A group provisioned through SCIM."""
 
     id: str
     display_name: str
@@ -466,7 +490,7 @@ class ScimGroup(Record, kw_only=True):
 
 @schema.table("scim_members", key=("group", "user"), indexes={"user": ("user", "group")})
 class ScimMember(Record, kw_only=True):
-    """Who is in a group, by the ids of `ScimGroup` and `ScimUser`."""
+    """A group membership, by the IDs of `ScimGroup` and `ScimUser`."""
 
     group: str
     user: str
@@ -474,24 +498,29 @@ class ScimMember(Record, kw_only=True):
 
 @schema.table("scim_accounts", key=("claim",), indexes={"user": ("username", "claim")})
 class ScimAccount(Record, kw_only=True):
-    """The account of somebody whom the provider and the directory know by the same claim.
+    """Maps the claim that the SSO provider and the SCIM directory share to an account.
 
-    `claim` is a hash of issuer and value. It is kept at each sign-in, and when SCIM makes an account.
+    `claim` is a hash of the issuer and the value. It is recorded at each sign-in, and when SCIM
+    creates an account.
     """
 
     claim: str
     username: str
     suspended_at: datetime | None = None
-    """When the account was suspended because the directory switched the person off."""
+    """When the account was suspended because the directory deactivated the user."""
     unlinked: bool = False
     """The SSO link was removed: SCIM still manages the account, but a sign-in does not open it."""
 
 
+# --- Account security ---
+
+
 @schema.table("two_factors", key=("username",))
 class TwoFactor(Record, kw_only=True):
-    """A user's second factor: the wrapped TOTP secret, and hashes of unused recovery codes.
+    """A user's encrypted TOTP secret and the hashes of unused recovery codes.
 
-    It counts once `confirmed`. `used_steps` are the steps of time whose codes signed in already.
+    The second factor is required once `confirmed`. `used_steps` lists the time steps that were used
+    to sign in, which prevents replay.
     """
 
     username: str
@@ -504,10 +533,13 @@ class TwoFactor(Record, kw_only=True):
 
 @schema.table("former_users", key=("username",))
 class FormerUser(Record, kw_only=True):
-    """The name of a deleted account, which nobody else may take."""
+    """The name of a deleted user or organization, which cannot be registered again."""
 
     username: str
     deleted_at: datetime
+
+
+# --- Packages and releases ---
 
 
 class PackageMeta(Value, kw_only=True):
@@ -524,7 +556,10 @@ class PackageMeta(Value, kw_only=True):
     indexes={"name": ("name",), "clash": ("clashing",)},
 )
 class Package(Record, kw_only=True):
-    """`clash` is what is known of the name at the upstream: `none`, `unchecked`, `exists`."""
+    """A package in a repository.
+
+    `clash` records whether the upstream has the same name: `none`, `unchecked` or `exists`.
+    """
 
     repository: str
     name: str
@@ -537,7 +572,7 @@ class Package(Record, kw_only=True):
 
     @property
     def clashing(self) -> str | None:
-        """The clash, for an index of those few that have one."""
+        """Sparse index value: None for a package without a name clash."""
         return None if self.clash == "none" else self.clash
 
 
@@ -578,9 +613,9 @@ class Release(Record, kw_only=True):
     docs_checksum: bytes | None = None
     publisher: str | None = None
     provenance: Provenance | None = None
-    """None for releases from before it was kept, and for the operator's imports."""
+    """None for imported releases, and for those that predate provenance."""
     brought_back: bool = False
-    """Whether somebody brought it back, so that retention leaves it."""
+    """Whether the release was restored, which exempts it from retention policies."""
     created_at: datetime
     updated_at: datetime
 
@@ -590,7 +625,7 @@ class Release(Record, kw_only=True):
 
     @property
     def required(self) -> tuple[str, ...]:
-        """`repository/package` of each requirement, to find dependants."""
+        """`repository/package` of each requirement, for the index of dependents."""
         return tuple(f"{r.repository}/{r.package}" for r in self.requirements)
 
 
@@ -600,7 +635,7 @@ class Release(Record, kw_only=True):
     indexes={"user": ("username", "repository", "package")},
 )
 class Owner(Record, kw_only=True):
-    """Who may publish a package; `username` may be an organization's name.
+    """An owner of a package. `username` may be an organization's name.
 
     `level` is `full` or `maintainer`.
     """
@@ -611,9 +646,15 @@ class Owner(Record, kw_only=True):
     level: str = "full"
 
 
+# --- Trusted publishing ---
+
+
 @schema.table("issuers", key=("name",))
 class Issuer(Record, kw_only=True):
-    """A CI system whose jobs may publish; `kind` says which claims it writes. No `url`: taken away."""
+    """The OIDC issuer of a CI system.
+
+    `kind` selects the claim format. An empty `url` marks a built-in issuer as removed.
+    """
 
     name: str
     url: str
@@ -625,11 +666,11 @@ class Issuer(Record, kw_only=True):
     "publishers", key=("repository", "package", "id"), indexes={"job": ("issuer", "about")}
 )
 class Publisher(Record, kw_only=True):
-    """A CI job that may publish a package, by what its token must say.
+    """A trusted publisher: the claims that a CI job's token must have to publish a package.
 
-    `pinned` are the numbers of its repository, kept at the first use. `acts_for` owns the keys that
-    its jobs get, empty until there is the public package; `fetches` are the organizations that they
-    may fetch from.
+    `pinned` holds the source repository's IDs, recorded at first use. `acts_for` owns the keys
+    issued to jobs, and is empty until a public package exists. `fetches` lists the organizations
+    that jobs may fetch from.
     """
 
     repository: str
@@ -650,22 +691,25 @@ class Publisher(Record, kw_only=True):
 
     @property
     def about(self) -> str:
-        """The source repository, to find the publishers of a job; empty where a job names none."""
+        """The source repository, to look up a job's publishers. Empty for a generic issuer."""
         name = {"gitlab": "project_path", "generic": ""}.get(self.kind, "repository")
         return self.claims.get(name, "").casefold()
 
 
 @schema.table("spent_tokens", key=("id",))
 class SpentToken(Record, kw_only=True):
-    """A token of a CI job that was exchanged, so that it is not again while it is valid."""
+    """A CI token that was already exchanged, stored until it expires to prevent replay."""
 
     id: str
     expires_at: datetime
 
 
+# --- Download counts, audit log, email queue and network rules ---
+
+
 @schema.table("downloads", key=("repository", "package", "version", "day"))
 class Downloads(Record, kw_only=True):
-    """How often a release was fetched on one day (`YYYY-MM-DD`, UTC)."""
+    """The download count of a release on one day (`YYYY-MM-DD`, UTC)."""
 
     repository: str
     package: str
@@ -686,11 +730,12 @@ class Downloads(Record, kw_only=True):
     },
 )
 class AuditRecord(Record, kw_only=True):
-    """A change: who (`by`, `key`), from where, what. Never changed once it is sealed.
+    """An audit log entry, immutable once sealed.
 
-    `key` is the name of a key, or `oauth:CLIENT`; None for a password, a page or the operator.
-    `moment` is ISO 8601 with microseconds, `n` counts what one actor did in it. `place`, `previous`
-    and `hash` are its link of the chain; None until it was added to the chain (domain/audit.py).
+    `by` is the actor. `key` is an API key's name or `oauth:CLIENT`, and None for a password, a
+    browser session or the operator. `moment` is ISO 8601 with microseconds, and `n` numbers one
+    actor's records with the same timestamp. `place`, `previous` and `hash` link the record into the
+    hash chain, and are None until it is sealed (domain/audit.py).
     """
 
     moment: str
@@ -719,9 +764,9 @@ class AuditRecord(Record, kw_only=True):
 
 @schema.table("mails", key=("moment", "to", "n"), indexes={"due": ("due",)})
 class Mail(Record, kw_only=True):
-    """A mail that waits, was sent (`sent_at`), or was given up (`error`).
+    """An email that is queued, sent (`sent_at`) or failed (`error`).
 
-    `due` is the moment of the next try, in ISO 8601; None when there will be none.
+    `due` is the time of the next attempt in ISO 8601, or None if there will be none.
     """
 
     moment: str
@@ -734,12 +779,12 @@ class Mail(Record, kw_only=True):
     sent_at: datetime | None = None
     error: str | None = None
     username: str | None = None
-    """Who gets it, where that is somebody with an account."""
+    """The recipient's account, if any."""
 
 
 @schema.table("networks", key=("network",))
 class KnownNetwork(Record, kw_only=True):
-    """A network that the operator treats apart; `rule` is `blocked` or `unlimited`."""
+    """An access rule for an IP network. `rule` is `blocked` or `unlimited` (no rate limits)."""
 
     network: str
     rule: str
@@ -747,8 +792,11 @@ class KnownNetwork(Record, kw_only=True):
     created_at: datetime
 
 
+# --- Security advisories ---
+
+
 class AdvisoryRange(Value, kw_only=True):
-    """Versions from `introduced` (None: the first) to before `fixed`, or up to `last`."""
+    """Versions from `introduced` (None: all) to `fixed` (exclusive) or `last` (inclusive)."""
 
     introduced: str | None = None
     fixed: str | None = None
@@ -769,7 +817,7 @@ class Reference(Value, kw_only=True):
 
 @schema.table("advisories", key=("id",), indexes={"package": ("packages",)})
 class Advisory(Record, kw_only=True):
-    """A security advisory, as an OSV export has it."""
+    """A security advisory imported from an OSV export."""
 
     id: str
     summary: str
@@ -788,8 +836,11 @@ class Advisory(Record, kw_only=True):
         return tuple(f"{one.repository}/{one.package}" for one in self.affected)
 
 
+# --- Projects and their lock files ---
+
+
 class LockChange(Value, kw_only=True):
-    """A package whose version differs from that in the lock file before; None: it was not there."""
+    """A package whose version changed between two lock files. None means absent."""
 
     package: str
     before: str | None = None
@@ -798,10 +849,10 @@ class LockChange(Value, kw_only=True):
 
 @schema.table("project_locks", key=("organization", "project", "ref"))
 class ProjectLock(Record, kw_only=True):
-    """The lock file of one branch of an application.
+    """The current lock file of one branch of a project.
 
-    `upload` names the rows that belong to it, in `ProjectRelease` and `ProjectFile`. `sees` are the
-    other organizations in it whose packages its uploader may see.
+    `upload` identifies its `ProjectRelease` and `ProjectFile` rows. `sees` lists the other
+    organizations in the lock file that the uploader has access to.
     """
 
     organization: str
@@ -813,7 +864,7 @@ class ProjectLock(Record, kw_only=True):
     size: int
     packages: int
     other: tuple[str, ...] = ()
-    """Dependencies from elsewhere, as `name (git)`."""
+    """Non-Hex dependencies, as `name (git)`."""
     changes: tuple[LockChange, ...] = ()
     sees: tuple[str, ...] = ()
     uploaded_by: str
@@ -828,7 +879,7 @@ class ProjectLock(Record, kw_only=True):
     indexes={"package": ("used",)},
 )
 class ProjectRelease(Record, kw_only=True):
-    """A release in a lock file. It counts while the lock of this `ref` names the same `upload`."""
+    """A release in a lock file. Valid only while `ProjectLock.upload` of its `ref` matches."""
 
     organization: str
     project: str
@@ -848,7 +899,7 @@ class ProjectRelease(Record, kw_only=True):
 
 @schema.table("project_files", key=("organization", "project", "upload", "n"))
 class ProjectFile(Record, kw_only=True):
-    """A part of a lock file as it was sent, compressed."""
+    """A chunk of the compressed original lock file."""
 
     organization: str
     project: str
@@ -859,7 +910,7 @@ class ProjectFile(Record, kw_only=True):
 
 @schema.table("project_leftovers", key=("organization", "project", "upload"))
 class ProjectLeftover(Record, kw_only=True):
-    """An upload whose rows have to go: it is not complete, or another one took its place."""
+    """An incomplete or superseded upload whose rows must be deleted."""
 
     organization: str
     project: str
@@ -868,7 +919,7 @@ class ProjectLeftover(Record, kw_only=True):
 
 
 class DayFindings(Value, kw_only=True):
-    """How many releases of a lock had findings on a day, by the worst of each."""
+    """The number of locked releases with findings on one day, by their highest severity."""
 
     day: str
     critical: int = 0
@@ -879,10 +930,9 @@ class DayFindings(Value, kw_only=True):
 
 @schema.table("project_findings", key=("organization", "project", "ref"))
 class ProjectFindings(Record, kw_only=True):
-    """What was last found in a lock file, so that only what is new is told.
+    """The latest findings for a lock file, stored so that only new ones trigger alerts.
 
-    `known` are findings as `domain/project_alerts.py` names them; `days` are in order, the last one
-    is the latest.
+    `known` holds the finding keys of `domain/project_alerts.py`. `days` is sorted oldest first.
     """
 
     organization: str
@@ -911,7 +961,7 @@ class AcceptedAdvisory(Record, kw_only=True):
 
 @schema.table("project_digests", key=("username",))
 class ProjectDigest(Record, kw_only=True):
-    """What waits for the next mail to somebody about their projects; there is one a day at most."""
+    """Findings queued for a user's next digest email, which is sent at most once a day."""
 
     username: str
     waiting: tuple[str, ...] = ()
@@ -919,10 +969,14 @@ class ProjectDigest(Record, kw_only=True):
     sent_at: datetime | None = None
 
 
-class PolicyOverride(Value, kw_only=True):
-    """An exception of a policy; `action` names a `formats.registry.OverrideAction`, in lower case.
+# --- Dependency policies and quotas ---
 
-    So does `retirement_reason` a `formats.registry.RetirementReason`.
+
+class PolicyOverride(Value, kw_only=True):
+    """An exception to a dependency policy.
+
+    `action` and `retirement_reason` are lowercase member names of `OverrideAction` and
+    `RetirementReason` in `formats.registry`.
     """
 
     action: str
@@ -934,7 +988,7 @@ class PolicyOverride(Value, kw_only=True):
 
 
 class PolicyRules(Value, kw_only=True):
-    """What a policy says about one repository."""
+    """A dependency policy's rules for one repository."""
 
     repository: str
     advisory_min_severity: str | None = None
@@ -958,7 +1012,7 @@ class Policy(Record, kw_only=True):
 
 @schema.table("quotas", key=("repository",))
 class Quota(Record, kw_only=True):
-    """What a repository may hold at most (None: no bound), and what it holds of that."""
+    """A repository's limits (None: unlimited) and its current usage."""
 
     repository: str
     bytes: int | None = None
@@ -968,22 +1022,25 @@ class Quota(Record, kw_only=True):
     updated_at: datetime
 
 
+# --- Removals, short URLs and hub-wide settings ---
+
+
 @schema.table("removed", key=("repository", "package", "version"))
 class Removed(Record, kw_only=True):
-    """What an administrator took away; nobody may publish it again. `version` is empty for all."""
+    """A removed release, which cannot be published again. `version` is empty for a package."""
 
     repository: str
     package: str
     version: str = ""
     reason: str = ""
     objects: tuple[bytes, ...] = ()
-    """Checksums of what has to be erased on every node."""
+    """Checksums of the objects that every node must delete."""
     removed_at: datetime
 
 
 @schema.table("short_urls", key=("code",), indexes={"digest": ("digest",)})
 class ShortUrl(Record, kw_only=True):
-    """A short code for an address; `digest` is its SHA-256 in hex."""
+    """A short code for a URL. `digest` is the URL's SHA-256 in hex."""
 
     code: str
     url: str
@@ -993,19 +1050,22 @@ class ShortUrl(Record, kw_only=True):
 
 @schema.table("settings", key=("name",))
 class Setting(Record, kw_only=True):
-    """A value of the whole hub, such as the encrypted signing key."""
+    """A hub-wide value, such as the encrypted signing key."""
 
     name: str
     value: bytes
 
 
+# --- Mirror cache and release rules ---
+
+
 @schema.table("kept", key=("path",))
 class CachedFile(Record, kw_only=True):
-    """A verified copy of a file of the upstream; `checksum` names its bytes in storage.
+    """A verified, cached copy of an upstream file. `checksum` identifies it in storage.
 
-    `path` is the path at the upstream below its repository, or `installs/...` and `api/...`.
-    `fetched_at` is when these bytes came. `removed_at`, of a tarball: since when the upstream's
-    registry lacks its release, which it once had.
+    `path` is relative to the upstream repository, or starts with `installs/` or `api/`.
+    `fetched_at` is when this content was downloaded. For a tarball, `removed_at` is when its
+    release disappeared from the upstream registry.
     """
 
     path: str
@@ -1027,11 +1087,11 @@ class CachedFileUse(Record, kw_only=True):
 
 @schema.table("rules", key=("repository", "id"))
 class Rule(Record, kw_only=True):
-    """A rule for releases. `kind`: `allow`, `deny`, `cooldown`, `retired`, `advisory`, `licence`.
+    """A rule that allows or blocks releases.
 
-    `pattern` is a package's name with `*` for any characters, `requirement` narrows it to versions,
-    `value` is the age in seconds of a cooldown, the least severity of an advisory, or `deny` or
-    `allow` and a licence.
+    `kind` is `allow`, `deny`, `cooldown`, `retired`, `advisory` or `licence`. `pattern` is a
+    package name with `*` wildcards, and `requirement` limits the rule to some versions. `value` is
+    the cooldown in seconds, the minimum advisory severity, or `deny` or `allow` and a license.
     """
 
     repository: str
@@ -1043,10 +1103,13 @@ class Rule(Record, kw_only=True):
     created_at: datetime
 
 
-class SecretFinding(Value, kw_only=True):
-    """Where a file of a package looks like it has a credential, and like which kind; never the value.
+# --- Secret scanning, approvals and retention ---
 
-    `line` is 0 for a file that is one by its name.
+
+class SecretFinding(Value, kw_only=True):
+    """The location and type of a possible secret. Its value is never stored.
+
+    `line` is 0 if the file was flagged by its name.
     """
 
     file: str
@@ -1060,10 +1123,10 @@ class SecretFinding(Value, kw_only=True):
     "secret_scans", key=("repository", "package", "version"), indexes={"marked": ("marked",)}
 )
 class SecretScan(Record, kw_only=True):
-    """What the search for credentials said of a release; it is about the tarball of this `checksum`.
+    """The result of scanning the tarball with this `checksum` for secrets.
 
-    `ignore` are the patterns of files that the package exempts, `ignored` is how many match.
-    `why_not`: the search did not end, and the rest means nothing.
+    `ignore` lists the exempt file patterns, and `ignored` is the number of matches. `why_not` is
+    the reason why the scan did not complete.
     """
 
     repository: str
@@ -1078,16 +1141,16 @@ class SecretScan(Record, kw_only=True):
 
     @property
     def marked(self) -> str | None:
-        """An index of those that somebody should look at."""
+        """Sparse index value: set if the scan has findings or is incomplete."""
         return "yes" if self.found or self.why_not else None
 
 
 @schema.table("publishing_rules", key=("repository", "package"))
 class PublishingRules(Record, kw_only=True):
-    """What a repository asks of each publish, or (with `package`) one of its packages.
+    """The publishing protections of a repository or, with `package`, of one package.
 
-    `secret_scan` is `warn`, `block` or `off`; None: as the hub's settings say. `approvals` is how
-    many people approve a release; `agreed` are those who want that lowered to `lower_to`.
+    `secret_scan` is `warn`, `block`, `off`, or None for the hub's default. `approvals` is the
+    number of required approvals. `agreed` lists the users who voted to lower it to `lower_to`.
     """
 
     repository: str
@@ -1106,10 +1169,10 @@ class PublishingRules(Record, kw_only=True):
 
 @schema.table("staged", key=("repository", "package", "version"))
 class StagedRelease(Record, kw_only=True):
-    """A release that waits for approval: `release` as it will be, of a package with this `meta`.
+    """A release that is awaiting approval. `release` and `meta` are the values to publish.
 
-    `needed` is how many people approve, as the rules said when it came. `closed_to` are people who
-    cannot be among them, and `started_by` names one at a CI system.
+    `needed` is the number of approvals required at submission. `closed_to` lists the users who may
+    not approve, and `started_by` adds one by CI username.
     """
 
     repository: str
@@ -1132,9 +1195,10 @@ class StagedRelease(Record, kw_only=True):
 
 @schema.table("retentions", key=("repository", "package"))
 class Retention(Record, kw_only=True):
-    """Which old releases of a repository go by themselves, or (with `package`) of one package.
+    """The retention policy of a repository or, with `package`, of one package.
 
-    Those beyond the newest `keep` that are older than `keep_days`; `only` is `prerelease` or `all`.
+    Releases beyond the newest `keep` expire once they are older than `keep_days`. `only` is
+    `prerelease`, `all` or `none`.
     """
 
     repository: str
@@ -1150,7 +1214,7 @@ class Retention(Record, kw_only=True):
 
 @schema.table("expired_releases", key=("repository", "package", "version"))
 class ExpiredRelease(Record, kw_only=True):
-    """A release that retention took away, and that can still be brought back."""
+    """A release that a retention policy deleted, and that can still be restored."""
 
     repository: str
     package: str
@@ -1159,13 +1223,16 @@ class ExpiredRelease(Record, kw_only=True):
     expired_at: datetime
 
 
+# --- Administrative jobs ---
+
+
 @schema.table("jobs", key=("id",))
 class Job(Record, kw_only=True):
-    """Work that an administrator began on a node; `id` begins with its time, so rows are in order.
+    """A background job started by an administrator. IDs sort by start time.
 
-    `state`: `running`, `done`, `failed`, `stopped`. `done` of `total` (None: not known) are counted
-    in `unit`, `bytes` or a noun; `said` is what came of it in words, `notes` lines on the way.
-    `seen_at` is when the node last wrote this, `stop` that somebody asked for an end.
+    `state` is `running`, `done`, `failed` or `stopped`. Progress is `done` of `total` (None:
+    unknown) in `unit`, which is `bytes` or a noun. `said` summarizes the result, and `notes` holds
+    progress messages. `seen_at` is the node's last heartbeat. `stop` requests cancellation.
     """
 
     id: str
@@ -1186,9 +1253,12 @@ class Job(Record, kw_only=True):
     ended_at: datetime | None = None
 
 
+# --- Dependency confusion protection ---
+
+
 @schema.table("reserved_names", key=("pattern",))
 class ReservedName(Record, kw_only=True):
-    """Names, by a pattern with `*`, that are never asked of the upstream."""
+    """A pattern, with `*` wildcards, of names that are never requested from the upstream."""
 
     pattern: str
     created_at: datetime
@@ -1198,7 +1268,7 @@ class ReservedName(Record, kw_only=True):
 class AllowedName(Record, kw_only=True):
     """The operator's decision about a name that exists both here and at the upstream.
 
-    `wins` is the side that the public addresses serve: `own` or `upstream`.
+    `wins` selects the package that the public repository serves: `own` or `upstream`.
     """
 
     name: str
@@ -1207,13 +1277,17 @@ class AllowedName(Record, kw_only=True):
     created_at: datetime
 
 
+# --- Webhooks ---
+
+
 @schema.table("hooks", key=("organization", "id"))
 class Hook(Record, kw_only=True):
-    """An address that is told of events: of an organization, or of the whole hub (no `organization`).
+    """A webhook of an organization or, if `organization` is empty, of the whole hub.
 
-    `url` and `secrets` are encrypted; `address` is what people see of the URL. The first secret is
-    the newest; the one before signs too, until `old_until`. `off` says why nothing is sent. In files
-    of the set-up it is called `name`, and `url_from` and `secret_from` say where its secrets stand.
+    `url` and `secrets` are encrypted, and `address` is the redacted URL for display. The first
+    secret is current; the previous one also signs until `old_until`. `off` is the reason why the
+    webhook is disabled. `name` identifies it in hub.yaml, and `url_from` and `secret_from` record
+    where that file reads its secrets from.
     """
 
     organization: str
@@ -1234,7 +1308,7 @@ class Hook(Record, kw_only=True):
 
 
 class Announcement(Value, kw_only=True):
-    """An event that is no change: `data` as docs/webhooks.md has it, `organization` whom it is about."""
+    """The payload of an event that has no audit record. See docs/webhooks.md for `data`."""
 
     organization: str | None = None
     data: dict[str, Any] = msgspec.field(default_factory=dict)
@@ -1246,11 +1320,11 @@ class Announcement(Value, kw_only=True):
     indexes={"due": ("organization", "hook", "due"), "age": ("moment",)},
 )
 class Delivery(Record, kw_only=True):
-    """An event for a hook. `moment`, `by` and `n` name the audit record that tells the rest;
-    where there is none, `announcement` does.
+    """The delivery of one event to one webhook.
 
-    `due` is the moment of the next try, in ISO 8601; None when there will be none. `status`,
-    `took_ms`, `answer` and `error` are of the last one.
+    The payload is in `announcement`, or else in the audit record keyed by `moment`, `by` and `n`.
+    `due` is the time of the next attempt in ISO 8601, or None if there will be none. `status`,
+    `took_ms`, `answer` (the response body) and `error` describe the last attempt.
     """
 
     organization: str
@@ -1270,11 +1344,14 @@ class Delivery(Record, kw_only=True):
     announcement: Announcement | None = None
 
 
+# --- Invitations and pending members ---
+
+
 @schema.table("invitations", key=("organization", "address"), indexes={"token": ("token_hash",)})
 class Invitation(Record, kw_only=True):
-    """Somebody who is asked by mail to become a member; `address` is where the link was sent.
+    """An invitation for an email address to join an organization.
 
-    `mailed`: whoever has the link reads mail at that address.
+    If the link was `mailed`, using it proves ownership of `address`.
     """
 
     organization: str
@@ -1293,7 +1370,7 @@ class Invitation(Record, kw_only=True):
 
 @schema.table("expected_members", key=("organization", "who"))
 class ExpectedMember(Record, kw_only=True):
-    """Somebody without an account, by user name or address, who becomes a member with the first sign-in."""
+    """A pending member, who joins at the first sign-in. `who` is a username or email address."""
 
     organization: str
     who: str
@@ -1301,9 +1378,12 @@ class ExpectedMember(Record, kw_only=True):
     created_at: datetime
 
 
+# --- Declarative configuration (hub.yaml) ---
+
+
 @schema.table("set_up_parts", key=("id", "n"))
 class SetUpPart(Record, kw_only=True):
-    """A part of a large set-up that is put down before it is switched on; `data` is encrypted."""
+    """An encrypted chunk of a large configuration, staged before it is applied."""
 
     id: str
     n: str
@@ -1313,7 +1393,7 @@ class SetUpPart(Record, kw_only=True):
 
 @schema.table("set_up_changes", key=("id",))
 class SetUpChange(Record, kw_only=True):
-    """A large set-up that is switched on, until all of it is made: by whom, and by which node."""
+    """A large apply in progress, with the user who started it and the node that runs it."""
 
     id: str
     changes: int
@@ -1325,7 +1405,7 @@ class SetUpChange(Record, kw_only=True):
 
 @schema.table("applied_files", key=("digest",))
 class AppliedFile(Record, kw_only=True):
-    """A content that HEXHUB_APPLY had once, by a keyed hash, and the node that applied it."""
+    """A keyed hash of applied HEXHUB_APPLY content, and the node that applied it."""
 
     digest: str
     node: str
@@ -1334,7 +1414,7 @@ class AppliedFile(Record, kw_only=True):
 
 @schema.table("applied_parts", key=("id",))
 class AppliedPart(Record, kw_only=True):
-    """A part of the set-up that a file made (domain/hub_setup.py); `id` is a hash of kind and name."""
+    """An item managed by hub.yaml (domain/hub_setup.py). `id` is a hash of kind and name."""
 
     id: str
     kind: str

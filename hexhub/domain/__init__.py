@@ -1,1 +1,1 @@
-"""The rules of the application: functions over a View or a Transaction, one subject per file."""
+"""Business logic: functions over a View or a Transaction, one subject per module."""

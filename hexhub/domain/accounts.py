@@ -1,4 +1,4 @@
-"""What people change in their own account: profile, mail preferences, password, and deleting it."""
+"""Self-service account changes: profile, email preferences and deletion."""
 
 from __future__ import annotations
 
@@ -38,12 +38,12 @@ HANDLES: Mapping[str, str] = {
     "Libera": "irc://irc.libera.chat/",
     "Slack": "https://elixir-lang.slack.com/team/",
 }
-"""The services whose handles are shown, and what their addresses begin with."""
+"""Profile URL prefixes by service."""
 HANDLE = re.compile(r"[A-Za-z0-9_.\-]{1,64}")
 
 
 def handles(user: User) -> dict[str, str]:
-    """A user's handles by service, as they were typed."""
+    """Return a user's handles by service, without the URL prefix."""
     return {
         service: address.removeprefix(HANDLES[service])
         for service, address in user.handles.items()
@@ -59,7 +59,7 @@ def update_profile(
     typed: Mapping[str, str],
     now: datetime,
 ) -> User:
-    """Change what others see. Raises Invalid (fields `full_name`, `handles`)."""
+    """Update the public profile. Raises Invalid (fields `full_name`, `handles`)."""
     full_name = full_name.strip()
     wrong: dict[str, Errors | str] = {
         service: "has invalid format"
@@ -83,7 +83,7 @@ def update_profile(
 
 
 def _full_name_problem(name: str) -> str | None:
-    """Names appear in mails and pages, so they are one line of limited length."""
+    """Validate a name. It appears in emails and pages, so it must be one short line."""
     if len(name) > validation.NAME_LENGTH_MAX:
         return f"should be at most {validation.NAME_LENGTH_MAX} character(s)"
     return "has invalid format" if has_controls(name) else None
@@ -92,7 +92,7 @@ def _full_name_problem(name: str) -> str | None:
 def choose_mails(
     tx: Transaction, origin: Origin, username: str, wanted: frozenset[str], now: datetime
 ) -> User:
-    """Which of the optional mails a person gets."""
+    """Subscribe a user to the optional emails in `wanted`, and unsubscribe from the rest."""
     user = users.find(tx, username)
     muted = tuple(sorted(mails.OPTIONAL - wanted))
     changed = msgspec.structs.replace(user, muted=muted, updated_at=now)
@@ -107,14 +107,14 @@ def choose_mails(
 
 
 def mute_mail(tx: Transaction, origin: Origin, username: str, template: str, now: datetime) -> None:
-    """Send a person no more mails of one kind."""
+    """Unsubscribe a user from one email template."""
     muted = users.find(tx, username).muted
     if template not in muted:
         choose_mails(tx, origin, username, mails.OPTIONAL.difference(muted, {template}), now)
 
 
 def delete(tx: Transaction, origin: Origin, username: str, now: datetime) -> None:
-    """Delete an account for good, with all its credentials. Its name stays reserved.
+    """Permanently delete an account and its credentials. The username stays reserved.
 
     Raises Invalid (field `username`) when a hub, organization or package would be left without an
     owner.
@@ -133,7 +133,7 @@ def delete(tx: Transaction, origin: Origin, username: str, now: datetime) -> Non
 
 
 def _left_behind(view: View, user: User) -> str | None:
-    """What would have nobody left who may change it."""
+    """Describe a role of which the user is the last holder, or return None."""
     if user.admin and len(users.administrators(view)) == 1:
         return "administrator of this hub"
     for member in users.organizations(view, user.username):

@@ -60,9 +60,7 @@ class Actor:
 
     @property
     def credential(self) -> Key | Token | None:
-        """The credential that was sent and limits the actor; None
-        for a password, which allows everything.
-        """
+        """The key or token that limits the actor. None for a password, which has no limits."""
         return self.key or self.token
 
     @property

@@ -1,6 +1,6 @@
-"""Security advisories: imported from OSV exports, and shown with the packages that they affect.
+"""Security advisories imported from OSV exports, and the releases that they affect.
 
-An import touches these packages, so that their registry entries and pages are made again.
+An import touches the affected packages, so that their registry entries and pages are rebuilt.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ from hexhub.schema import (
 API_URL = "https://api.osv.dev/v1/vulns/"
 HTML_URL = "https://osv.dev/vulnerability/"
 AT_OSV = ("CVE-", "EEF-", "GHSA-", "OSV-")
-"""How the ids begin that osv.dev has for Hex; others are an organization's own."""
+"""Prefixes of the Hex advisory IDs on osv.dev. Other IDs are internal advisories."""
 VERSIONS_MAX = 10
-"""Versions that a mail names."""
+"""The maximum number of versions listed in an email."""
 PAGES = ("ADVISORY", "REPORT", "WEB", "ARTICLE")
-"""Kinds of references, the best first."""
+"""Reference types in order of preference."""
 
 
 def put(
@@ -81,7 +81,7 @@ def _updated(before: Advisory | None, entry: osv.Vulnerability) -> Advisory | No
 
 
 def _notify_owners(tx: Transaction, row: Advisory, before: Advisory | None, now: datetime) -> None:
-    """Mail those whose releases an advisory affects, and did not affect before."""
+    """Email the owners of newly affected releases."""
     if row.withdrawn_at is not None:
         return
     for repository, name in {(one.repository, one.package) for one in row.affected}:
@@ -196,7 +196,7 @@ def _requirement(range: AdvisoryRange) -> str:
 
 
 def entry(row: Advisory) -> wire.Advisory:
-    """An advisory as registry entries contain it."""
+    """Convert an advisory to its registry representation."""
     rating = row.cvss_rating
     return wire.Advisory(
         id=row.id,
@@ -210,7 +210,7 @@ def entry(row: Advisory) -> wire.Advisory:
 
 
 def page_url(row: Advisory) -> str:
-    """Where people read about it: what it says itself, where osv.dev cannot have it."""
+    """Return the advisory's osv.dev URL or, for an internal advisory, its own reference."""
     if not row.id.upper().startswith(AT_OSV):
         for kind in PAGES:
             for reference in row.references:
@@ -220,7 +220,7 @@ def page_url(row: Advisory) -> str:
 
 
 def beside_theirs(view: View, package: wire.RegistryPackage) -> wire.RegistryPackage:
-    """A package of the upstream with its signed advisories and those stored here, for the rules.
+    """Add the locally stored advisories to an upstream registry entry, for rule evaluation.
 
     A version that cannot be compared counts as affected.
     """
@@ -245,7 +245,7 @@ def beside_theirs(view: View, package: wire.RegistryPackage) -> wire.RegistryPac
 
 
 def may_affect(row: Advisory, repository: str, package: str, version: str) -> bool:
-    """Whether an advisory affects a version, or may, since it cannot be compared."""
+    """Whether an advisory affects a version. An unparsable version counts as affected."""
     try:
         return affects_version(row, repository, package, version)
     except Malformed:

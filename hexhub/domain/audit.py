@@ -1,13 +1,12 @@
-"""The audit log: a record of every change, written in the transaction that makes it.
+"""The audit log. Every change writes a record in its own transaction.
 
-Each record has the hash of the one before, so that none can be removed or changed unnoticed. If a
-transaction computed that hash itself, any two changes of a hub would conflict over the end of the
-chain. So a record is first written without a place in it. About once a second the leader
-(`tasks/audit_chain.py`) gives waiting records their numbers and hashes (`waiting`, `seal`). It
-reads only rows that nobody else writes, so it conflicts with no change. Until then, about a second,
-only the Raft log protects a record.
+Each record includes the hash of the previous one, so tampering is detectable. Computing that hash
+in the writing transaction would make all changes conflict on the end of the chain. Records are
+therefore written unsealed, and the leader (`tasks/audit_chain.py`) numbers and hashes them about
+once a second. Sealing reads only rows that no other transaction modifies, so it never conflicts.
+Until then, only the Raft log protects a record.
 
-Nothing changes or deletes a record with a place in the chain, and nothing else writes this table.
+A sealed record is never changed or deleted, and only this module writes the table.
 """
 
 from __future__ import annotations
@@ -31,9 +30,7 @@ BATCH_MAX = 200
 PER_PAGE = 100
 USER_AGENT_LENGTH_MAX = 255
 PARAMS_SIZE_MAX = 64 * 1024
-"""Largest size of a record's params in bytes; larger ones
-are reduced to what identifies the subject.
-"""
+"""In bytes. Larger params are stored without their `meta` fields."""
 
 GENESIS = bytes(32)
 """The previous hash of the first record."""
@@ -43,14 +40,17 @@ Params = dict[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class Origin:
-    """The origin of a change: who asks, and how."""
+    """The actor and client that requested a change."""
 
     actor: Actor = NOBODY
     ip: str = ""
     user_agent: str = ""
     operator: bool = False
-    """Whoever controls the node: by its socket, its environment, or as the node itself; and an
-    administrator of the hub who applies its set-up."""
+    """Whether the change has operator authority.
+
+    This covers the admin socket, the node's environment, the node itself, and a hub administrator
+    who applies hub.yaml.
+    """
 
     @property
     def by(self) -> str:
@@ -84,10 +84,10 @@ def record(
     organization: str | None = None,
     package: Package | None = None,
 ) -> AuditRecord:
-    """Record a change, and queue it for webhooks (docs/webhooks.md names the actions and params).
+    """Record a change and queue it for webhooks. docs/webhooks.md lists actions and params.
 
-    It is listed for the acting user (or `user`, when nobody is signed in yet), for the organization
-    that it concerns or that acts, and for the package.
+    The record appears in the logs of the acting user (or `user`, before sign-in), of the affected
+    or acting organization, and of the package.
     """
     if package is not None and package.repository != PUBLIC:
         organization = package.repository
@@ -123,9 +123,7 @@ def number(created_at: datetime) -> int:
 
 
 def subject(package: Package) -> str:
-    """Ties records to a package: stays the same when the package
-    moves, differs for a later one of its name.
-    """
+    """Return a package's audit key. It survives a move, and differs if the name is reused."""
     return f"{package.name}/{number(package.created_at)}"
 
 
@@ -167,12 +165,12 @@ def _page(found: Iterator[AuditRecord], page: int) -> list[AuditRecord]:
 
 
 def waiting(view: View, count: int = BATCH_MAX) -> list[tuple[str, str, str]]:
-    """The keys of records that have no place in the chain yet."""
+    """Return the keys of records that are not in the hash chain yet."""
     return [(row.moment, row.by, row.n) for row in islice(view.find(AuditRecord, "waiting"), count)]
 
 
 def seal(tx: Transaction, keys: list[tuple[str, str, str]]) -> int:
-    """Give these records the next places in the chain. Returns how many there were."""
+    """Append records to the hash chain. Returns the number of records sealed."""
     last = next(tx.find(AuditRecord, "chain", reverse=True), None)
     place, previous = (last.place, last.hash) if last else (0, GENESIS)
     sealed = 0
@@ -191,10 +189,10 @@ def seal(tx: Transaction, keys: list[tuple[str, str, str]]) -> int:
 
 
 def chain(view: View, *, after: int = 0, since: datetime | None = None) -> Iterator[AuditRecord]:
-    """The records of the chain in order, after the place `after`.
+    """Yield the sealed records in chain order, after position `after`.
 
-    With `since`, from the first one that is not older. Later records follow without gaps, so that
-    hashes can be checked.
+    With `since`, start at the first record from that time on. Later records follow without gaps, so
+    that their hashes can be verified.
     """
     moment = events.moment(since) if since else ""
     began, place = after > 0, after
@@ -206,12 +204,12 @@ def chain(view: View, *, after: int = 0, since: datetime | None = None) -> Itera
 
 
 def exported(row: AuditRecord) -> Params:
-    """A record as a line of an export: everything that its hash covers, and the hash."""
+    """Return a record for export: the hashed fields and the hash."""
     return _covered(row) | {"hash": row.hash.hex() if row.hash else None}
 
 
 def digest(row: AuditRecord) -> bytes:
-    """SHA-256 of the record as JSON with sorted names and without blanks, `hash` left out."""
+    """Return the SHA-256 of the record as compact JSON with sorted keys, without `hash`."""
     return hashlib.sha256(msgspec.json.encode(_covered(row), order="sorted")).digest()
 
 

@@ -23,7 +23,7 @@ def package(row: Package) -> Params:
 
 
 def release(of: Package, row: Release) -> Params:
-    """The params of every change of a release; one that a CI job made says from what."""
+    """Return the params of a release event, with provenance if a CI job published it."""
     retirement, made = row.retirement, row.provenance
     built = {"provenance": provenance.shown(made)} if made and made.kind == provenance.CI else {}
     return {

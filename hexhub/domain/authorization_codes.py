@@ -32,7 +32,7 @@ def create(
     challenge: str,
     now: datetime,
 ) -> AuthorizationCode:
-    """Store what a person has agreed to, until the application fetches its tokens."""
+    """Store a user's consent until the client exchanges the code for tokens."""
     row = AuthorizationCode(
         code_hash=code_hash,
         client=client.client_id,
@@ -58,10 +58,9 @@ def redeem(
     session: Session,
     now: datetime,
 ) -> Issued:
-    """Exchange a code for tokens, once. `session` is the one
-    to create; its owner is filled in here.
+    """Exchange a single-use code for tokens. Raises OauthRefused.
 
-    Raises OauthRefused.
+    `session` is created with the code's owner.
     """
     row = tx.get(AuthorizationCode, code_hash)
     if row is None or row.client != client.client_id:

@@ -30,7 +30,7 @@ def outcomes(view: View) -> dict[str, Outcome]:
 
 
 def note(tx: Transaction, node: str, outcome: Outcome) -> None:
-    """Store a result; those of nodes that were silent for longest are dropped."""
+    """Store a node's backup result. Beyond `NODES_MAX` nodes, the oldest results are dropped."""
     known = outcomes(tx) | {node: outcome}
     newest = sorted(known.items(), key=lambda each: each[1].at)[-NODES_MAX:]
     tx.put(Setting(name=BACKUPS, value=msgspec.json.encode(dict(newest))))

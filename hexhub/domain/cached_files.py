@@ -1,4 +1,4 @@
-"""Rows of cached files: written in batches, counted, chosen for eviction."""
+"""Mirror cache metadata: batched writes, usage tracking and eviction."""
 
 from __future__ import annotations
 
@@ -14,17 +14,17 @@ from hexhub.schema import CachedFile, CachedFileUse
 DOCS = "docs/"
 EVICTABLE = ("tarballs/", "docs/", "builds/")
 LISTS = "/builds.txt"
-"""Lists and the registry are small and never evicted for room."""
+"""Build lists, like the registry, are small and never evicted to free space."""
 
 
 def documented(view: View) -> set[str]:
-    """The packages whose documentation is kept."""
+    """Return the names of the packages with cached documentation."""
     rows = takewhile(lambda row: row.path.startswith(DOCS), view.scan(CachedFile, after=(DOCS,)))
     return {name for row in rows if (name := docs_name(row.path))}
 
 
 def docs_name(path: str) -> str | None:
-    """The package whose documentation a path is; None for another path."""
+    """Return the package name in a docs path, or None for any other path."""
     if not path.startswith(DOCS):
         return None
     found = resource_path.parse(path)
@@ -32,7 +32,7 @@ def docs_name(path: str) -> str | None:
 
 
 def newest_docs(view: View, name: str) -> tuple[str, CachedFile] | None:
-    """The newest version of a package whose documentation is kept, stable ones first."""
+    """Return the newest version with cached documentation, preferring stable versions."""
     found = []
     for row in view.scan(CachedFile, after=(f"{DOCS}{name}-",)):
         if not row.path.startswith(f"{DOCS}{name}-"):
@@ -61,14 +61,14 @@ def write(tx: Transaction, rows: Mapping[str, CachedFile | None]) -> None:
 
 
 def record_uses(tx: Transaction, uses: Iterable[CachedFileUse]) -> None:
-    """Note when copies were asked for; of a copy that went meanwhile nothing is noted."""
+    """Record access times, skipping files that were evicted in the meantime."""
     for use in uses:
         if tx.get(CachedFile, use.path) is not None:
             tx.put(use)
 
 
 def to_evict(copies: Iterable[tuple[CachedFile, datetime]], size_max: int) -> list[CachedFile]:
-    """Of copies with the time of their last use: those to drop so that the rest fit, oldest first."""
+    """Select the least recently used files to evict, so that the rest fit in `size_max`."""
     rows = [
         (used, row)
         for row, used in copies

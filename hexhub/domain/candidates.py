@@ -1,7 +1,7 @@
-"""Checks the metadata of a release that is being published, stage by stage.
+"""Validates the metadata of a release that is being published.
 
-Stages and texts are a contract (docs/protocol/api.md#publishing): first the package, then the
-release. Checks that need the tables (dependencies, time limits) are in `admission`.
+The order of checks (package, then release) and their messages are a contract:
+docs/protocol/api.md#publishing. Checks that read tables are in `admission`.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ INTEGER_MAX = 2**63 - 1
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Candidate:
-    """The valid metadata of a tarball."""
+    """The validated metadata of an uploaded tarball."""
 
     name: str
     version: str
@@ -44,7 +44,7 @@ class Candidate:
 
 
 def check(tarball: Tarball, repository: str, *, new: bool) -> Candidate:
-    """Check everything about a release that needs no table. Raises Invalid.
+    """Validate a tarball's metadata without reading any table. Raises Invalid.
 
     `new`: its package does not exist yet, so its name must not be reserved.
     """
@@ -217,7 +217,7 @@ def _requirements(
 
 
 def _requirement(name: object, fields: object, repository: str) -> Requirement | str:
-    """The requirement, or the text of an error."""
+    """Parse one requirement, or return an error message."""
     if not isinstance(fields, dict):
         return "expected type map"
     source = _optional(fields.get("repository")) or PUBLIC

@@ -1,7 +1,7 @@
-"""What the tokens of CI systems say, and whether a job is the one that may publish.
+"""Parses the claims of CI tokens and matches them against trusted publishers.
 
-Names can be given up and registered again by somebody else, so a repository is also pinned by the
-numbers that its system never gives twice. `sub` is never looked at: its shape is configurable.
+A repository name can be released and registered by someone else, so a publisher also pins the
+repository's immutable IDs. `sub` is ignored because its format is configurable.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ GENERIC: Final = "generic"
 KINDS = (GITHUB, GITLAB, FORGEJO, GENERIC)
 
 GITHUB_URL = "https://token.actions.githubusercontent.com"
-"""GitHub's own server; GitHub Enterprise has `https://HOST/_services/token`."""
+"""The issuer of github.com. GitHub Enterprise uses `https://HOST/_services/token`."""
 
 STANDARD = frozenset({"iss", "aud", "sub", "exp", "iat", "nbf", "jti"})
-"""Claims that say nothing about which job it is, or nothing that can be relied on."""
+"""Standard JWT claims, which do not reliably identify a job."""
 
 IDENTITY = {GITHUB: "repository", FORGEJO: "repository", GITLAB: "project_path"}
 PINNED = {
@@ -31,12 +31,12 @@ PINNED = {
 }
 PROTECTED = "ref_protected"
 ANY = "any"
-"""The value that says that a claim with a default does not matter."""
+"""The value that disables the default check of `ref_protected`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Job:
-    """What is known of a CI job, whatever system ran it. Texts are as the issuer wrote them."""
+    """A CI job, independent of the CI system. Values are copied from the token's claims."""
 
     repository: str | None = None
     commit: str | None = None
@@ -49,7 +49,7 @@ class Job:
 
 @dataclass(frozen=True, slots=True)
 class Expected:
-    """What a publisher asks of a job; `pinned` is empty until it has been used once."""
+    """The claims that a publisher requires. `pinned` is empty until its first use."""
 
     claims: Mapping[str, str]
     workflow: str | None = None
@@ -58,7 +58,7 @@ class Expected:
 
 
 def job(kind: str, claims: Mapping[str, Any]) -> Job:
-    """What the claims say of the job."""
+    """Extract the job's details from a token's claims."""
     environment = text(claims, "environment")
     if kind == GITLAB:
         return Job(
@@ -82,7 +82,7 @@ def job(kind: str, claims: Mapping[str, Any]) -> Job:
 
 
 def text(claims: Mapping[str, Any], name: str) -> str | None:
-    """A claim as text; numbers and booleans are written as the systems write them."""
+    """Return a claim as a string, with booleans in lowercase. None if it is missing or empty."""
     value = claims.get(name)
     if isinstance(value, bool):
         return str(value).lower()
@@ -90,7 +90,7 @@ def text(claims: Mapping[str, Any], name: str) -> str | None:
 
 
 def identity(kind: str, claims: Mapping[str, str]) -> str | None:
-    """The repository that claims are about, in a form that can be compared."""
+    """Return the source repository in the claims, case-folded for comparison."""
     name = IDENTITY.get(kind)
     value = text(claims, name) if name else None
     return value.casefold() if value else None
@@ -118,7 +118,7 @@ def unmatchable(kind: str, claims: Mapping[str, str], workflow: str | None) -> d
 
 
 def problem(kind: str, expected: Expected, claims: Mapping[str, Any]) -> str | None:
-    """Why this job may not publish, for people who may know what is expected; None if it may."""
+    """Return why a job does not match a publisher, or None. The reason reveals expected values."""
     event = text(claims, "event_name") or text(claims, "pipeline_source") or ""
     if event.startswith(("pull_request", "merge_request", "external_pull_request")):
         return f"the job was triggered by a {event}, which anyone can open"
@@ -156,13 +156,13 @@ def _same_environment(kind: str, actual: str | None, expected: str) -> bool:
 
 
 def pins(kind: str, claims: Mapping[str, Any]) -> dict[str, str]:
-    """What a publisher keeps of the first job that it lets in."""
+    """Return the repository and owner IDs that a publisher pins at its first use."""
     found = {name: text(claims, name) for name in PINNED.get(kind, ())}
     return {name: value for name, value in found.items() if value}
 
 
 def _workflow_file(claims: Mapping[str, Any]) -> str | None:
-    """The file of `OWNER/REPO/PATH@REF`. A reusable workflow has a claim of its own, and no say."""
+    """Extract the path from `OWNER/REPO/PATH@REF`. A reusable workflow's claim is ignored."""
     at, repository = text(claims, "workflow_ref"), text(claims, "repository")
     if at is None:
         return text(claims, "workflow")
@@ -171,7 +171,7 @@ def _workflow_file(claims: Mapping[str, Any]) -> str | None:
 
 
 def _gitlab_file(claims: Mapping[str, Any]) -> str | None:
-    """The file of `HOST/PROJECT//PATH@REF`; another project's configuration keeps its whole name."""
+    """Extract the path from `HOST/PROJECT//PATH@REF`. Another project's file keeps its prefix."""
     at, project = text(claims, "ci_config_ref_uri"), text(claims, "project_path")
     if at is None:
         return None
@@ -180,7 +180,7 @@ def _gitlab_file(claims: Mapping[str, Any]) -> str | None:
 
 
 def _is_file(found: str | None, wanted: str) -> bool:
-    """Whether a path is the wanted one, or lies under that name where workflows lie."""
+    """Whether `found` equals `wanted`, optionally inside a standard workflow directory."""
     if found is None:
         return False
     folders = ("", ".github/workflows/", ".forgejo/workflows/", ".gitea/workflows/")

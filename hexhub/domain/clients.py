@@ -1,4 +1,4 @@
-"""OAuth clients: applications that ask people for access."""
+"""OAuth clients: registration, lookup, and validation of grants, scopes and redirect URIs."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ SEEDED: Mapping[str, OauthClient] = {
         ),
     )
 }
-"""The ids are compiled into the clients. A row of the same id wins."""
+"""Built-in clients, whose IDs are compiled into Hex and Gleam. A stored row takes precedence."""
 
 LOCAL_MCP = OauthClient(
     client_id="5d0c7f0e-3b6a-4c59-9a41-8e2f6b1d7c34",
@@ -60,7 +60,7 @@ _LOOPBACK = re.compile(
 
 
 def by_address(address: str, name: str = "", redirect_uris: Iterable[str] = ()) -> OauthClient:
-    """A client that is known by the document at its address (client ID metadata documents)."""
+    """Build a client whose ID is the URL of its client ID metadata document."""
     return OauthClient(
         client_id=address,
         name=name or address,
@@ -71,7 +71,7 @@ def by_address(address: str, name: str = "", redirect_uris: Iterable[str] = ()) 
 
 
 def known(view: View, client_id: object) -> OauthClient | None:
-    """The client of this id, or None. One with an address may only ask for what assistants get."""
+    """Return a client by ID, or None. A client identified by URL gets only the MCP scope."""
     if isinstance(client_id, str) and client_id.startswith("https://") and len(client_id) <= 500:
         return by_address(client_id)
     if not isinstance(client_id, str) or not UUID.fullmatch(client_id.lower()):
@@ -105,9 +105,7 @@ def require_scopes(client: OauthClient, scopes: Iterable[str]) -> None:
 
 
 def _covers(allowed: Iterable[str], scope: str) -> bool:
-    """Whether a scope is allowed: `repositories` includes each
-    `repository:NAME`, `api` both its parts.
-    """
+    """Whether a scope is allowed, directly or as part of `repositories` or `api`."""
     if scope in allowed:
         return True
     if scope.startswith("repository:") and len(scope) > len("repository:"):
@@ -164,7 +162,7 @@ def _matches(pattern: str, uri: str) -> bool:
 
 
 def every(view: View) -> list[OauthClient]:
-    """The clients of the package managers, then the registered ones by name."""
+    """Return the built-in clients, then the registered clients by name."""
     made = {client.client_id: client for client in view.scan(OauthClient)}
     own = [made.pop(client_id, client) for client_id, client in SEEDED.items()]
     return own + sorted(made.values(), key=lambda client: client.name)
@@ -204,7 +202,7 @@ def put(tx: Transaction, origin: Origin, client: OauthClient, now: datetime) -> 
 
 
 def remove(tx: Transaction, origin: Origin, client_id: str, now: datetime) -> int:
-    """Delete a client. Returns how many of its sessions ended. Raises NotFound."""
+    """Delete a client and return the number of revoked sessions. Raises NotFound."""
     client = tx.get(OauthClient, client_id.lower())
     if client is None:
         raise NotFound

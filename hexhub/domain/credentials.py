@@ -1,4 +1,4 @@
-"""What a person's keys and tokens lose when a membership ends."""
+"""Removes an organization from the keys and tokens of a former member."""
 
 from __future__ import annotations
 
@@ -15,11 +15,10 @@ from hexhub.schema import Key, Permission, Token
 def forget_organization(
     tx: Transaction, origin: Origin, username: str, organization: str, now: datetime
 ) -> None:
-    """Take an organization out of every credential of a user, so that none has it back later.
+    """Permanently remove an organization's permissions from a user's keys and tokens.
 
-    Each use asks for the membership anyway; but whoever becomes a member again must not find that
-    a key from before, which may be anywhere by now, opens the repository. A key that was for
-    nothing else is revoked.
+    Every request checks membership anyway. This prevents an old, possibly leaked key from working
+    again if the user rejoins. A key with no remaining permission is revoked.
     """
     owner = f"user:{username}"
     for key in list(tx.find(Key, "owner", owner)):

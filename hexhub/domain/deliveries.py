@@ -1,4 +1,4 @@
-"""What becomes of events on their way to webhooks: tried, tried again, given up, forgotten."""
+"""Webhook deliveries: attempts, retry backoff and cleanup."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ TRIES_MAX = 12
 FIRST_RETRY = timedelta(seconds=30)
 LAST_RETRY = timedelta(days=1)
 GROWTH: float = (LAST_RETRY / FIRST_RETRY) ** (1 / (TRIES_MAX - 2))
-"""From one pause to the next, so that the last of eleven is a day."""
+"""The backoff factor, chosen so that the last of 11 delays is one day."""
 KEPT_FOR = timedelta(days=7)
 ANSWER_LENGTH_MAX = 1024
 ERROR_LENGTH_MAX = 300
@@ -27,9 +27,9 @@ GONE = 410
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """What came of one try. `status` and `answer` are the receiver's, `error` says why there is none.
+    """The result of a delivery attempt: the response's `status` and body, or an `error`.
 
-    `retry_after` is how long the receiver wants to be left alone, `jitter` a number from 0 to 1.
+    `retry_after` is the delay that the receiver requested. `jitter` is between 0 and 1.
     """
 
     at: datetime
@@ -46,7 +46,7 @@ class Outcome:
 
 
 def due(view: View, hook: Hook, now: datetime, count: int) -> list[Delivery]:
-    """What a hook should be sent now, in order."""
+    """Return a webhook's due deliveries, earliest first."""
     found = islice(view.find(Delivery, "due", hook.organization, hook.id), count)
     moment = events.moment(now)
     return [row for row in found if row.due is not None and row.due <= moment]
@@ -55,7 +55,7 @@ def due(view: View, hook: Hook, now: datetime, count: int) -> list[Delivery]:
 def settle(
     tx: Transaction, organization: str, hook: str, outcomes: dict[str, Outcome], now: datetime
 ) -> None:
-    """Note what came of some tries, by delivery; the last one in vain ends the hook."""
+    """Record attempts by delivery ID. A 410 or a failed last attempt disables the webhook."""
     for id, outcome in outcomes.items():
         row = tx.get(Delivery, organization, hook, id)
         if row is None or row.due is None:
@@ -82,14 +82,14 @@ def settle(
 
 
 def pause(attempts: int, outcome: Outcome) -> timedelta:
-    """How long to wait after so many tries: 30 s to a day, up to a tenth more, or as was asked for."""
+    """Return the backoff (30 s to a day, plus up to 10% jitter), or `Retry-After` if longer."""
     usual: timedelta = FIRST_RETRY * GROWTH ** (attempts - 1) * (1 + outcome.jitter / 10)
     asked = min(outcome.retry_after or timedelta(), LAST_RETRY)
     return max(min(usual, LAST_RETRY * 1.1), asked)
 
 
 def _end(tx: Transaction, organization: str, hook: str, why: str, now: datetime) -> None:
-    """Switch a hook off, and tell whoever cares for it."""
+    """Disable a webhook and email the responsible administrators."""
     row = tx.get(Hook, organization, hook)
     if row is None or row.off is not None:
         return
@@ -109,7 +109,7 @@ def _end(tx: Transaction, organization: str, hook: str, why: str, now: datetime)
 
 
 def forget_old(tx: Transaction, now: datetime) -> int:
-    """Delete what is older than a week, a limited number. Returns how many."""
+    """Delete one batch of deliveries older than a week. Returns the number deleted."""
     limit = events.moment(now - KEPT_FOR)
     old = [row for row in islice(tx.find(Delivery, "age"), BATCH_MAX) if row.moment < limit]
     for row in old:

@@ -1,4 +1,4 @@
-"""Device authorization: a client shows a code, and a person approves it (RFC 8628)."""
+"""OAuth device authorization (RFC 8628): a client displays a code, and the user approves it."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ TWO_FACTOR_NEEDED = "enable two-factor authentication before you grant write acc
 
 @dataclass(frozen=True, slots=True)
 class Codes:
-    """Fresh codes for one authorization: the hash of the device code, and what it is derived from."""
+    """The generated codes of one authorization. The device code is derived from `nonce`."""
 
     code_hash: str
     nonce: str
@@ -41,7 +41,7 @@ def request(
     codes: Codes,
     now: datetime,
 ) -> DeviceCode:
-    """Begin an authorization with these codes. Refuses a user code that is in use."""
+    """Start a device authorization. Raises OauthRefused if the user code is in use."""
     if any(row.expires_at > now for row in tx.find(DeviceCode, "user_code", codes.user_code)):
         raise OauthRefused("server_error", "Try again")
     row = DeviceCode(
@@ -59,14 +59,14 @@ def request(
 
 
 def _shown(name: object) -> str:
-    """The name that a client gives itself, as one printable line for pages and mails."""
+    """Reduce a client-supplied name to one printable line for pages and emails."""
     if not isinstance(name, str):
         return ""
     return "".join(char for char in name if char.isprintable())[:NAME_LENGTH_MAX].strip()
 
 
 def normal(user_code: object) -> str:
-    """Normalise a user code that a person typed: dashes, blanks and case do not matter."""
+    """Normalize a typed user code, ignoring dashes, spaces and case."""
     text = user_code if isinstance(user_code, str) else ""
     return "".join(char for char in text.upper() if char in USER_CODE_ALPHABET)[:32]
 
@@ -90,10 +90,10 @@ def approve(
     *,
     two_factor: bool,
 ) -> DeviceCode:
-    """Approve a client with the chosen scopes of those that it asked for.
+    """Approve a device authorization with a subset of the requested scopes.
 
-    Raises NotFound, and Invalid (field `scopes`) for none, others, or writing without two-factor
-    authentication.
+    Raises NotFound. Raises Invalid (field `scopes`) for no scopes, unrequested scopes, or write
+    access without two-factor authentication.
     """
     row = waiting(tx, user_code, now)
     granted = tuple(scope for scope in row.scopes if scope in chosen)
@@ -108,16 +108,16 @@ def approve(
 
 
 def deny(tx: Transaction, user_code: object, username: str, now: datetime) -> DeviceCode:
-    """Refuse a client. Raises NotFound."""
+    """Deny a pending device authorization. Raises NotFound."""
     return _change(tx, waiting(tx, user_code, now), state=DENIED, owner=f"user:{username}")
 
 
 def poll(
     tx: Transaction, mint: Mint, client: OauthClient, code_hash: str | None, now: datetime
 ) -> Issued:
-    """The tokens, once a person has approved. A later poll gets new ones and ends the former pair.
+    """Issue tokens for an approved code. A repeated poll revokes the previous pair.
 
-    Raises OauthRefused, also while nobody has approved yet.
+    Raises OauthRefused, including while the authorization is pending.
     """
     row = tx.get(DeviceCode, code_hash) if code_hash else None
     if row is None:

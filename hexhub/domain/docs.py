@@ -46,5 +46,5 @@ def versions_with_docs(view: View, repository: str, name: str) -> list[Release]:
 
 
 def latest_with_docs(view: View, repository: str, name: str) -> Release | None:
-    """The release whose documentation is shown for the package: the newest stable, else the newest."""
+    """Return the release with the default docs: the newest stable one, else the newest."""
     return packages.latest(versions_with_docs(view, repository, name))

@@ -1,4 +1,4 @@
-"""Downloads of releases, counted by day and shown for periods."""
+"""Daily download counts of releases, and their totals by period."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def add(tx: Transaction, counts: Counts) -> None:
 
 
 def windows(rows: Iterable[Downloads], today: date) -> dict[str, int]:
-    """Sums by period. A period without downloads is absent, and today never counts."""
+    """Sum downloads by period, excluding today. Periods without downloads are omitted."""
     sums: dict[str, int] = {}
     for row in rows:
         age = (today - date.fromisoformat(row.day)).days
@@ -47,7 +47,7 @@ def windows(rows: Iterable[Downloads], today: date) -> dict[str, int]:
 
 
 def of_package(view: View, repository: str, name: str, today: date) -> dict[str, int]:
-    """The sums of all releases of a package."""
+    """Return a package's download totals by period."""
     return windows(view.scan(Downloads, repository, name), today)
 
 

@@ -1,4 +1,4 @@
-"""The e-mail addresses of an account: add, verify, choose, remove."""
+"""The email addresses of an account."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def ask_to_verify(
     link: str,
     now: datetime,
 ) -> None:
-    """Make the link that verifies an address; an earlier one becomes invalid. Raises NotFound."""
+    """Email a verification link, invalidating any earlier one. Raises NotFound."""
     user = users.find(tx, username)
     if _find(user, address).verified:
         return
@@ -130,7 +130,7 @@ def remove(tx: Transaction, origin: Origin, username: str, address: str, now: da
 def choose_primary(
     tx: Transaction, origin: Origin, username: str, address: str, now: datetime
 ) -> None:
-    """Choose the address for mails. It must be verified. Raises NotFound, Invalid."""
+    """Set the primary email address, which must be verified. Raises NotFound, Invalid."""
     user = users.find(tx, username)
     if not _find(user, address).verified:
         raise Invalid({"email": "verify the address first"})
@@ -142,7 +142,7 @@ def choose_primary(
 def choose_public(
     tx: Transaction, origin: Origin, username: str, address: str | None, now: datetime
 ) -> None:
-    """Choose the address that everybody can see; None for none. Raises NotFound, Invalid."""
+    """Set the public email address, or clear it with None. Raises NotFound, Invalid."""
     user = users.find(tx, username)
     if address is not None and not _find(user, address).verified:
         raise Invalid({"email": "verify the address first"})

@@ -1,4 +1,4 @@
-"""Whether a node has no data of its own and may give up its tables."""
+"""Detects a node without user data, whose tables can safely be replaced."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Every kind of event, its sentence, and the queue of what is on its way to webhooks.
+"""Event types, their one-line summaries, and queuing for webhooks.
 
-`queue` is called for each audit record, in the transaction that writes it: no change can be
-forgotten, and none is told that did not happen. What is no change goes through `announce`.
+`queue` runs in the transaction that writes each audit record, so an event is queued if and only if
+its change commits. Events without an audit record use `announce`.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from hexhub.schema import PUBLIC, Announcement, AuditRecord, Delivery, Hook
 TEST = "hook.test"
 
 HUB = "hub"
-"""Who tells of what nobody did."""
+"""The actor of events that no user caused."""
 
 CHANGES: Mapping[str, str] = {
     "release.publish": "published {package} {version}",
@@ -134,13 +134,13 @@ CHANGES: Mapping[str, str] = {
     "mail.retry": "retried an email",
     TEST: "sent a test",
 }
-"""What somebody did, as a chat room reads it. Nothing here names an address or a secret."""
+"""Summaries of audited actions for chat messages. They contain no email address or secret."""
 
 ANNOUNCEMENTS: Mapping[str, str] = {
     "key.expiring": "The key {name} of {owner} expires on {expires_on}",
     "project.affected": "{project} uses a release with a new finding: {finding}",
 }
-"""What is no change, so that the audit log has nothing of it: whole sentences."""
+"""Complete summaries of events that have no audit record."""
 
 KINDS: Mapping[str, str] = {**CHANGES, **ANNOUNCEMENTS}
 
@@ -153,12 +153,12 @@ def announce(
     *,
     organization: str | None = None,
 ) -> None:
-    """Queue an event of `ANNOUNCEMENTS` for the hub's hooks, and those of an organization.
+    """Queue an `ANNOUNCEMENTS` event for the hub's and the organization's webhooks.
 
-    The caller sees to it that it is told once.
+    The caller must ensure that each event is announced only once.
     """
     content = msgspec.json.encode([kind, organization, data], order="sorted")
-    record = AuditRecord(  # never written: each delivery has what it tells
+    record = AuditRecord(  # not stored: each delivery carries the payload
         moment=moment(now),
         by=HUB,
         n=hashlib.sha256(content).hexdigest()[:12],
@@ -170,8 +170,8 @@ def announce(
 
 
 def queue(tx: Transaction, record: AuditRecord, announcement: Announcement | None = None) -> None:
-    """Queue a record for each hook that asked for its kind: the hub's, and the organization's."""
-    if record.action == TEST:  # it is for one hook alone, which `hooks.test` queues it for
+    """Queue a delivery for each subscribed webhook of the hub and of the organization."""
+    if record.action == TEST:  # `hooks.test` queues this for a single webhook
         return
     for owner in dict.fromkeys(("", record.organization or "")):
         for hook in list(tx.scan(Hook, owner)):
@@ -180,12 +180,12 @@ def queue(tx: Transaction, record: AuditRecord, announcement: Announcement | Non
 
 
 def wanted(hook: Hook, kind: str) -> bool:
-    """Whether a hook asked for this kind, as `release.publish`, `release.*` or `*`."""
+    """Whether a webhook subscribes to an event type, by name or by pattern (`release.*`)."""
     return any(fnmatchcase(kind, pattern) for pattern in hook.events)
 
 
 def matching(pattern: str) -> list[str]:
-    """The kinds that a pattern means."""
+    """Return the event types that match a pattern."""
     return [kind for kind in KINDS if fnmatchcase(kind, pattern)]
 
 
@@ -208,12 +208,12 @@ def delivery(hook: Hook, record: AuditRecord, announcement: Announcement | None 
 
 
 def moment(at: datetime) -> str:
-    """A moment as records and deliveries are ordered by it."""
+    """Format a time as the sortable timestamp of audit records and deliveries."""
     return at.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
 
 
 def names(params: Mapping[str, Any]) -> dict[str, str]:
-    """The names in a record's params, as sentences and links use them."""
+    """Extract the values that summaries and links use from an audit record's params."""
     found: dict[str, str] = {}
     for field, value in params.items():
         if isinstance(value, dict):
@@ -229,14 +229,17 @@ def names(params: Mapping[str, Any]) -> dict[str, str]:
 
 
 class _Names(dict[str, str]):
-    """Names for a sentence; one that a record lacks is told as such."""
+    """Template values, with a placeholder for missing ones."""
 
     def __missing__(self, name: str) -> str:
         return "something"
 
 
 def sentence(who: str, kind: str, params: Mapping[str, Any]) -> str:
-    """`mara published acme/core 2.1.0`; a kind of a newer release by its name."""
+    """Summarize an event, as in `mara published acme/core 2.1.0`.
+
+    An unknown type, written by a newer release, is shown by its name.
+    """
     template = KINDS.get(kind)
     said = template.format_map(_Names(names(params))) if template else f"did {kind}"
     return " ".join((said if kind in ANNOUNCEMENTS else f"{who} {said}").split())

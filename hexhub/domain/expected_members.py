@@ -1,7 +1,7 @@
-"""People whom the file of the set-up names as members before they have an account.
+"""Pending members: users that hub.yaml lists before they have an account.
 
-They get their role with the account. So nobody may choose their name or claim their address: only
-the company's directory, an operator, or a mail that arrived tells who somebody is.
+The role is granted when the account is created, so the username or email address is reserved. Only
+the identity provider, an operator or a verification email can prove ownership of it.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ KEPT = "is reserved for a pending member: contact an administrator"
 
 
 def all_of(view: View, organization: str) -> list[ExpectedMember]:
-    """Whom an organization expects, by name."""
+    """Return an organization's pending members by name."""
     return list(view.scan(ExpectedMember, organization))
 
 
@@ -30,7 +30,7 @@ def _of(view: View, who: Collection[str]) -> Iterator[ExpectedMember]:
 def expect(
     tx: Transaction, origin: Origin, organization: str, who: str, role: str, now: datetime
 ) -> None:
-    """Make somebody a member once they have an account. Raises NotFound, Invalid."""
+    """Add a pending member by username or email address. Raises NotFound, Invalid."""
     found = tx.get(Organization, organization)
     if found is None:
         raise NotFound
@@ -41,7 +41,7 @@ def expect(
 
 
 def forget(tx: Transaction, origin: Origin, organization: str, who: str, now: datetime) -> None:
-    """Expect somebody no more."""
+    """Remove a pending member, if present."""
     row = tx.get(ExpectedMember, organization, who)
     if row is not None:
         tx.delete(row)
@@ -67,13 +67,13 @@ def is_pending(view: View, who: str) -> bool:
 
 
 def require_free(view: View, who: str, field: str, proven: Collection[str]) -> None:
-    """Raise Invalid for a name or an address of somebody else who is expected."""
+    """Raise Invalid if a username or address is reserved for a pending member and not `proven`."""
     if who not in proven and is_pending(view, who):
         raise Invalid({field: KEPT})
 
 
 def invited(view: View, organization: str, role: str, username: str) -> bool:
-    """Whether an invitation says enough of a name: it gives no less, and the name nothing elsewhere."""
+    """Whether an invitation already grants every pending role of this username."""
     return all(
         row.organization == organization and memberships.highest(row.role, role) == role
         for row in _of(view, (username,))
@@ -83,9 +83,9 @@ def invited(view: View, organization: str, role: str, username: str) -> bool:
 def arrive(
     tx: Transaction, origin: Origin, user: User, proven: Collection[str], now: datetime
 ) -> None:
-    """Give somebody the roles for which these names and addresses of theirs are expected.
+    """Grant a user the pending roles of the `proven` usernames and email addresses.
 
-    Where there is no seat left, they stay expected.
+    A role stays pending if the organization has no free seat.
     """
     for row in list(_of(tx, proven)):
         organization = tx.get(Organization, row.organization)

@@ -1,7 +1,7 @@
-"""API keys that expire within a week: their owners get a mail, and webhooks an event.
+"""Notifies owners and webhooks of API keys that expire within a week.
 
-Up to which moment keys were looked at is one value of the hub, so that each is told of once. Whoever
-makes a key for less than a week knows, and is not told.
+A hub-wide watermark ensures one notification per key. Keys created with a lifetime of a week or
+less are skipped.
 """
 
 from __future__ import annotations
@@ -19,18 +19,18 @@ BATCH_MAX = 100
 
 
 def told_until(view: View, now: datetime) -> datetime:
-    """Whose end lies later was not told yet; the past tells nobody anything."""
+    """Return the expiry time up to which owners have been notified, at least `now`."""
     stored = settings.get(view, TOLD_UNTIL)
     return max(datetime.fromisoformat(stored.decode()), now) if stored else now
 
 
 def chunk(view: View, after: str, count: int) -> list[Key]:
-    """The next keys after one, by `lookup`: the table is read in steps."""
+    """Return up to `count` keys after the lookup `after`, to scan the table in batches."""
     return list(islice(view.scan(Key, after=(after,) if after else None), count))
 
 
 def is_due(key: Key, told: datetime, now: datetime) -> bool:
-    """Whether the owner of a key should be told that it expires."""
+    """Whether a key needs an expiry notification."""
     end = key.revoke_at
     return (
         end is not None
@@ -41,7 +41,7 @@ def is_due(key: Key, told: datetime, now: datetime) -> bool:
 
 
 def batches(due: list[Key]) -> list[list[Key]]:
-    """Keys by their end, those of one moment together."""
+    """Batch keys by expiry time. Keys with equal times share a batch, as the watermark requires."""
     found: list[list[Key]] = []
     for key in sorted(due, key=lambda each: (each.revoke_at, each.lookup)):
         if found and (len(found[-1]) < BATCH_MAX or found[-1][-1].revoke_at == key.revoke_at):
@@ -52,7 +52,7 @@ def batches(due: list[Key]) -> list[list[Key]]:
 
 
 def tell(tx: Transaction, lookups: list[str], until: datetime, now: datetime) -> int:
-    """Tell of these keys, which end until then. Returns how many it still was due for."""
+    """Notify about the keys that are still due, advance the watermark, and return their number."""
     told, count = told_until(tx, now), 0
     for lookup in lookups:
         key = tx.get(Key, lookup)

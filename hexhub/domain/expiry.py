@@ -1,4 +1,4 @@
-"""What has expired and can be deleted: sessions, tokens, codes and links."""
+"""Deletes expired sessions, tokens, codes and links."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from hexhub.schema import (
 )
 
 KEPT_FOR = timedelta(hours=1)
-"""How long an expired row is kept, so that its holder is told that it has expired."""
+"""How long an expired row is retained, so that its holder gets a specific error."""
 
 Passing: TypeAlias = (
     Link | Session | Token | DeviceCode | AuthorizationCode | SpentToken | PendingSignUp
@@ -30,7 +30,7 @@ KINDS: tuple[type[Passing], ...] = (
 
 
 def key_of(row: Passing) -> str:
-    """The only part of the row's key."""
+    """Return the row's primary key."""
     match row:
         case Session() | SpentToken() | PendingSignUp():
             return row.id
@@ -42,7 +42,7 @@ def key_of(row: Passing) -> str:
 
 
 def ended(row: Passing, now: datetime) -> bool:
-    """Whether nobody needs this row any more."""
+    """Whether the row expired at least `KEPT_FOR` ago."""
     end = row.expires_at
     if isinstance(row, Token) and row.refresh_until is not None:
         end = max(end, row.refresh_until)
@@ -50,7 +50,7 @@ def ended(row: Passing, now: datetime) -> bool:
 
 
 def chunk(view: View, kind: type[Passing], after: str, count: int) -> list[Passing]:
-    """The next rows of a table after a key, a limited number of them."""
+    """Return up to `count` rows of a table after the key `after`."""
     return list(islice(view.scan(kind, after=(after,) if after else None), count))
 
 

@@ -1,4 +1,4 @@
-"""Keys that stand in addresses, for feed readers and READMEs: one reads the feed or badge of one package."""
+"""API keys embedded in URLs. Each reads the feed or the badge of one package."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ def create(
     secret_hash: str,
     now: datetime,
 ) -> Key:
-    """Make a key for an address of somebody who may see the package. Raises NotFound, Invalid.
+    """Create a feed or badge key for a package that the user can see. Raises NotFound, Invalid.
 
-    It is among the keys of this person, and ends with the membership that lets them see the package.
+    The key belongs to the user, and is revoked when the user leaves the package's organization.
     """
     if origin.actor.user is None:
         raise NotFound

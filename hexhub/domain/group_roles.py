@@ -1,7 +1,7 @@
-"""What the groups of a company's accounts give people here: rights on the hub, and memberships.
+"""Maps identity provider groups to organization roles and hub administration.
 
-The provider tells groups at each sign-in and when it is asked again, SCIM whenever they change. Each
-of them is a source; what any of them says of a person counts.
+OIDC reports groups at each sign-in and re-check, and SCIM whenever they change. A user's groups are
+the union of both sources.
 """
 
 from __future__ import annotations
@@ -29,25 +29,25 @@ from hexhub.schema import FormerMember, GroupMapping, GroupRole, Organization, U
 OIDC, SCIM = "oidc", "scim"
 """The sources of groups."""
 GROUP_SIZE_MAX = 255
-"""Bytes of a group's name, which is part of a key."""
+"""The maximum size of a group name in bytes. The name is part of a table key."""
 GROUPS_MAX = 2_000
-"""Groups of one person that a source may name."""
+"""The maximum number of groups per user and source."""
 MAPPINGS_MAX = 1_000
 KEYS_KEPT_FOR = timedelta(days=7)
-"""How long keys still name an organization that somebody left with a group, and work again with it."""
+"""The grace period in which a user's keys work again if a group-based membership returns."""
 
 
 Table = Mapping[str, Sequence[GroupMapping]]
-"""What each group gives, by its name: read once for many people."""
+"""Mappings by group name, loaded once to process many users."""
 
 
 def mappings(view: View) -> list[GroupMapping]:
-    """What each group gives, by its name."""
+    """Return all group mappings, sorted by group name."""
     return list(view.scan(GroupMapping))
 
 
 def table(view: View) -> Table:
-    """The same, to look groups up in."""
+    """Return all group mappings, keyed by group name."""
     found: dict[str, list[GroupMapping]] = {}
     for row in view.scan(GroupMapping):
         found.setdefault(row.group, []).append(row)
@@ -55,18 +55,18 @@ def table(view: View) -> Table:
 
 
 def in_use(view: View) -> bool:
-    """Whether any group gives anything, so that it matters in which groups people are."""
+    """Whether any group mapping exists."""
     return next(view.scan(GroupMapping), None) is not None
 
 
 def mapped(view: View, groups: Iterable[str], required: str | None) -> tuple[str, ...]:
-    """Those of these groups that give something, and the one that lets people in."""
+    """Filter `groups` to those that have a mapping or are required for sign-in."""
     given_by = table(view)
     return tuple(name for name in _names(groups) if name in given_by or name == required)
 
 
 def parse(text: object) -> tuple[str, str]:
-    """Organization and role of what is typed: `acme:write`, or `admin` of the hub. Raises Invalid."""
+    """Parse `acme:write`, or `admin` for the hub, into organization and role. Raises Invalid."""
     typed = text.strip().lower() if isinstance(text, str) else ""
     name, _, role = typed.rpartition(":")
     if name and role in ROLES:
@@ -77,17 +77,17 @@ def parse(text: object) -> tuple[str, str]:
 
 
 def right(row: GroupMapping) -> str:
-    """What a mapping gives, as it is typed: `acme:write`, or `admin` of the hub."""
+    """Format a mapping's role as `acme:write`, or `admin` for the hub."""
     return f"{row.organization}:{row.role}" if row.organization else row.role
 
 
 def put(
     tx: Transaction, origin: Origin, group: object, organization: str, role: str, now: datetime
 ) -> GroupMapping:
-    """Let the members of a group have a role in an organization, or (`HUB`) administer the hub.
+    """Map a group to a role in an organization or, with `HUB`, to hub administration.
 
-    It counts for each person once `set_again` ran. Raises Invalid (fields `group`, `organization`,
-    `role`).
+    The mapping takes effect for a user when `sync_roles` runs. Raises Invalid (fields `group`,
+    `organization`, `role`).
     """
     if not isinstance(group, str) or not group.strip():
         raise Invalid({"group": validation.BLANK})
@@ -116,7 +116,7 @@ def put(
 def remove(
     tx: Transaction, origin: Origin, group: str, given: tuple[str, str] | None, now: datetime
 ) -> list[GroupMapping]:
-    """End what a group gives: a role in an organization (or `HUB`), or all (None). Raises NotFound."""
+    """Remove a group's mapping to the `given` organization and role, or all. Raises NotFound."""
     rows = [
         row
         for row in tx.scan(GroupMapping, group.strip())
@@ -138,10 +138,10 @@ def apply(
     now: datetime,
     given_by: Table | None = None,
 ) -> list[str]:
-    """Note the groups in which a source knows somebody, and give what comes from them.
+    """Store a user's groups from one source, and update the user's roles.
 
-    `groups` are all names by which a mapping may know a group: SCIM has a name and an id. Returns the
-    organizations that have no seat left.
+    `groups` includes every name and ID that a mapping may use. Returns the organizations without a
+    free seat.
     """
     user = users.find(tx, username)
     named = _names(groups)
@@ -155,7 +155,7 @@ def apply(
 def apply_to_each(
     tx: Transaction, people: Mapping[str, Iterable[str]], source: str, now: datetime
 ) -> dict[str, list[str]]:
-    """The same for several people; accounts that are gone are left out."""
+    """Call `apply` for several users, skipping deleted accounts."""
     there = {name: groups for name, groups in people.items() if tx.get(User, name) is not None}
     given_by = table(tx)
     full = {name: apply(tx, name, groups, source, now, given_by) for name, groups in there.items()}
@@ -165,7 +165,7 @@ def apply_to_each(
 def changes(
     view: View, username: str, groups: Iterable[str], source: str, given_by: Table | None = None
 ) -> bool:
-    """Whether `apply` would change anything: mostly it does not, and needs no write."""
+    """Whether `apply` would change anything. Most calls can skip the write transaction."""
     known = view.get(UserGroups, username, source)
     if _names(groups) != (known.groups if known else ()):
         return True
@@ -173,7 +173,7 @@ def changes(
 
 
 def outdated(view: View, username: str, given_by: Table | None = None) -> bool:
-    """Whether somebody has other rights than their groups give by now."""
+    """Whether a user's stored roles differ from those that the mappings now grant."""
     wanted, there = _wanted(view, username, given_by), _there(view, username)
     return wanted != {row.organization: (row.role, row.groups) for row in there.values()} or any(
         memberships.differs(view, row) for row in there.values()
@@ -181,18 +181,18 @@ def outdated(view: View, username: str, given_by: Table | None = None) -> bool:
 
 
 def known(view: View, username: str) -> set[str]:
-    """All groups in which somebody was when the sources last told."""
+    """Return a user's last reported groups from all sources."""
     return {group for row in view.scan(UserGroups, username) for group in row.groups}
 
 
 def by_directory(view: View, username: str) -> tuple[str, ...]:
-    """The groups in which SCIM knows somebody."""
+    """Return a user's groups according to SCIM."""
     row = view.get(UserGroups, username, SCIM)
     return row.groups if row else ()
 
 
 def given(given_by: Table, groups: Collection[str]) -> dict[str, tuple[str, tuple[str, ...]]]:
-    """What these groups give: for each organization (or `HUB`) the highest role, and whence."""
+    """Return the highest mapped role and the contributing groups, by organization (or `HUB`)."""
     found: dict[str, tuple[str, tuple[str, ...]]] = {}
     for row in (row for name in sorted(groups) for row in given_by.get(name, ())):
         role, names = found.get(row.organization, (row.role, ()))
@@ -205,7 +205,7 @@ def given(given_by: Table, groups: Collection[str]) -> dict[str, tuple[str, tupl
 def set_again(
     tx: Transaction, username: str, now: datetime, given_by: Table | None = None
 ) -> list[str]:
-    """Give somebody what their groups give by now, and nothing else; the organizations without a seat."""
+    """Update a user's group-based roles. Returns the organizations without a free seat."""
     user = tx.get(User, username)
     if user is None:
         return []
@@ -220,7 +220,7 @@ def set_again(
 
 
 def set_all_again(tx: Transaction, usernames: Iterable[str], now: datetime) -> int:
-    """The same for several people; for how many that was something else."""
+    """Call `sync_roles` for several users. Returns how many of them changed."""
     changed, given_by = 0, table(tx)
     for username in usernames:
         before = _there(tx, username)
@@ -230,7 +230,7 @@ def set_all_again(tx: Transaction, usernames: Iterable[str], now: datetime) -> i
 
 
 def forget_former(tx: Transaction, now: datetime, at_once: int = 100) -> int:
-    """Take the organization out of the keys of those who left with a group, and did not come back."""
+    """Revoke the access of one batch of former members whose grace period has expired."""
     late = (row for row in tx.scan(FormerMember) if row.ended_at <= now - KEYS_KEPT_FOR)
     rows = list(islice(late, at_once))
     for row in rows:
@@ -240,12 +240,12 @@ def forget_former(tx: Transaction, now: datetime, at_once: int = 100) -> int:
 
 
 def _names(groups: Iterable[str]) -> tuple[str, ...]:
-    """Those that a mapping could name; too many are the caller's to refuse."""
+    """Normalize group names and drop invalid ones. The caller enforces `GROUPS_MAX`."""
     return tuple(sorted({group.strip() for group in groups if _mappable(group.strip())}))
 
 
 def _mappable(group: str) -> bool:
-    """Whether a name may stand in a key."""
+    """Whether a group name is valid in a table key."""
     try:
         size = len(group.encode())
     except UnicodeEncodeError:  # half a surrogate pair, which JSON can hold
@@ -281,7 +281,7 @@ def _administers(
 def _belongs(
     tx: Transaction, name: str, user: User, role: str | None, groups: tuple[str, ...], now: datetime
 ) -> bool:
-    """Set a membership; False where there is no seat for it."""
+    """Update a group-based membership. Returns False if there is no free seat."""
     organization = tx.get(Organization, name)
     before = organizations.role_of(tx, name, user.username)
     if organization is None:

@@ -1,6 +1,6 @@
-"""The groups that an OpenID provider names for a person; where it names none, why.
+"""Reads a user's groups from OpenID Connect claims.
 
-A claim that is missing is no empty list: Entra ID leaves it out for people in more than 200 groups.
+A missing claim is not an empty list: Entra ID omits it for users in more than 200 groups.
 """
 
 from __future__ import annotations
@@ -16,18 +16,18 @@ Claims = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class Groups:
-    """`names` is None where the provider does not say; then `why` tells an administrator the cause."""
+    """A user's groups. If they are unknown, `names` is None and `why` explains the cause."""
 
     names: tuple[str, ...] | None
     why: str = ""
 
 
 UNKNOWN = Groups(None)
-"""Where nobody asked."""
+"""The groups were not requested."""
 
 
 def read(claims: Claims, claim: str) -> Groups | None:
-    """What these claims say; None where they say nothing. `claim` may lead into objects, with dots."""
+    """Parse the groups claim, or return None if it is missing. `claim` may be a dotted path."""
     value = _value(claims, claim)
     if value is None:
         return None
@@ -40,7 +40,7 @@ def read(claims: Claims, claim: str) -> Groups | None:
 
 
 def _value(claims: Claims, claim: str) -> object:
-    if claim in claims:  # names of claims may be addresses, which have dots
+    if claim in claims:  # a claim name may be a URL, which contains dots
         return claims[claim]
     first, dot, rest = claim.partition(".")
     inner = claims.get(first)
@@ -48,9 +48,10 @@ def _value(claims: Claims, claim: str) -> object:
 
 
 def missing(claims: Claims, claim: str, *, answered: bool, means_none: bool) -> Groups:
-    """What it means that the claim is missing, both in a token (`claims`) and at the userinfo endpoint.
+    """Interpret a groups claim that neither the token nor the userinfo endpoint provided.
 
-    `answered`: whether that endpoint did. `means_none`: the provider leaves it out for people in no group.
+    `answered`: the endpoint responded. `means_none`: the provider omits the claim for users without
+    groups.
     """
     elsewhere = claims.get("_claim_names")
     if claims.get("hasgroups") in (True, "true") or (

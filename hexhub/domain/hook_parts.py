@@ -1,4 +1,4 @@
-"""Webhooks in files of the set-up, which name the variables and files that have their secrets."""
+"""Webhooks in hub.yaml, which refers to their secrets by environment variable or file."""
 
 from __future__ import annotations
 
@@ -20,25 +20,25 @@ HOOK = "hook"
 Name = tuple[str, ...]
 NAME = re.compile(r"[\w.-]{1,64}")
 PLAIN = "url"
-"""In `Hook.url_from`: the address that stands in the file itself."""
+"""The key in `Hook.url_from` of a URL that is written directly in the file."""
 CHANGED = {"value": "(another)"}
 
 
 class Box(Protocol):
-    """Encrypts the secrets of webhooks, and makes them."""
+    """Encrypts, decrypts and generates webhook secrets."""
 
     def seal(self, value: bytes) -> bytes:
         """Encrypt a secret."""
 
     def open(self, wrapped: bytes) -> bytes:
-        """Raises Malformed."""
+        """Decrypt a secret. Raises Malformed."""
 
     def make(self) -> bytes:
-        """A new secret to sign events with."""
+        """Generate a signing secret."""
 
 
 def there(view: View) -> Iterator[tuple[Name, Any]]:
-    """Every webhook; one that no file made is called by its id."""
+    """Yield every webhook as a configuration item. An unnamed webhook is identified by its ID."""
     for row in view.scan(Hook):
         yield _name(row), shown(row)
 
@@ -48,7 +48,7 @@ def _name(row: Hook) -> Name:
 
 
 def shown(row: Hook) -> dict[str, Any]:
-    """A webhook as a file has it."""
+    """Return a webhook as it appears in hub.yaml."""
     found = {
         "url": row.url_from.get(PLAIN) or row.url_from or _variable(_name(row)),
         "format": None if row.format == _usual_format(row) else row.format,
@@ -64,7 +64,7 @@ def _usual_format(row: Hook) -> str:
 
 
 def _variable(name: Name, *of: str) -> dict[str, str]:
-    """The variable that is named where a file named none."""
+    """Return the default environment variable for a webhook's URL or secret."""
     words = "_".join(filter(None, (HOOK, *name, *of))).upper()
     return {"env": re.sub(r"\W", "_", words, flags=re.ASCII)}
 
@@ -72,10 +72,10 @@ def _variable(name: Name, *of: str) -> dict[str, str]:
 def settled(
     view: View, wanted: dict[Name, Any], box: Box, now: datetime
 ) -> dict[Name, tuple[Any, Hook]]:
-    """The wanted webhooks: as `there` shows them, and as their rows should be; a new one has no id yet.
+    """Resolve the wanted webhooks to their configuration values and rows. Raises Invalid.
 
-    A secret that was not found stays as it is if it is said to stand where it did, so that a plan
-    needs none. Raises Invalid.
+    A new row has no ID yet. A secret that was not supplied keeps its value if its source is
+    unchanged, so a plan does not need secrets.
     """
     rows = {_name(row): row for row in view.scan(Hook)}
     found = {}
@@ -93,7 +93,7 @@ def settled(
 
 
 def _mark_changed(said: dict[str, Any], before: Hook, after: Hook) -> None:
-    """Let a plan show that a secret becomes another one, which stands where the old one did."""
+    """Mark changed secrets, so that a plan shows them even if their source is unchanged."""
     if before.url != after.url and isinstance(said["url"], dict):
         said["url"] = said["url"] | CHANGED
     if before.secrets != after.secrets:
@@ -126,7 +126,7 @@ def _settled(before: Hook | None, name: Name, value: Any, box: Box, now: datetim
 
 
 def _place(given: Any, usual: dict[str, str]) -> dict[str, str]:
-    """Where a secret is said to stand; or the address that is none."""
+    """Return a secret's source: an environment variable, a file or a literal URL."""
     return {key: given[key] for key in ("env", "file", PLAIN) if given.get(key)} or usual
 
 
@@ -159,7 +159,7 @@ def _with_address(
 
 
 def _with_secret(row: Hook, key: bytes, box: Box, now: datetime) -> Hook:
-    """For a day the former secret signs too."""
+    """Set the signing secret. The previous secret also signs for one day."""
     if not row.secrets:
         return msgspec.structs.replace(row, secrets=(box.seal(key),))
     if box.open(row.secrets[0]) == key:
@@ -176,14 +176,14 @@ def _key(text: str) -> bytes:
 
 
 def _missing(place: dict[str, str]) -> str:
-    """Not everybody who shows a plan has the secrets, but whoever makes a webhook."""
+    """Return the error message for a required secret that was not supplied."""
     if "file" in place:
         return f"the file {place['file']} is missing or empty"
     return f"the variable {place.get('env')} is not set where the file is applied"
 
 
 def remove(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
-    """Remove a webhook."""
+    """Remove a webhook by its name in hub.yaml."""
     for row in list(tx.scan(Hook)):
         if _name(row) == name:
             hooks.remove(tx, origin, row.organization, row.id, now)

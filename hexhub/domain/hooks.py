@@ -1,6 +1,6 @@
-"""Webhooks: addresses that an organization, or the whole hub, has told of what happens.
+"""Creates, changes and validates webhooks.
 
-`organization` is empty for the hub's own hooks, which operators alone change.
+`organization` is empty for hub-wide webhooks, which only operators and hub administrators manage.
 """
 
 from __future__ import annotations
@@ -23,20 +23,20 @@ from hexhub.schema import AuditRecord, Delivery, Hook
 JSON = "json"
 FORMATS = (JSON, *chat.FORMATS)
 PURPOSE = "webhook"
-"""Of what encrypts addresses and secrets."""
+"""The encryption purpose of webhook URLs and secrets."""
 HOOKS_MAX = 20
-"""For one organization, and for the hub."""
+"""The limit per organization, and for hub-wide webhooks."""
 EVENTS_MAX = 50
 URL_LENGTH_MAX = 2000
 ROTATION = timedelta(days=1)
-"""How long the secret before the newest one signs too."""
+"""How long the previous secret still signs after a rotation."""
 SHOWN_MAX = 50
 HOSTS: Mapping[str, re.Pattern[str]] = {
     "slack": re.compile(r"hooks\.slack(-gov)?\.com"),
     "discord": re.compile(r"(\w+\.)?discord(app)?\.com"),
     "teams": re.compile(r".*\.(logic\.azure|powerplatform|webhook\.office)\.com"),
 }
-"""Where the webhooks of each chat are."""
+"""Host patterns of the supported chat services."""
 PATTERN = re.compile(r"[a-z_.*]{1,64}")
 
 
@@ -46,7 +46,7 @@ def all_of(view: View, organization: str) -> list[Hook]:
 
 
 def find(view: View, organization: str, id: str) -> Hook:
-    """Raises NotFound."""
+    """Return a webhook by ID. Raises NotFound."""
     row = view.get(Hook, organization, id)
     if row is None:
         raise NotFound(f"no webhook {id}")
@@ -63,7 +63,7 @@ def add(
     sealed: tuple[bytes, bytes],
     now: datetime,
 ) -> Hook:
-    """Make a hook; `sealed` are its URL and secret, encrypted. Raises Invalid, NotFound."""
+    """Create a webhook. `sealed` holds its encrypted URL and secret. Raises Invalid, NotFound."""
     _require(tx, origin, organization)
     _check({"url": url_problem(url), "format": _format_problem(format), "events": _problem(kinds)})
     row = Hook(
@@ -81,7 +81,7 @@ def add(
 
 
 def keep(tx: Transaction, origin: Origin, row: Hook, now: datetime) -> Hook:
-    """Write a whole hook, a new one if it has no id. Raises Invalid, NotFound for the organization."""
+    """Validate and store a webhook, creating it if it has no ID. Raises Invalid, NotFound."""
     if row.organization:
         organizations.find(tx, row.organization)
     _check({"format": _format_problem(row.format), "events": _problem(list(row.events))})
@@ -110,7 +110,7 @@ def change(
     active: object = None,
     secret: bytes | None = None,
 ) -> Hook:
-    """Change what it is told of, switch it off or on, give it a new secret. Raises Invalid."""
+    """Change a webhook's events, enabled state or secret. Raises Invalid."""
     _require(tx, origin, organization)
     row = find(tx, organization, id)
     _check(
@@ -133,7 +133,7 @@ def change(
 
 
 def remove(tx: Transaction, origin: Origin, organization: str, id: str, now: datetime) -> None:
-    """Remove a hook; what was on its way is not sent. Raises NotFound."""
+    """Delete a webhook. Pending deliveries are not sent. Raises NotFound."""
     _require(tx, origin, organization)
     row = find(tx, organization, id)
     tx.delete(row)
@@ -141,12 +141,12 @@ def remove(tx: Transaction, origin: Origin, organization: str, id: str, now: dat
 
 
 def test(tx: Transaction, origin: Origin, organization: str, id: str, now: datetime) -> Delivery:
-    """Queue an event that says nothing but hello, also for a hook that asked for other kinds."""
+    """Queue a test event, regardless of the webhook's subscriptions."""
     _require(tx, origin, organization)
     row = find(tx, organization, id)
     if row.off is not None:
         raise Invalid({"hook": "is disabled: enable it first"})
-    tx.put(msgspec.structs.replace(row, updated_at=now))  # has the sender try at once
+    tx.put(msgspec.structs.replace(row, updated_at=now))  # triggers an immediate attempt
     record = _audit(tx, origin, events.TEST, row, now)
     found = events.delivery(row, record)
     tx.put(found)
@@ -156,7 +156,7 @@ def test(tx: Transaction, origin: Origin, organization: str, id: str, now: datet
 def redeliver(
     tx: Transaction, origin: Origin, organization: str, id: str, delivery: str, now: datetime
 ) -> Delivery:
-    """Send an event again, with the id that it had. Raises NotFound, Invalid."""
+    """Queue a delivery again with its original ID. Raises NotFound, Invalid."""
     _require(tx, origin, organization)
     row, found = find(tx, organization, id), tx.get(Delivery, organization, id, delivery)
     if found is None:
@@ -165,7 +165,7 @@ def redeliver(
         raise Invalid({"hook": "is disabled: enable it first"})
     found = msgspec.structs.replace(found, due=events.moment(now), attempts=0)
     tx.put(found)
-    tx.put(msgspec.structs.replace(row, updated_at=now))  # has the sender try at once
+    tx.put(msgspec.structs.replace(row, updated_at=now))  # triggers an immediate attempt
     _audit(tx, origin, "hook.redeliver", row, now)
     return found
 
@@ -177,7 +177,7 @@ def deliveries(view: View, hook: Hook) -> list[Delivery]:
 
 
 def record_of(view: View, delivery: Delivery) -> AuditRecord | None:
-    """What the event is about; for an announcement a record that is in no log."""
+    """Return a delivery's audit record, or an unsaved record for an announcement."""
     told = delivery.announcement
     if told is not None:
         return AuditRecord(
@@ -192,14 +192,14 @@ def record_of(view: View, delivery: Delivery) -> AuditRecord | None:
 
 
 def signing(hook: Hook, now: datetime) -> Iterator[bytes]:
-    """The encrypted secrets that sign now."""
+    """Yield the encrypted secrets that currently sign deliveries."""
     yield hook.secrets[0]
     if hook.old_until is not None and now < hook.old_until:
         yield from hook.secrets[1:]
 
 
 def url_problem(url: object) -> str | None:
-    """What is wrong with an address; whether it may be dialled is seen when it is."""
+    """Return a URL's validation error, or None. The destination is checked when connecting."""
     if not isinstance(url, str) or len(url) > URL_LENGTH_MAX or not url.isprintable():
         return f"must be a URL of at most {URL_LENGTH_MAX} characters"
     try:
@@ -213,13 +213,13 @@ def url_problem(url: object) -> str | None:
 
 
 def usual_format(url: object) -> str:
-    """The format that the receiver at this address takes, as far as its host says."""
+    """Infer the payload format from the URL's host."""
     host = "" if url_problem(url) else urlsplit(str(url)).hostname or ""
     return next((name for name, pattern in HOSTS.items() if pattern.fullmatch(host)), JSON)
 
 
 def shown_address(url: str) -> str:
-    """What people see of a URL, whose path may be a secret: the host and the last four characters."""
+    """Reduce a URL to its host and last four characters, because the path may be a secret."""
     parts = urlsplit(url)
     host = parts.netloc.lower()
     rest = url.partition(parts.netloc)[2]
@@ -267,7 +267,7 @@ def _audit(tx: Transaction, origin: Origin, action: str, row: Hook, now: datetim
 
 
 def params(row: Hook) -> audit.Params:
-    """A hook as the audit log has it: never its whole address."""
+    """Return a webhook's audit params, which never include its full URL."""
     return {
         "id": row.id,
         "address": row.address,
@@ -278,5 +278,5 @@ def params(row: Hook) -> audit.Params:
 
 
 def page_of(organization: str) -> str:
-    """The page with the hooks of an organization, or of the hub."""
+    """Return the path of the page that lists an organization's or the hub's webhooks."""
     return f"/orgs/{organization}/hooks" if organization else "/admin/hooks"

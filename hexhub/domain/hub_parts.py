@@ -58,10 +58,10 @@ from hexhub.schema import (
 
 ACCEPTED_ADVISORY = "accepted advisory"
 GROUP = "group"
-"""What it gives counts for each person once their groups are looked at again."""
+"""A group mapping takes effect when each user's roles are next synchronized."""
 
 Name = tuple[str, ...]
-"""Names a part among those of its kind: the organization or repository first."""
+"""Identifies an item within its kind, starting with the organization or repository."""
 Parts = dict[Name, Any]
 
 
@@ -129,7 +129,7 @@ def _members(view: View) -> Iterator[tuple[Name, Any]]:
 
 
 def known_members(view: View, wanted: Parts) -> Parts:
-    """The members by user name where they have an account: a file may give their address."""
+    """Validate members, and replace email addresses with usernames where an account exists."""
     found: Parts = {}
     for given, role in wanted.items():
         if role not in memberships.ROLES:
@@ -140,7 +140,7 @@ def known_members(view: View, wanted: Parts) -> Parts:
 
 
 def member_name(view: View, name: Name) -> Name:
-    """The same for one member."""
+    """Replace a member's email address with the username, if an account has verified it."""
     where, who = name[0], name[1].lower()
     user = users.find_by_address(view, who) if "@" in who else None
     return where, user.username if user else who
@@ -230,7 +230,7 @@ def _policies(view: View) -> Iterator[tuple[Name, Any]]:
 
 
 def policy_value(given: dict[str, Any]) -> dict[str, Any]:
-    """A policy without its name and without what says nothing, so that two can be compared."""
+    """Normalize a policy for comparison by dropping its name, defaults and empty values."""
     found: dict[str, Any] = _short({name: each for name, each in given.items() if name != "name"})
     if found.get("visibility") == "private":
         del found["visibility"]
@@ -251,7 +251,7 @@ def _publishers(view: View) -> Iterator[tuple[Name, Any]]:
 
 
 def publisher_value(given: Publisher, repository: str) -> Any:
-    """A publisher without what it has unless told."""
+    """Normalize a publisher for comparison by dropping default values."""
     usual = [] if repository == PUBLIC else [repository]
     repositories = list(dict.fromkeys(given.repositories or usual))
     return plain(
@@ -266,7 +266,7 @@ def publisher_value(given: Publisher, repository: str) -> Any:
 
 
 def identity(value: Any) -> str:
-    """What tells one publisher of a package from another: everything that it says."""
+    """Return the key of a publisher within its package: all its fields as JSON."""
     return json.dumps(value, sort_keys=True, ensure_ascii=False)
 
 
@@ -443,7 +443,7 @@ def _notice(view: View) -> Iterator[tuple[Name, Any]]:
 
 
 def notice_value(given: Notice) -> Any:
-    """A notice without its level where it is the usual one."""
+    """Normalize a notice for comparison by dropping the default level."""
     return plain(Notice(text=given.text, level=None if given.level == "warn" else given.level))
 
 
@@ -452,12 +452,12 @@ def _put_notice(tx: Transaction, origin: Origin, name: Name, value: Any, now: da
 
 
 def plain(value: object) -> Any:
-    """A part of a file as JSON has it, without defaults."""
+    """Convert a configuration value to built-in types, omitting defaults."""
     return msgspec.to_builtins(value)
 
 
 def typed(value: object) -> HubFile:
-    """A whole file from what JSON has. Raises Invalid."""
+    """Convert decoded JSON to a `HubFile`. Raises Invalid."""
     try:
         return msgspec.convert(value, HubFile)
     except msgspec.ValidationError as error:
@@ -532,4 +532,4 @@ KINDS = (
         "notice", _notice, _put_notice, lambda tx, origin, name, now: notices.clear(tx, origin, now)
     ),
 )
-"""In the order in which they are made; what depends on another comes after it."""
+"""In apply order: each kind follows the kinds that it depends on."""

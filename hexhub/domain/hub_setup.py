@@ -28,7 +28,7 @@ from hexhub.formats.hub_file import HubFile, Organization, Package, Publishing
 from hexhub.schema import PUBLIC, AppliedPart
 
 CHANGES_MAX = 500
-"""In one transaction, which holds up every other request while it is made."""
+"""The limit for one transaction, which blocks other requests while it runs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,11 +48,11 @@ LAST_ADMIN = "admin (kept as the last administrator, and no longer managed)"
 
 
 class TooMany(Invalid):
-    """More changes than one transaction should make."""
+    """The changes exceed the limit of one transaction."""
 
 
 class Planned(Exception):
-    """Ends a transaction that was only tried, with what it would have changed."""
+    """Rolls back a dry-run transaction, and carries the changes that it would have made."""
 
     def __init__(self, changes: list[Change]) -> None:
         super().__init__()
@@ -60,12 +60,12 @@ class Planned(Exception):
 
 
 def version(file: HubFile) -> str:
-    """Another one after each change of what `exported` gives."""
+    """Return a hash of an exported configuration, to detect concurrent changes."""
     return hashlib.sha256(msgspec.json.encode(file)).hexdigest()[:32]
 
 
 def exported(view: View) -> HubFile:
-    """Everything that a file can hold, in an order that stays."""
+    """Export the hub's configuration in a stable order."""
     there = {kind.word: sorted(kind.there(view), key=lambda part: part[0]) for kind in KINDS}
     of: dict[str, dict[str, Any]] = defaultdict(dict)
     for (name,), _ in there["organization"]:
@@ -283,7 +283,7 @@ def _replace_publisher(
 
 
 def _administrators_first(part: tuple[Name, Any]) -> tuple[bool, Name]:
-    """An organization must not be without one in between."""
+    """Sort administrators first, so that an organization has one at every step."""
     return part[1] != "admin", part[0]
 
 
@@ -300,12 +300,12 @@ def _named(kind: str, name: Name) -> Iterator[None]:
 
 
 def title(kind: str, name: Name) -> str:
-    """A part as people read it: `member acme mara`. What identifies a publisher is in its value."""
+    """Return an item's display name, such as `member acme mara`, without a publisher's claims."""
     return " ".join(filter(None, (kind, *(name[:2] if kind == "publisher" else name))))
 
 
 def shown(change: Change) -> dict[str, Any]:
-    """A change as commands and the API have it."""
+    """Serialize a change for the CLI and the API."""
     return {
         "sign": change.sign,
         "part": title(change.kind, change.name),

@@ -1,4 +1,4 @@
-"""Invitations: a link, good for a week, by which somebody becomes a member of an organization."""
+"""Invitations to join an organization, as links that are valid for a week."""
 
 from __future__ import annotations
 
@@ -23,13 +23,13 @@ from hexhub.schema import Invitation, Key, Membership, User
 
 GOOD_FOR = timedelta(days=7)
 INVITATIONS_MAX = 500
-"""For one organization."""
+"""The limit per organization."""
 ALREADY = "You are already a member. The link remains valid for its recipient."
 OVER = "This invitation is no longer valid. Ask for a new one."
 
 
 def pending(view: View, organization: str, now: datetime) -> list[Invitation]:
-    """Those that are still valid, by address."""
+    """Return an organization's valid invitations, sorted by email address."""
     return [row for row in view.scan(Invitation, organization) if is_valid(view, row, now)]
 
 
@@ -66,9 +66,9 @@ def invite(
     link: str | None,
     now: datetime,
 ) -> Invitation:
-    """Invite somebody, or once more with a new link; the former one is void. Raises Invalid.
+    """Create an invitation, replacing any earlier one for the address. Raises Invalid.
 
-    `link` is mailed; None where no mail can be sent, and whoever invites hands it over.
+    `link` is emailed. It is None if email is unavailable and the inviter shares the link instead.
     """
     if not origin.operator:
         permissions.require_access(tx, origin.actor, organization, "admin")
@@ -114,7 +114,7 @@ def invite(
 def withdraw(
     tx: Transaction, origin: Origin, organization: str, address: str, now: datetime
 ) -> None:
-    """Make an invitation void. Raises NotFound."""
+    """Cancel an invitation. Raises NotFound."""
     if not origin.operator:
         permissions.require_access(tx, origin.actor, organization, "admin")
     row = tx.get(Invitation, organization, address.lower())
@@ -125,7 +125,7 @@ def withdraw(
 
 
 def find(view: View, token_hash: str, now: datetime) -> Invitation:
-    """The invitation of a link. Raises NotFound for one that is void."""
+    """Return the valid invitation with this token hash. Raises NotFound."""
     row = next(view.find(Invitation, "token", token_hash), None)
     if row is None or not is_valid(view, row, now):
         raise NotFound(OVER)
@@ -135,9 +135,10 @@ def find(view: View, token_hash: str, now: datetime) -> Invitation:
 def accept(
     tx: Transaction, origin: Origin, token_hash: str, username: str, now: datetime
 ) -> Membership:
-    """Make a person a member, once, or give a member the higher role. Raises NotFound, Invalid.
+    """Consume an invitation to add a member or raise a member's role. Raises NotFound, Invalid.
 
-    Whoever has the role already leaves the link as it is: administrators try the links that they make.
+    The link is not consumed if the user already has the role, because administrators test the links
+    that they create.
     """
     row = find(tx, token_hash, now)
     there = memberships.by_hand(tx, row.organization, username)
@@ -160,7 +161,7 @@ def join(
     *,
     confirm_addresses: bool = True,
 ) -> User:
-    """Make an account and a member of it. Raises NotFound, Invalid.
+    """Create an account and accept the invitation with it. Raises NotFound, Invalid.
 
     The email address is verified if the link was sent to it. A hub without SMTP
     (`confirm_addresses` is false) accepts it as at sign-up, unless it belongs to a pending member.
@@ -176,7 +177,7 @@ def join(
     )
     there = memberships.by_hand(tx, row.organization, user.username)
     if organizations.includes(there, row.role):
-        tx.delete(row)  # they were expected, and are a member by now
+        tx.delete(row)  # the user already received the role as a pending member
     else:
         accept(tx, origin, token_hash, user.username, now)
     return user

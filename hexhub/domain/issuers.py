@@ -1,4 +1,4 @@
-"""Issuers whose CI jobs may publish: GitHub's from the start, others as the operator adds them."""
+"""OIDC issuers for trusted publishing. GitHub is built in, and the operator adds others."""
 
 from __future__ import annotations
 
@@ -22,17 +22,17 @@ GITHUB = Issuer(
     kind=ci_claims.GITHUB,
     created_at=datetime(2026, 1, 1, tzinfo=UTC),
 )
-"""There unless the operator took it away, which a row without an address says."""
+"""The built-in issuer. A stored row with an empty URL marks it as removed."""
 
 
 def everyone(view: View) -> list[Issuer]:
-    """All that count, by name."""
+    """Return the active issuers, sorted by name."""
     rows = {GITHUB.name: GITHUB} | {row.name: row for row in view.scan(Issuer)}
     return [row for _, row in sorted(rows.items()) if row.url]
 
 
 def find(view: View, name: str) -> Issuer:
-    """Raises NotFound."""
+    """Return an active issuer by name. Raises NotFound."""
     for row in everyone(view):
         if row.name == name:
             return row
@@ -40,14 +40,14 @@ def find(view: View, name: str) -> Issuer:
 
 
 def by_url(view: View, url: object) -> Issuer | None:
-    """The issuer that a token names, compared exactly."""
+    """Return the issuer whose URL exactly equals `url`, or None."""
     return next((row for row in everyone(view) if row.url == url), None)
 
 
 def add(
     tx: Transaction, origin: Origin, name: object, url: object, kind: object, now: datetime
 ) -> Issuer:
-    """Make an issuer or change one. Raises Invalid."""
+    """Create or update an issuer. Raises Invalid."""
     problems = {
         "name": None
         if isinstance(name, str) and NAME.fullmatch(name)
@@ -70,7 +70,7 @@ def add(
 
 
 def remove(tx: Transaction, origin: Origin, name: str, now: datetime) -> int:
-    """Take an issuer away, with the publishers that rest on it; how many they were."""
+    """Remove an issuer and its trusted publishers. Returns the number of publishers."""
     row = find(tx, name)
     publishers = [each for each in tx.scan(Publisher) if each.issuer == name]
     for each in publishers:

@@ -1,4 +1,4 @@
-"""Background work that an administrator started: what it is, its progress, its result.
+"""Tracks the progress and results of background jobs that administrators start.
 
 Rows are replicated, so that any node can report on a job of another one, and the result is known
 after a restart. The node that works writes at most twice a second.
@@ -18,9 +18,9 @@ from hexhub.errors import NotFound, StateConflict
 from hexhub.schema import Job
 
 KEPT = 100
-"""The number of rows that are kept."""
+"""The number of jobs that are retained."""
 SILENT = timedelta(seconds=45)
-"""A node that wrote nothing for so long is gone, and its job interrupted."""
+"""A job without a progress update for this long is considered interrupted."""
 NOTES_MAX = 50
 NOTE_LENGTH_MAX = 300
 SAID_LENGTH_MAX = 500
@@ -28,7 +28,7 @@ ABOUT_LENGTH_MAX = 200
 
 
 def alive(job: Job, now: datetime) -> bool:
-    """Whether a node still works at it, as far as the tables tell."""
+    """Whether a job is running and its node has reported recently."""
     return job.state == "running" and now - job.seen_at < SILENT
 
 
@@ -47,7 +47,7 @@ def begin(tx: Transaction, origin: Origin, job: Job) -> Job:
 
 
 def write(tx: Transaction, job: Job) -> bool:
-    """Store the progress. Returns whether somebody asked to stop the job."""
+    """Store a job's progress. Returns whether cancellation was requested."""
     there = tx.get(Job, job.id)
     stop = there is not None and there.stop
     tx.put(
@@ -70,7 +70,7 @@ def stop(tx: Transaction, origin: Origin, id: str, now: datetime) -> None:
 
 
 def find(view: View, id: str) -> Job:
-    """Raises NotFound."""
+    """Return a job by ID. Raises NotFound."""
     job = view.get(Job, id)
     if job is None:
         raise NotFound("Job not found. Only recent jobs are retained.")

@@ -1,4 +1,4 @@
-"""What a new key may do: read from what was asked for, checked against its owner and its maker."""
+"""Parses the permissions requested for a key, and checks them against its owner and creator."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ ONLY_ADMINISTRATORS = (
 
 
 def wanted(view: View, owner: str, asked: object) -> tuple[Permission, ...]:
-    """The permissions that were asked for; `api` for none. Raises Invalid (field `permissions`)."""
+    """Validate requested permissions, defaulting to `api`. Raises Invalid (field `permissions`)."""
     if asked is None or asked == []:
         return (Permission(domain="api"),)
     if not isinstance(asked, list) or not all(isinstance(item, dict) for item in asked):
@@ -68,7 +68,7 @@ def _within_repository(given: Permission, organization: str) -> bool:
     match given.domain:
         case (
             "repository" | "docs" | "repositories" | permissions.ASSISTANT
-        ):  # of an organization's key: only its own
+        ):  # an organization key reaches only its own repository
             return True
         case "package" | "project":
             return str(given.resource).startswith(f"{organization}/")
@@ -111,7 +111,7 @@ def _shape_problem(domain: object, resource: object) -> Errors | None:
 
 
 def _access_problem(view: View, owner: str, domain: str, resource: str | None) -> str | None:
-    """Whether the owner has what the key would give."""
+    """Return an error message if the owner lacks the access that the key would grant."""
     kind, _, name = owner.partition(":")
     if domain == ADMINISTERS:
         own = kind == "org" and resource == name

@@ -1,4 +1,4 @@
-"""API keys: make, find, revoke."""
+"""Creates, finds and revokes API keys."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from hexhub.errors import Invalid, NotFound
 from hexhub.schema import Key, KeyUse, Permission, Token
 
 NAME_SIZE_MAX = 255
-"""Bytes; names are part of an index, whose keys are bounded."""
+"""In bytes, because names are part of a size-limited index key."""
 
 
 def live(view: View, owner: str, now: datetime) -> list[Key]:
@@ -47,10 +47,10 @@ def create(
     secret_hash: str,
     now: datetime,
 ) -> Key:
-    """Make a key; a taken name gets a number. `secret_hash` is 64 hex digits.
+    """Create an API key. A duplicate name gets a numeric suffix.
 
-    Raises Invalid (fields `name`, `permissions`, `revoke_at`), and Forbidden for one that would do
-    more in an organization than its maker.
+    `secret_hash` is 64 hex digits. Raises Invalid (fields `name`, `permissions`, `revoke_at`), and
+    Forbidden if the key would have more access than its creator.
     """
     problem = validation.label(name)
     if problem is None and len(str(name)) > validation.NAME_LENGTH_MAX:
@@ -78,7 +78,7 @@ def add(
     secret_hash: str,
     now: datetime,
 ) -> Key:
-    """Make a key with permissions that were checked."""
+    """Store a new key whose permissions the caller has already checked."""
     key = Key(
         lookup=secret_hash[:32],
         verifier=secret_hash[32:],
@@ -97,14 +97,14 @@ def add(
 
 
 def revoke(tx: Transaction, origin: Origin, owner: str, name: str, now: datetime) -> Key:
-    """End one key. Raises NotFound."""
+    """Revoke a key by name and notify its owner. Raises NotFound."""
     key = end(tx, origin, find(tx, owner, name, now), now)
     _tell(tx, owner, "key_revoked", key.name, now)
     return key
 
 
 def revoke_all(tx: Transaction, origin: Origin, owner: str, now: datetime) -> list[Key]:
-    """End every live key of an owner; returns them, revoked."""
+    """Revoke all active keys of an owner, and return them."""
     ended = [end(tx, origin, key, now) for key in live(tx, owner, now)]
     if ended:
         _tell(tx, owner, "keys_revoked", "", now)
@@ -114,7 +114,7 @@ def revoke_all(tx: Transaction, origin: Origin, owner: str, now: datetime) -> li
 def grant(
     tx: Transaction, origin: Origin, owner: str, name: str, asked: object, now: datetime
 ) -> Key:
-    """Give a key a further permission. Raises NotFound, Invalid, Forbidden."""
+    """Add a permission to a key. Raises NotFound, Invalid, Forbidden."""
     key = find(tx, owner, name, now)
     (given,) = key_permissions.wanted(tx, owner, [asked])
     key_permissions.require_giver(tx, origin, owner, [given])
@@ -136,7 +136,10 @@ def grant(
 def withdraw(
     tx: Transaction, origin: Origin, owner: str, name: str, asked: object, now: datetime
 ) -> Key:
-    """Take a permission from a key and its tokens. Raises NotFound; Invalid for the last one."""
+    """Remove a permission from a key and revoke its tokens.
+
+    Raises NotFound, and Invalid for the last permission.
+    """
     key = find(tx, owner, name, now)
     (taken,) = key_permissions.wanted(tx, owner, [asked])
     left = tuple(each for each in key.permissions if each != taken)
@@ -154,14 +157,14 @@ def withdraw(
 
 
 def record_uses(tx: Transaction, uses: list[KeyUse]) -> None:
-    """Keep the last use of each key that still exists."""
+    """Record the last use of each key that still exists."""
     for use in uses:
         if tx.get(Key, use.lookup) is not None:
             tx.put(use)
 
 
 def end(tx: Transaction, origin: Origin, key: Key, now: datetime) -> Key:
-    """Revoke this key, whoever owns it."""
+    """Revoke a key without checking or notifying its owner."""
     revoked = msgspec.structs.replace(key, revoke_at=now, updated_at=now)
     tx.put(revoked)
     _audit(tx, origin, "key.remove", revoked, now)

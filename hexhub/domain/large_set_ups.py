@@ -1,8 +1,8 @@
-"""Set-ups with more changes than one transaction should make.
+"""Applies a configuration that is too large for one transaction.
 
-They are put down in parts that change nothing yet. One transaction switches them on, and from then on
-they are made step by step, by another node if this one ends: so the old set-up stays, or the new one
-comes.
+The configuration is first staged in chunks, which have no effect. One transaction activates it, and
+it is then applied in batches. If the node stops, another node continues, so a crash never leaves
+the configuration partly applied.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ STEP = 200
 """Changes in one transaction."""
 PART_SIZE = 256 * 1024
 IDLE = timedelta(seconds=5)
-"""After this time without a step another node goes on."""
+"""Another node takes over after this long without progress."""
 FORGOTTEN = timedelta(hours=1)
 
 
 def pieces(wanted: dict[str, Parts]) -> Iterator[bytes]:
-    """What is wanted, in parts that fit into a transaction."""
+    """Encode a configuration as chunks that each fit in a transaction."""
     part: list[Any] = []
     size = 0
     for kind, parts in wanted.items():
@@ -49,7 +49,7 @@ def pieces(wanted: dict[str, Parts]) -> Iterator[bytes]:
 
 
 def put_down(tx: Transaction, id: str, n: int, data: bytes, now: datetime) -> None:
-    """Keep a part; those that were never switched on are deleted."""
+    """Store one chunk. Storing the first also deletes the chunks of abandoned applies."""
     if n == 0:
         used = {row.id for row in tx.scan(SetUpChange)}
         for row in list(tx.scan(SetUpPart)):
@@ -59,24 +59,24 @@ def put_down(tx: Transaction, id: str, n: int, data: bytes, now: datetime) -> No
 
 
 def require_none(view: View) -> None:
-    """Raise StateConflict while a large set-up is made."""
+    """Raise StateConflict while a large apply is in progress."""
     if under_way(view) is not None:
         raise StateConflict("another configuration is being applied: try again in a moment")
 
 
 def under_way(view: View) -> SetUpChange | None:
-    """The set-up that is switched on and not made yet."""
+    """Return the large apply that is in progress, if any."""
     return next(view.scan(SetUpChange), None)
 
 
 def switch_on(tx: Transaction, row: SetUpChange) -> None:
-    """Have it made from now on. Raises StateConflict."""
+    """Commit to applying a staged configuration. Raises StateConflict."""
     require_none(tx)
     tx.put(row)
 
 
 def read(view: View, row: SetUpChange, box: Box) -> dict[str, Parts]:
-    """What is wanted."""
+    """Decrypt and decode a staged configuration."""
     wanted: dict[str, Parts] = {kind.word: {} for kind in KINDS}
     for part in view.scan(SetUpPart, row.id):
         for kind, name, value in msgspec.msgpack.decode(box.open(part.data)):
@@ -93,7 +93,7 @@ def step(
     box: Box,
     now: datetime,
 ) -> list[Change]:
-    """Make the next changes; the last step forgets the parts. Raises Invalid."""
+    """Apply the next batch. The last batch deletes the staged chunks. Raises Invalid."""
     row = tx.get(SetUpChange, id)
     if row is None:
         return []
@@ -107,7 +107,7 @@ def step(
 
 
 def forget(tx: Transaction, id: str) -> None:
-    """Delete what was put down."""
+    """Delete a staged configuration and its progress row."""
     row = tx.get(SetUpChange, id)
     if row is not None:
         tx.delete(row)
@@ -116,6 +116,6 @@ def forget(tx: Transaction, id: str) -> None:
 
 
 def origin_of(view: View, row: SetUpChange) -> Origin:
-    """Who had it made."""
+    """Return the audit origin of the user who started the apply."""
     user = view.get(User, row.username) if row.username else None
     return Origin(actor=Actor(user=user), operator=True)

@@ -1,8 +1,8 @@
-"""Which licences the rules of a repository allow.
+"""Evaluates a repository's license rules.
 
-Among the rules that match a licence the most specific one decides, and `deny` between equally
-specific ones. `MIT OR AGPL-3.0-only` passes where one of both does. Several texts of one package
-must all pass, since a list does not say that one may choose.
+The most specific matching rule wins, and `deny` wins a tie. `MIT OR AGPL-3.0-only` passes if either
+license does. If a package lists several licenses, all must pass, because a list does not imply a
+choice.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from hexhub.schema import Rule
 
 KIND = "licence"
 NONE = "none"
-"""The name for packages that name no licence."""
+"""Matches packages that declare no license."""
 ACTIONS = ("deny", "allow")
 
 _PATTERN = re.compile(r"[A-Za-z0-9.+*-]{1,100}")
@@ -28,9 +28,9 @@ _WITHOUT_SUFFIX = re.compile(r"[AL]?GPL(?:-[0-9]\.[0-9])?", re.IGNORECASE)
 
 
 def value(given: object) -> str:
-    """`ACTION LICENCE` as a rule keeps it: an id, a pattern with `*`, `none` or `unknown`.
+    """Normalize `ACTION LICENSE`. The license is an SPDX ID, a pattern, `none` or `unknown`.
 
-    Raises Invalid for a licence that does not exist: such a rule would protect nothing.
+    Raises Invalid for a license that does not exist, because such a rule would protect nothing.
     """
     action, _, licence = str(given or "").strip().partition(" ")
     if action not in ACTIONS or not licence.strip():
@@ -42,7 +42,7 @@ def _licence(text: str) -> str:
     if text.casefold() in (NONE, UNKNOWN):
         return text.casefold()
     if _WITHOUT_SUFFIX.fullmatch(text):
-        # people who say GPL-3.0 mean GPL-3.0-or-later, too
+        # GPL-3.0 is meant to include GPL-3.0-or-later.
         text = f"{text}-*"
     ids = set(spdx.current_ids().values())
     if "*" not in text:
@@ -58,9 +58,9 @@ def _licence(text: str) -> str:
 
 
 def judge(said: Sequence[str] | None, rules: Sequence[Rule]) -> tuple[Rule | None, str]:
-    """The rule that blocks a package with these licences, or None, and why.
+    """Return the rule that blocks a package with these licenses (or None), and the reason.
 
-    None for `said`: nobody could say, which counts against the package.
+    `declared` is None if the licenses could not be determined. Evaluation then fails closed.
     """
     any_deny = next((rule for rule in rules if _parts(rule)[0] == "deny"), None)
     if said is None:
@@ -80,13 +80,13 @@ def judge(said: Sequence[str] | None, rules: Sequence[Rule]) -> tuple[Rule | Non
 
 
 def _as_read(terms: Iterable[tuple[str, Terms]]) -> str:
-    """How texts were understood that are no SPDX expressions."""
+    """Explain how declarations that are not SPDX expressions were interpreted."""
     odd = [f"{quoted(text)} is read as {each}" for text, each in terms if text != str(each)]
     return f" ({', '.join(odd)})" if odd else ""
 
 
 def _blocking(terms: Terms, rules: Sequence[Rule]) -> tuple[Rule, str] | None:
-    """The rule that blocks what an expression demands, and the licence; None when it passes."""
+    """Return the rule that blocks an expression and the blocked license, or None."""
     if not terms.parts:
         rule = _decisive(terms.name, rules)
         return (rule, str(terms)) if rule is not None and _parts(rule)[0] == "deny" else None
@@ -126,7 +126,7 @@ def _parts(rule: Rule) -> tuple[str, str]:
 
 
 def _rank(rule: Rule) -> tuple[bool, int, bool, int, bool]:
-    """How specific a rule is: by the package first, then by the licence."""
+    """Rank a rule by specificity: package pattern first, then license."""
     action, licence = _parts(rule)
     return (
         "*" not in rule.pattern,

@@ -76,7 +76,7 @@ class CheckedRelease:
 
 
 def rank(severity: str | None) -> int:
-    """The order of severities; None is none."""
+    """Return a severity's sort rank, or 0 for None."""
     return LEVELS.index(severity) + 1 if severity else 0
 
 

@@ -1,8 +1,8 @@
-"""The queue of mails, written in the transaction that causes them.
+"""The outgoing email queue. An email is queued in the transaction that causes it.
 
-The sending node claims a row, so that a cluster sends each mail once; a claim ends after a minute
-in case the node dies. After sending, rows stay for a while without their values, which may contain
-the secret of a link.
+The sending node claims a row, so that a cluster sends each email once. A claim expires after a
+minute in case the node fails. Sent rows are retained without their template values, which may
+contain a secret link.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ CLAIM_FOR = timedelta(minutes=1)
 FIRST_RETRY = timedelta(seconds=30)
 LAST_RETRY = timedelta(hours=4)
 ATTEMPTS_MAX = 20
-"""With the pauses above this takes about three days."""
+"""About three days of retries with the delays above."""
 KEPT_FOR = timedelta(days=30)
 ERROR_LENGTH_MAX = 500
 BATCH_MAX = 200
@@ -42,14 +42,14 @@ OPTIONAL = frozenset(
         "release_published",
     }
 )
-"""Mails that a person can switch off (`MAILS` in sites/web/mail_choices.py has their labels)."""
+"""Templates that users can unsubscribe from. sites/web/mail_choices.py has their labels."""
 
 MailKey = tuple[str, str, str]
 
 
 @dataclass(frozen=True, slots=True)
 class Failure:
-    """Why a mail was refused; one with `final` is not tried again."""
+    """A delivery error. A `final` error is not retried."""
 
     text: str
     final: bool = False
@@ -64,9 +64,9 @@ def queue(
     *,
     username: str | None = None,
 ) -> None:
-    """Queue a mail to an address; it is sent once this transaction is committed.
+    """Queue an email, which is sent after the transaction commits.
 
-    `username` is who can switch it off.
+    `username` is the account for the unsubscribe link.
     """
     moment = _moment(now)
     tx.put(
@@ -89,10 +89,10 @@ def queue_for_users(
     values: Mapping[str, str],
     now: datetime,
 ) -> None:
-    """Queue mails to people and organizations by name, one for each address.
+    """Queue an email to users and organizations, once per address.
 
-    For an organization they go to its administrators, or to all members when it has none. People
-    without an address, or who switched this mail off, get none.
+    An organization's recipients are its administrators, or all members if it has none. Users who
+    are disabled, unsubscribed or without an address are skipped.
     """
     addresses: dict[str, str] = {}
     for username in usernames:
@@ -109,12 +109,12 @@ def queue_for_users(
 def queue_for_owner(
     tx: Transaction, owner: str, template: str, values: Mapping[str, str], now: datetime
 ) -> None:
-    """Queue a mail to the owner of a key: `user:NAME` or `org:NAME`."""
+    """Queue an email to the owner of a key: `user:NAME` or `org:NAME`."""
     queue_for_users(tx, [owner.partition(":")[2]], template, values, now)
 
 
 def off_key(hashing_key: bytes, username: str, template: str) -> str:
-    """What lets the holder of a mail end mails of its kind, and nothing else."""
+    """Return the token that unsubscribes one user from one template."""
     return sealed.keyed_hash(hashing_key, f"no mail {template} to {username}")[:32]
 
 
@@ -129,14 +129,14 @@ def _people(view: View, username: str) -> list[User]:
 
 
 def due(view: View, now: datetime, count: int) -> list[MailKey]:
-    """The keys of mails that are due."""
+    """Return the keys of the emails that are due."""
     found = islice(view.find(Mail, "due"), count)
     moment = _moment(now)
     return [(mail.moment, mail.to, mail.n) for mail in found if (mail.due or "") <= moment]
 
 
 def claim(tx: Transaction, key: MailKey, now: datetime) -> Mail | None:
-    """Claim a mail to send it; None when it is no longer due."""
+    """Claim an email for sending. Returns None if it is no longer due."""
     mail = tx.get(Mail, *key)
     if mail is None or mail.due is None or mail.due > _moment(now):
         return None
@@ -146,7 +146,7 @@ def claim(tx: Transaction, key: MailKey, now: datetime) -> Mail | None:
 
 
 def settle(tx: Transaction, key: MailKey, failure: Failure | None, now: datetime) -> None:
-    """Record that a mail was sent, or the error and when to try again."""
+    """Record that an email was sent, or record the error and schedule a retry."""
     mail = tx.get(Mail, *key)
     if mail is None or mail.due is None:
         return
@@ -168,7 +168,7 @@ def settle(tx: Transaction, key: MailKey, failure: Failure | None, now: datetime
 
 
 def try_again(tx: Transaction, origin: Origin, key: MailKey, now: datetime) -> None:
-    """Send a waiting or failed mail now. Raises NotFound for one that was sent."""
+    """Make a queued or failed email due now. Raises NotFound if it was already sent."""
     mail = tx.get(Mail, *key)
     if mail is None or mail.sent_at is not None:
         raise NotFound("This email has already been sent or deleted.")
@@ -178,7 +178,7 @@ def try_again(tx: Transaction, origin: Origin, key: MailKey, now: datetime) -> N
 
 
 def forget_old(tx: Transaction, now: datetime) -> int:
-    """Delete mails older than a month, in batches. Returns how many."""
+    """Delete one batch of emails older than 30 days. Returns the number deleted."""
     limit = _moment(now - KEPT_FOR)
     old = [mail for mail in islice(tx.scan(Mail), BATCH_MAX) if mail.moment < limit]
     for mail in old:
@@ -187,7 +187,7 @@ def forget_old(tx: Transaction, now: datetime) -> int:
 
 
 def newest(view: View, count: int) -> list[Mail]:
-    """The latest mails, for the operator to read."""
+    """Return the most recent emails, newest first."""
     return list(islice(view.scan(Mail, reverse=True), count))
 
 

@@ -1,8 +1,8 @@
-"""The role that counts, of what was given to a person by hand and what comes from groups.
+"""Combines a user's manually assigned role and group-based role into the effective role.
 
-`Membership` and `User.admin` hold it, as they do without groups, so that whoever reads them needs to
-know nothing of groups: a node of an older release neither. The two parts are in `GroupRole`, which
-only somebody with a role by groups has.
+The effective role is stored in `Membership` and `User.admin`, so readers, including nodes of an
+older release, need no knowledge of groups. `GroupRole` holds both inputs, and exists only for users
+with a group-based role.
 """
 
 from __future__ import annotations
@@ -13,21 +13,21 @@ from cluster import Transaction, View
 from hexhub.schema import FormerMember, GroupRole, Membership, User
 
 ROLES = ("read", "write", "admin")
-"""From the least to the greatest; each includes the ones before it."""
+"""In ascending order. Each role includes the previous ones."""
 HUB = ""
 """In place of an organization: the hub itself, where `admin` is the only role."""
 
 
 def by_hand(view: View, organization: str, username: str) -> str | None:
-    """The role that somebody was given by hand."""
+    """Return a user's manually assigned role, or None."""
     row = view.get(GroupRole, organization, username)
-    if row is None or differs(view, row):  # an older release writes what is by hand there
+    if row is None or differs(view, row):  # older releases write manual roles directly
         return _counting(view, organization, username)
     return row.by_hand
 
 
 def set_by_hand(tx: Transaction, organization: str, username: str, role: str | None) -> str | None:
-    """Give a role by hand, or take it away (None); the one that counts then."""
+    """Set or remove (None) the manually assigned role. Returns the effective role."""
     row = tx.get(GroupRole, organization, username)
     return _keep(
         tx, organization, username, role, row.role if row else None, row.groups if row else ()
@@ -37,18 +37,18 @@ def set_by_hand(tx: Transaction, organization: str, username: str, role: str | N
 def set_by_groups(
     tx: Transaction, organization: str, username: str, role: str | None, groups: tuple[str, ...]
 ) -> str | None:
-    """Give a role by these groups, or take it away (None); the one that counts then."""
+    """Set or remove (None) the group-based role. Returns the effective role."""
     given = by_hand(tx, organization, username)
     return _keep(tx, organization, username, given, role, groups)
 
 
 def differs(view: View, row: GroupRole) -> bool:
-    """Whether what counts was changed by a node of an older release, which knows nothing of groups."""
+    """Whether a node of an older release changed the effective role without updating this row."""
     return _counting(view, row.organization, row.username) != row.counts
 
 
 def highest(*roles: str | None) -> str | None:
-    """The greatest of these roles."""
+    """Return the highest of the roles, ignoring None."""
     return max((role for role in roles if role is not None), key=ROLES.index, default=None)
 
 
@@ -87,19 +87,19 @@ def _counting(view: View, organization: str, username: str) -> str | None:
 
 
 def _count(tx: Transaction, organization: str, username: str, role: str | None) -> None:
-    """Write the role that counts, where it is another one."""
+    """Write the effective role if it has changed."""
     if role == _counting(tx, organization, username):
         return
     if organization == HUB:
         user = tx.get(User, username)
         assert user is not None
-        # `updated_at` stays: it tells whether an administrator changed a suspended account
+        # Leave `updated_at` alone: it identifies the source of a suspension.
         tx.put(msgspec.structs.replace(user, admin=role is not None))
         return
     if role is not None:
         tx.put(Membership(organization=organization, username=username, role=role))
         former = tx.get(FormerMember, organization, username)
-        if former is not None:  # back in time: the keys are good again
+        if former is not None:  # rejoined within the grace period, so the keys work again
             tx.delete(former)
         return
     member = tx.get(Membership, organization, username)

@@ -1,6 +1,4 @@
-"""Settings of the mirror that an administrator changed for
-all nodes, on top of their configuration.
-"""
+"""Cluster-wide mirror settings that override each node's configuration."""
 
 from __future__ import annotations
 
@@ -29,7 +27,7 @@ BOUNDS = {
 
 
 class MirrorSettings(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
-    """None: as each node is configured. `paused`: no node asks the upstream.
+    """Overrides, where None means the node's own value. `paused` stops all upstream requests.
 
     `wait`, `timeout`, `retry_delay` are milliseconds, `quota` bytes.
     """
@@ -47,13 +45,13 @@ NOTHING = MirrorSettings()
 
 
 def current(view: View) -> MirrorSettings:
-    """The current settings."""
+    """Return the stored overrides."""
     stored = settings.get(view, MIRROR)
     return msgspec.json.decode(stored, type=MirrorSettings) if stored else NOTHING
 
 
 def typed(fields: Mapping[str, str], *, paused: bool) -> MirrorSettings:
-    """Read a form; an empty field is None. Raises Invalid with a text for each field."""
+    """Parse the settings form. An empty field becomes None. Raises Invalid."""
     problems: dict[str, str | None] = {}
     values: dict[str, int | None] = {}
     for name, (least, greatest) in BOUNDS.items():
@@ -67,7 +65,7 @@ def typed(fields: Mapping[str, str], *, paused: bool) -> MirrorSettings:
 
 
 def put(tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime) -> None:
-    """Store them for all nodes. Raises Invalid for values out of bounds."""
+    """Store the overrides for all nodes. Raises Invalid for values out of range."""
     for name, (least, greatest) in BOUNDS.items():
         value = getattr(new, name)
         if value is not None and not least <= value <= greatest:

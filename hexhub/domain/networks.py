@@ -1,4 +1,4 @@
-"""Networks with a rule of the operator: blocked, or without a rate limit."""
+"""IP networks that are blocked or exempt from rate limits."""
 
 from __future__ import annotations
 

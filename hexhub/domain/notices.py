@@ -1,4 +1,4 @@
-"""The notice that the operator has every client print (`x-hex-message`)."""
+"""The operator's notice, which Hex clients print from the `x-hex-message` header."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class Notice(msgspec.Struct, frozen=True):
 
 
 def current(view: View) -> Notice | None:
-    """The current notice."""
+    """Return the active notice, or None."""
     stored = settings.get(view, NOTICE)
     return msgspec.json.decode(stored, type=Notice) if stored else None
 
@@ -58,7 +58,7 @@ def clear(tx: Transaction, origin: Origin, now: datetime) -> None:
 
 
 def of_key(key: Key, now: datetime) -> str | None:
-    """What to tell the holder of a key."""
+    """Return a warning if the key expires within a week. CI job keys get none."""
     if key.revoke_at is None or key.revoke_at - now > EXPIRES_SOON or key.provenance is not None:
         return None
     return f"the API key {key.name} expires on {key.revoke_at:%Y-%m-%d at %H:%M} UTC"

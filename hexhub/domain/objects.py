@@ -1,4 +1,4 @@
-"""The stored objects that rows refer to: they may not be deleted, and every node must have them."""
+"""Finds the stored objects that rows reference. These are replicated and must not be deleted."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ CARRIERS: tuple[type[Record], ...] = (
 
 
 def of(record: Record | None) -> tuple[bytes, ...]:
-    """The checksums in one record."""
+    """Return the checksums of the objects that a row references."""
     if isinstance(record, StagedRelease | ExpiredRelease):
         record = record.release
     if isinstance(record, Release):
@@ -40,7 +40,7 @@ def describe(record: Record, checksum: bytes) -> str:
 
 
 def pointed_to(view: View) -> Iterator[bytes]:
-    """Every checksum in any record; some more than once."""
+    """Yield the checksum of every referenced object, possibly more than once."""
     for carrier in CARRIERS:
         for record in view.scan(carrier):
             yield from of(record)

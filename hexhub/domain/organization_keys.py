@@ -1,7 +1,8 @@
-"""Keys of organizations: who made each, and which of an earlier release may do less than they did.
+"""The creators of organization keys, and the migration of keys from the first release.
 
-In the first release every key of an organization that wrote by the API administered it, too. That
-takes the permission `organization` now. What the audit log knows of older keys is noted on them once.
+In the first release, every organization key with API write access could also administer the
+organization. That now requires the `organization` permission. The creator and recent use of older
+keys are recovered once from the audit log.
 """
 
 from __future__ import annotations
@@ -26,9 +27,9 @@ NO_ADMINISTRATOR = (
 )
 LATELY = timedelta(days=90)
 ADMINISTRATION = ("organization.member.", "billing.", "policy.", "owner.", "key.")
-"""How the actions begin that take this permission."""
+"""Prefixes of the audit actions that require this permission."""
 UNKNOWN = ""
-"""The maker of a key of which the audit log says nothing."""
+"""The creator of a key that the audit log does not mention."""
 
 
 def maker(origin: Origin) -> str:
@@ -43,7 +44,7 @@ def live(view: View, organization: str, now: datetime) -> Iterator[Key]:
 
 
 def narrowed(view: View, now: datetime) -> list[Key]:
-    """Live keys that administered their organization lately, as far as is known, and no longer may."""
+    """Return the active keys that recently administered an organization and no longer can."""
     return [
         key
         for organization in view.scan(Organization)
@@ -53,33 +54,33 @@ def narrowed(view: View, now: datetime) -> list[Key]:
 
 
 def grant_command(key: Key) -> str:
-    """What the operator types to let a key administer its organization."""
+    """Return the command that lets a key administer its organization."""
     organization = key.owner.partition(":")[2]
     return f"hexhub key grant {word(key.name)} --org {organization} {ADMINISTERS}"
 
 
 @dataclass(frozen=True, slots=True)
 class Past:
-    """What the audit log says of a key. `administered`: by itself, or perhaps by an access token."""
+    """A key's history from the audit log. `administered` includes possible use through a token."""
 
     made_by: str
     administered: bool
 
 
 class AuditReader:
-    """Reads the audit log, from its first record to its last, for what it says of these keys."""
+    """Recovers the history of keys from the audit log, which must be read oldest first."""
 
     def __init__(self, keys: Iterable[Key], now: datetime) -> None:
         self._keys = {(key.owner, key.name): key for key in keys}
         self._since = _moment(now - LATELY)
         self._makers: dict[tuple[str, str], tuple[object, str]] = {}
-        """By owner and name: the id of the newest key of this name, and who made it."""
+        """The ID and creator of the newest key, by owner and name."""
         self._administered: set[str] = set()
         self._by_token: dict[str, str] = {}
-        """By owner, when an access token last administered. The log does not say for which key."""
+        """The last administrative use of a token, by owner. The log does not name its key."""
 
     def read(self, records: Iterable[AuditRecord]) -> None:
-        """Take in the next records."""
+        """Process the next batch of audit records."""
         for row in records:
             if row.by.startswith("org:") and row.action.startswith(ADMINISTRATION):
                 self._used(row)
@@ -105,13 +106,13 @@ class AuditReader:
         if not isinstance(organization, dict):
             return
         by = row.by
-        if by.startswith("org:"):  # by a key, behind which stands whoever made that
+        if by.startswith("org:"):  # created with another key, so inherit that key's creator
             by = self._makers.get((by, row.key or ""), (None, UNKNOWN))[1]
         place = (f"org:{organization.get('name')}", str(row.params.get("name")))
         self._makers[place] = (row.params.get("id"), by)
 
     def found(self) -> dict[str, Past]:
-        """What is known in the end, by the lookup of each key."""
+        """Return each key's history by lookup, after all records were read."""
         found = {}
         for place, key in self._keys.items():
             id_, by = self._makers.get(place, (None, UNKNOWN))
@@ -122,7 +123,7 @@ class AuditReader:
 
 
 def note_past(tx: Transaction, past: dict[str, Past], now: datetime) -> list[Key]:
-    """Note it on the keys, once; those that may do less from now on, which the audit log says, too."""
+    """Store each key's history once. Audits and returns the keys that lost administration."""
     less = []
     for lookup, known in past.items():
         key = tx.get(Key, lookup)

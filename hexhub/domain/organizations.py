@@ -45,9 +45,9 @@ def find(view: View, name: str) -> Organization:
 def create(
     tx: Transaction, origin: Origin, name: object, admin: str | None, now: datetime
 ) -> Organization:
-    """Make an organization with its private repository; `admin` becomes its first member.
+    """Create an organization and its private repository, with `admin` as the first member.
 
-    None where its first administrator is expected (expected_members.py).
+    `admin` is None if the administrator is added separately, possibly as a pending member.
     """
     name = name.lower() if isinstance(name, str) else name
     validation.check({"name": validation.organization_name(name)})
@@ -71,7 +71,7 @@ def create(
 
 
 def role_of(view: View, organization: str, username: str) -> str | None:
-    """A user's role, or None for one who is no member."""
+    """Return a user's role, or None for a non-member."""
     member = view.get(Membership, organization, username)
     return member.role if member else None
 
@@ -82,12 +82,12 @@ def includes(role: str | None, wanted: str) -> bool:
 
 
 def rows(view: View, name: str) -> list[Membership]:
-    """The members, by name."""
+    """Return the membership rows, sorted by username."""
     return list(view.scan(Membership, name))
 
 
 def members(view: View, name: str) -> dict[str, str]:
-    """User name to role of every member."""
+    """Return every member's role by username."""
     return {member.username: member.role for member in rows(view, name)}
 
 
@@ -101,7 +101,7 @@ def of_user(view: View, username: str) -> list[Organization]:
 def set_seats(
     tx: Transaction, origin: Origin, name: str, seats: object, now: datetime
 ) -> Organization:
-    """Bound how many members there may be. Raises Invalid."""
+    """Set the maximum number of members. Raises Invalid."""
     organization = find(tx, name)
     number = _whole_number(seats)
     if number is None or number < tx.count(Membership, name):
@@ -114,7 +114,7 @@ def set_seats(
 
 
 def _whole_number(value: object) -> int | None:
-    """An integer, or a text that is one; JSON's `true` is none."""
+    """Parse an integer or a string of digits. Booleans are rejected."""
     if isinstance(value, str) and value.isascii() and value.isdigit():
         value = int(value[:9])
     if isinstance(value, int) and not isinstance(value, bool) and value <= SEATS_MAX:
@@ -134,7 +134,10 @@ def find_member(view: View, name: str, who: str) -> tuple[User, str]:
 def add_member(
     tx: Transaction, origin: Origin, name: str, who: object, role: object, now: datetime
 ) -> Membership:
-    """Add a member, also one by a group. Raises NotFound for the organization, Invalid for all else."""
+    """Add a member manually, even if the user already belongs through a group.
+
+    Raises NotFound for an unknown organization, and Invalid otherwise.
+    """
     organization = find(tx, name)
     user = _new_member(tx, who)
     if memberships.by_hand(tx, name, user.username) is not None:
@@ -151,7 +154,7 @@ def add_member(
 
 
 def has_seat(view: View, organization: Organization) -> bool:
-    """Whether there may be one more member."""
+    """Whether the organization has a free seat."""
     return (
         organization.seats is None or view.count(Membership, organization.name) < organization.seats
     )
@@ -176,10 +179,9 @@ def _role_problem(role: object) -> str | None:
 def set_role(
     tx: Transaction, origin: Origin, name: str, who: str, role: object, now: datetime
 ) -> Membership:
-    """Change a member's role. Raises NotFound for an unknown user; Invalid.
+    """Change a member's manually assigned role. Raises NotFound, Invalid.
 
-    Whoever is the last administrator cannot be changed at all, as at hexpm. Of somebody who is a
-    member by a group, too, only the role that was given by hand changes.
+    As on hex.pm, the last administrator's role cannot be changed. Group-based roles are unaffected.
     """
     organization, user = find(tx, name), users.find_public(tx, who)
     member = tx.get(Membership, name, user.username)
@@ -203,7 +205,7 @@ def _admin_by_group(view: View, member: Membership) -> bool:
 
 
 def _only_administrator(view: View, name: str) -> str | None:
-    """The administrator of an organization that has one alone."""
+    """Return the sole administrator, or None unless there is exactly one."""
     admins = [member.username for member in rows(view, name) if member.role == "admin"]
     return admins[0] if len(admins) == 1 else None
 
@@ -211,13 +213,13 @@ def _only_administrator(view: View, name: str) -> str | None:
 def remove_member(
     tx: Transaction, origin: Origin, name: str, who: str, now: datetime
 ) -> offboarding.Report:
-    """Remove a member, and what they own in the private repository.
+    """Remove and offboard a member. The report lists their grants that still work.
 
-    Their keys and tokens grant nothing here from then on, also when they become a member again.
-    The member is offboarded; the report lists the grants they created that still work.
-    Whoever is a member by a group, too, stays one by that. Somebody who is no member is no error.
-    Raises Invalid for a membership by a group alone, for the last member, and for the last
-    administrator, without whom nobody could manage the rest.
+    The member loses ownership of the private packages. Their keys and tokens lose access
+    permanently, even if they rejoin. A group-based role remains. Removing a non-member does
+    nothing.
+
+    Raises Invalid for a purely group-based membership, the last member and the last administrator.
     """
     organization = find(tx, name)
     try:
@@ -247,7 +249,7 @@ def remove_member(
 def _remove_by_hand(
     tx: Transaction, origin: Origin, organization: Organization, user: User, now: datetime
 ) -> None:
-    """Leave somebody the role that comes from a group. Raises Invalid when they have no other."""
+    """Remove the manual role and keep the group-based one. Raises Invalid if there is none."""
     name, before = organization.name, role_of(tx, organization.name, user.username)
     if memberships.by_hand(tx, name, user.username) is None:
         raise InvalidAsText(BY_GROUP)
@@ -261,7 +263,7 @@ def _remove_by_hand(
 
 
 def forget(tx: Transaction, origin: Origin, username: str, name: str, now: datetime) -> None:
-    """Take away what somebody owns in an organization, and its permissions from their keys."""
+    """Remove a user's package ownerships and credential permissions in an organization."""
     for owner in list(tx.find(Owner, "user", username, name)):
         tx.delete(owner)
     credentials.forget_organization(tx, origin, username, name, now)
@@ -278,7 +280,7 @@ def record(
     *,
     groups: tuple[str, ...] | None = None,
 ) -> None:
-    """Record a change of a membership; `groups` are those it comes from, None where it is by hand."""
+    """Audit a membership change. `groups` is None for a manual change."""
     params: audit.Params = {
         "organization": audit_params.organization(organization),
         "user": audit_params.user(user),

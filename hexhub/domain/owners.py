@@ -1,4 +1,4 @@
-"""Who owns a package."""
+"""Package owners and ownership transfers."""
 
 from __future__ import annotations
 
@@ -41,10 +41,10 @@ def put(
     now: datetime,
     tell: bool = True,
 ) -> Owner:
-    """Add an owner, change the level of one, or transfer the package (`transfer`).
+    """Add an owner, change an owner's level, or transfer the package.
 
-    Without `level` an existing owner keeps theirs and a new one becomes `full`. `tell`: whether
-    those concerned get a mail.
+    Without `level`, an existing owner is unchanged and a new one becomes `full`. `tell` controls
+    whether the owners are emailed.
     """
     package = _writable(tx, origin, repository, name)
     if level not in (None, FULL, MAINTAINER):
@@ -131,7 +131,7 @@ def _writable(view: View, origin: Origin, repository: str, name: str) -> Package
 
 
 def _any_verified(view: View, who: str) -> str:
-    """The user of any verified address, public or not, which is enough for a removal."""
+    """Resolve a username or verified email address. For a removal it need not be public."""
     if "@" not in who:
         return users.find(view, who).username
     user = users.find_by_address(view, who)

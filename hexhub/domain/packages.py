@@ -1,4 +1,4 @@
-"""Packages: find, list and search."""
+"""Looks up packages, their releases and the repositories visible to an actor."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from hexhub.formats import version
 from hexhub.schema import PUBLIC, Membership, Organization, Owner, Package, Release
 
 RECENT_MAX = 100
-"""Releases that are looked at for who publishes a package."""
+"""The number of releases inspected to find a package's publishers."""
 
 
 def find(view: View, actor: Actor, repository: str, name: str) -> Package:
@@ -31,10 +31,10 @@ def find(view: View, actor: Actor, repository: str, name: str) -> Package:
 
 
 def touched(package: Package, now: datetime, **changes: Any) -> Package:
-    """A package that has changed now.
+    """Return a copy of the package with `changes` and a new `updated_at`.
 
-    Its date never decreases, even if the clocks of two nodes differ: a mirror would take the list
-    of names for a replayed old one.
+    The timestamp never decreases, even with clock skew between nodes. Otherwise a mirror would
+    reject `names` as a replay.
     """
     return msgspec.structs.replace(package, updated_at=max(now, package.updated_at), **changes)
 
@@ -46,9 +46,9 @@ def releases(view: View, package: Package) -> list[Release]:
 
 
 def people(view: View, package: Package) -> list[str]:
-    """Whose package this is, to be told of it: its owners, people and organizations.
+    """Return the users and organizations to notify about a package.
 
-    One of an organization often has none. Then it is those members who published it.
+    These are its owners or, for a private package without owners, the members who published it.
     """
     owners = [row.username for row in view.scan(Owner, package.repository, package.name)]
     if owners or package.repository == PUBLIC:

@@ -1,4 +1,4 @@
-"""Who may do what: what a key grants, and what its owner is to a package or repository.
+"""Authorization: the permissions of a credential, and its owner's roles and ownerships.
 
 The rules are a contract: docs/protocol/api.md#authorization.
 """
@@ -23,9 +23,9 @@ from hexhub.schema import (
 )
 
 ASSISTANT = "mcp"
-"""The permission to read packages and their documentation by the tools for assistants, and no other way."""
+"""The permission to read packages and docs through the MCP server only."""
 SET_UP = "hub"
-"""The permission to read and apply the set-up of the hub, for a key of somebody who administers it."""
+"""The permission to export and apply hub.yaml. Only hub administrators can hold it."""
 DOMAINS = (
     *("api", "package", "repository", "repositories", "docs"),
     *(ADMINISTERS, "project", ASSISTANT, SET_UP),
@@ -41,16 +41,16 @@ READS_ONLY = (
     "which needs two-factor authentication on the account"
 )
 PUBLISH = "publish"
-"""The permission to publish one package with its docs, of keys that CI jobs get. Nobody can ask for it."""
+"""A CI job's permission to publish one package and its docs. Users cannot request it."""
 FEED, BADGE = "feed", "badge"
-"""The permissions to read the feed or the badge of one package, of keys that stand in addresses."""
+"""The permissions of keys embedded in URLs: read one package's feed or badge."""
 NOT_ALLOWED = "account not authorized for this action"
 
 
 def allows(actor: Actor, domain: str, resource: str | None = None) -> bool:
-    """Whether what was shown carries a permission; a password carries every one.
+    """Whether the actor's credential has a permission. A password has all permissions.
 
-    Keys and tokens are asked here and nowhere else. What their owner may do is another question.
+    This is the only place that checks keys and tokens. The owner's roles are checked separately.
     """
     if actor.is_job:
         granted = any(
@@ -116,7 +116,7 @@ def could_delegate_fetch(key: Key, repository: str) -> bool:
 
 
 def in_address(key: Key) -> bool:
-    """Whether this key is for an address, where others may see it, and so for nothing else."""
+    """Whether this is a feed or badge key. It is exposed in URLs, so it is valid nowhere else."""
     return any(given.domain in (FEED, BADGE) for given in key.permissions)
 
 
@@ -150,7 +150,7 @@ def _grants(given: str, given_resource: str | None, domain: str, resource: str |
 
 
 def require_credentials(actor: Actor) -> None:
-    """Raise 401 for nobody."""
+    """Raise 401 for an anonymous actor."""
     if actor.anonymous:
         raise Unauthenticated(MISSING)
 
@@ -162,7 +162,7 @@ def require_verified(actor: Actor) -> None:
 
 
 def require_read(actor: Actor) -> None:
-    """Raise 401 when the key shown does not grant API reads."""
+    """Raise 401 unless the credential grants API reads."""
     if not allows(actor, "api", "read"):
         raise Unauthenticated(NOT_AUTHORIZED)
 
@@ -174,10 +174,11 @@ def require_write(
     administration: bool = False,
     publishes: str | None = None,
 ) -> None:
-    """Raise 401 unless the key grants API writes, or writes to `repository/name`.
+    """Raise 401 unless the credential grants API writes, or writes to `package`.
 
-    For the `administration` of its organization a key needs no more than the permission for that,
-    and to publish `publishes`, which need not exist yet, no more than that of a CI job.
+    With `administration`, an organization key's `organization` permission is sufficient. With
+    `publishes`, so is a CI job's permission for that package, which need not exist yet. Packages
+    are written as `repository/name`.
     """
     if allows(actor, "api", "write"):
         return
@@ -191,31 +192,30 @@ def require_write(
 
 
 def require_set_up(actor: Actor) -> None:
-    """Raise Forbidden unless somebody who administers the hub shows a credential for its set-up."""
+    """Raise Forbidden unless the actor is a hub administrator with the `hub` permission."""
     if not (actor.user and actor.user.admin and allows(actor, SET_UP)):
         raise Forbidden(f"this requires a hub administrator's key with the permission {SET_UP}")
 
 
 def may_see(view: View, actor: Actor, repository: str) -> bool:
-    """Whether the actor may know of this repository at all."""
+    """Whether the repository is visible to the actor."""
     return repository == PUBLIC or _is_let_in(view, actor, repository, "read")
 
 
 def _is_let_in(view: View, actor: Actor, organization: str, role: str) -> bool:
-    """Whether there is such an organization, and the actor has this role in it.
+    """Whether the organization exists and the actor has this role in it.
 
-    Both rows are read whatever the first one says, so that a hidden organization answers no later
-    than one that is not there.
+    Both rows are always read, so that response time does not reveal a hidden organization.
     """
     exists = view.get(Organization, organization) is not None
     return has_role(view, actor, organization, role) and exists
 
 
 def has_role(view: View, actor: Actor, organization: str, role: str) -> bool:
-    """Whether the actor is the organization or a member of it with at least this role.
+    """Whether the actor is the organization, or a member with at least this role.
 
-    A key of the organization reads and writes. It is no administrator unless one said so. A CI
-    job has no membership: its publishers name its repositories.
+    An organization key has the write role, and the admin role only with the `organization`
+    permission. A CI job has no membership: its publishers name its repositories.
     """
     if actor.is_job:
         if role == "read":
@@ -233,19 +233,19 @@ def has_role(view: View, actor: Actor, organization: str, role: str) -> bool:
 
 
 def require_access(view: View, actor: Actor, repository: str, role: str = "read") -> None:
-    """The rule *org-access*: raise NotFound for a repository the actor may not use so."""
+    """Enforce the *org-access* rule: raise NotFound unless the actor has the role."""
     if repository == PUBLIC:
         if role != "read":
             raise Forbidden(NOT_ALLOWED)
         return
     if not _is_let_in(view, actor, repository, role):
-        if actor.organization == repository:  # it knows of it anyway, and learns what is missing
+        if actor.organization == repository:  # no need to hide an organization from its own key
             raise Forbidden(organization_keys.NO_ADMINISTRATOR)
         raise NotFound
 
 
 def may_fetch(view: View, actor: Actor, repository: str) -> bool:
-    """Whether repository paths of an organization may be read."""
+    """Whether the actor may download from an organization's repository."""
     if actor.anonymous:
         return False
     if not allows(actor, "repository", repository):
@@ -295,7 +295,7 @@ def _owns(view: View, actor: Actor, owner: Owner, level: str, role: str) -> bool
 
 
 def require_owner(view: View, actor: Actor, repository: str, package: str, level: str) -> None:
-    """The rule *package-owner*; an unknown package asks for the right to create it."""
+    """Enforce the *package-owner* rule. A new package requires permission to create it."""
     _require_unrevoked(view, actor)
     if repository != PUBLIC:
         require_access(view, actor, repository)

@@ -1,4 +1,4 @@
-"""Signed dependency policies of organizations: check, keep, hand out."""
+"""Stores the dependency policies of organizations, and builds their registry resources."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ POLICIES_MAX = 100
 
 
 def find(view: View, organization: str, name: str) -> Policy:
-    """A policy. Raises NotFound."""
+    """Return a policy by name. Raises NotFound."""
     policy = view.get(Policy, organization, name)
     if policy is None:
         raise NotFound
@@ -46,7 +46,7 @@ def all_of(view: View, organization: str) -> list[Policy]:
 def put(
     tx: Transaction, origin: Origin, organization: str, name: str, given: Given, now: datetime
 ) -> Policy:
-    """Make a policy, or put it in the place of the one of this name. Raises Invalid."""
+    """Create or replace a policy. Raises Invalid."""
     organizations.find(tx, organization)
     before = tx.get(Policy, organization, name)
     validation.check({"name": _name_problem(name)})
@@ -70,7 +70,7 @@ def put(
 
 
 def delete(tx: Transaction, origin: Origin, organization: str, name: str, now: datetime) -> None:
-    """Take a policy away. Raises NotFound."""
+    """Delete a policy. Raises NotFound."""
     policy = find(tx, organization, name)
     tx.delete(policy)
     audit.record(tx, origin, "policy.delete", _params(policy), now, organization=organization)
@@ -81,7 +81,7 @@ def _params(policy: Policy) -> audit.Params:
 
 
 def shown(policy: Policy) -> audit.Params:
-    """A policy in the shape in which it is given."""
+    """Serialize a policy in the format that `put` accepts."""
     return {
         "name": policy.name,
         "description": policy.description,
@@ -116,7 +116,7 @@ def _name_problem(name: str) -> str | None:
 
 
 def resource(policy: Policy) -> wire.Policy:
-    """The policy as the registry signs it; rules that hold nothing back have no restriction."""
+    """Build the registry resource to sign. Rules that block nothing have no restriction."""
     return wire.Policy(
         repository=policy.organization,
         name=policy.name,

@@ -1,6 +1,6 @@
-"""A dependency policy as people write it: JSON of a file, a request or a form, read with care.
+"""Validates a dependency policy from a file, an API request or a form.
 
-A rule that is misspelt would protect nothing, so a key that means nothing here is refused.
+Unknown keys are rejected, because a misspelled rule would protect nothing.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ ACTIONS = tuple(each.name.lower() for each in wire.OverrideAction)
 
 POLICY_KEYS = ("description", "visibility", "repositories")
 ANSWERED_KEYS = ("name", "url", "resource_url", "inserted_at", "updated_at", "_format", "_method")
-"""What stands in an answer of ours or beside it: a policy may be sent back as it was read."""
+"""Ignored keys, so that an API response can be submitted again unchanged."""
 RULE_KEYS = (
     "repository",
     "advisory_min_severity",
@@ -50,13 +50,13 @@ OF_RULES = (
     "is not supported in a Hex policy: use `hexhub rules licence` to block licenses for all users"
 )
 SCOPES = {"advisory": "advisory_id", "retirement": "retirement_reason"}
-"""What an exception must name to be one: Hex drops it silently otherwise."""
+"""The field that each action requires. Hex silently ignores an override without it."""
 
 Given = dict[str, object]
 
 
 def check(given: Given) -> None:
-    """Raise Invalid for what is wrong beside the rules."""
+    """Validate a policy's top-level fields. Raises Invalid."""
     _known_keys(given, POLICY_KEYS, ANSWERED_KEYS)
     visibility = given.get("visibility", VISIBILITIES[0])
     validation.check(
@@ -68,7 +68,7 @@ def check(given: Given) -> None:
 
 
 def rules(value: object, organization: str, visibility: str) -> tuple[PolicyRules, ...]:
-    """What is said about each repository. Raises Invalid."""
+    """Parse the rules for each repository. Raises Invalid."""
     try:
         return _rules(value, organization, visibility)
     except Invalid as error:
@@ -80,7 +80,7 @@ def _bare(errors: Errors, name: str) -> str | Errors:
 
 
 def _known_keys(given: Given, known: Iterable[str], silent: Iterable[str] = ()) -> None:
-    """Raise Invalid for keys that are none, with the nearest that is."""
+    """Raise Invalid for unknown keys, suggesting the closest valid key."""
     known = tuple(known)
     wrong: Errors = {
         key[:100]: OF_RULES if key in LICENSES else f"is unknown{suggestion(key, known)}"
@@ -159,7 +159,7 @@ def _rules_of(repository: str, given: Given) -> PolicyRules:
 
 
 def _override(given: Given) -> PolicyOverride:
-    # People write `version` for what Hex calls a requirement.
+    # Accept `version` as an alias of `requirement`.
     if "version" in given and not given.get("requirement"):
         given = {key: value for key, value in given.items() if key != "version"} | {
             "requirement": given["version"]
@@ -195,7 +195,7 @@ def _text(value: object) -> str | None:
 
 
 def _scope_problem(field: str, value: object, *, needed: bool) -> str | None:
-    """Each of the two belongs to one action, and is needed there."""
+    """Validate a field that one action requires and all others forbid."""
     if value in (None, ""):
         return f"is required for this action, such as {_EXAMPLES[field]}" if needed else None
     if not needed:
@@ -209,7 +209,7 @@ _EXAMPLES = {"advisory_id": "GHSA-xxxx-xxxx-xxxx", "retirement_reason": "depreca
 
 
 def _label_problem(value: object, length_max: int) -> str | None:
-    """Hex drops an exception whose texts hold controls or are too long."""
+    """Validate a string. Hex ignores an override with control characters or overlong text."""
     if problem := validation.text(value):
         return problem
     if not str(value).strip():

@@ -1,6 +1,6 @@
-"""What changed for the worse in lock files since they were last checked, and the mails about it.
+"""Detects new findings in project lock files, and notifies users and webhooks.
 
-Somebody gets one mail a day at most. What comes after it waits for the next.
+Each user receives at most one digest email a day. Later findings wait for the next digest.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def _release_key(result: CheckedRelease) -> str:
 
 
 def today(results: Iterable[CheckedRelease], now: datetime) -> DayFindings:
-    """How many releases have findings, by the worst of each."""
+    """Count today's releases with findings, by their highest severity."""
     counts = Counter(each.worst for each in results if each.worst)
     return DayFindings(
         day=now.date().isoformat(),
@@ -87,9 +87,9 @@ def note(
 def checked(
     tx: Transaction, lock: ProjectLock, results: Sequence[CheckedRelease], now: datetime
 ) -> None:
-    """Keep what was found in a lock file that was checked again, and tell what is new."""
+    """Store the result of rechecking a lock file, and send alerts for new findings."""
     if tx.get(ProjectLock, lock.organization, lock.project, lock.ref) != lock:
-        return  # another one came meanwhile, and its sender was told
+        return  # A newer upload replaced the lock file, and was checked separately.
     if news := note(tx, lock, results, now):
         tell(tx, lock, news, now)
         _announce(tx, lock, news, now)
@@ -101,7 +101,7 @@ def _announce(
     news: Sequence[tuple[CheckedRelease, Finding]],
     now: datetime,
 ) -> None:
-    """Tell webhooks, of packages that every member of the organization may know."""
+    """Notify webhooks, omitting the private packages of other organizations."""
     known = [
         {
             "repository": result.release.organization,
@@ -128,7 +128,7 @@ def _announce(
 
 
 def readers(view: View, lock: ProjectLock) -> list[str]:
-    """Who is told of a project: administrators of its organization, and who last sent its lock."""
+    """Return the users to alert: the organization's administrators and the last uploader."""
     found = [
         row.username for row in view.scan(Membership, lock.organization) if row.role == "admin"
     ]
@@ -139,7 +139,7 @@ def readers(view: View, lock: ProjectLock) -> list[str]:
 
 
 def line(lock: ProjectLock, result: CheckedRelease, finding: Finding) -> str:
-    """A finding as a mail tells it."""
+    """Format a finding as one line of a digest email."""
     each = result.release
     name = each.name if each.organization == PUBLIC else f"{each.organization}/{each.name}"
     what = f"{finding.id}, {finding.text}" if finding.kind == "advisory" else finding.text
@@ -154,7 +154,7 @@ def tell(
     news: Sequence[tuple[CheckedRelease, Finding]],
     now: datetime,
 ) -> None:
-    """Put news into the next mail of everybody who reads of this project, and may know the package."""
+    """Add findings to the next digest of each recipient who can see the package."""
     for username in readers(tx, lock):
         user = tx.get(User, username)
         if user is None:
@@ -174,7 +174,7 @@ def tell(
 
 
 def due(view: View, now: datetime) -> list[str]:
-    """Who has news waiting, and had no mail for a day."""
+    """Return the users with pending findings and no digest in the last day."""
     return [row.username for row in view.scan(ProjectDigest) if _is_due(row, now)]
 
 
@@ -183,7 +183,7 @@ def _is_due(row: ProjectDigest, now: datetime) -> bool:
 
 
 def send(tx: Transaction, usernames: Iterable[str], now: datetime) -> None:
-    """Queue the mails that are due."""
+    """Queue the digest emails that are due."""
     for username in usernames:
         row = tx.get(ProjectDigest, username)
         if row is None or not _is_due(row, now):

@@ -1,8 +1,8 @@
-"""Applications by their lock files: what each branch of them uses.
+"""Projects: the uploaded lock files of applications, one per branch.
 
-A lock file may have more rows than a transaction takes. They are written first, under the id of the
-upload, and count once `ProjectLock` names it. `ProjectLeftover` names uploads whose rows are to go,
-so that a node which ends in between leaves nothing behind for good.
+A lock file may need several transactions. Its rows are written under an upload ID, and become
+visible when `ProjectLock` refers to that ID. `ProjectLeftover` marks uploads for cleanup, so that a
+crash leaves no orphaned rows.
 """
 
 from __future__ import annotations
@@ -43,11 +43,11 @@ _SHORT = re.compile(
 )
 FORGOTTEN_AFTER = timedelta(days=90)
 LEFT_FOR = timedelta(minutes=10)
-"""An upload that is not complete after this time will never be."""
+"""An upload that is still incomplete after this long is abandoned."""
 MAIN = ("main", "master", "trunk")
 PART_SIZE = 256 * 1024
 BATCH_SIZE = 384 * 1024
-"""A transaction takes 1 MiB, with the entries of indexes."""
+"""Leaves room for index entries within the transaction limit of 1 MiB."""
 ROW_SIZE_MORE = 300
 FORGET_MAX = 1000
 REQUIRES_MAX = 200
@@ -55,7 +55,7 @@ CHANGES_MAX = 200
 
 
 def project_name(given: str) -> str:
-    """A project's name in lower case. Raises Invalid."""
+    """Validate a project name and return it in lowercase. Raises Invalid."""
     name = given.lower()
     if not PROJECT_NAME.fullmatch(name) or len(name) > NAME_LENGTH_MAX:
         raise Invalid({"project": "use letters, digits, dots, - and _, at most 128"})
@@ -63,7 +63,7 @@ def project_name(given: str) -> str:
 
 
 def ref_name(given: str | None) -> str:
-    """A branch or tag; `refs/heads/` is left out. Raises Invalid."""
+    """Validate a branch or tag name and strip its `refs/` prefix. Raises Invalid."""
     name = re.sub(r"\Arefs/(heads|tags)/", "", (given or "").strip()) or MAIN[0]
     if len(name) > REF_LENGTH_MAX or not name.isprintable():
         raise Invalid({"ref": f"must be at most {REF_LENGTH_MAX} printable characters"})
@@ -71,7 +71,7 @@ def ref_name(given: str | None) -> str:
 
 
 def versions(given: str) -> Requirement:
-    """Versions as people ask for them: `< 2.1` is `< 2.1.0`. Raises Invalid."""
+    """Parse a requirement, reading a short version such as `< 2.1` as `< 2.1.0`. Raises Invalid."""
 
     def whole(found: re.Match[str]) -> str:
         missing = 2 - found["version"].count(".")
@@ -119,13 +119,13 @@ def find(view: View, organization: str, project: str, ref: str | None = None) ->
 
 
 def releases(view: View, lock: ProjectLock) -> list[Locked]:
-    """What is in a lock file, in its order."""
+    """Return a lock file's releases in file order."""
     rows = view.scan(ProjectRelease, lock.organization, lock.project, lock.upload)
     return [locked(row) for row in rows]
 
 
 def locked(row: ProjectRelease) -> Locked:
-    """A release as its lock file has it."""
+    """Convert a stored row to a lock file entry."""
     return Locked(
         row.package,
         row.version,
@@ -136,7 +136,7 @@ def locked(row: ProjectRelease) -> Locked:
 
 
 def content(view: View, lock: ProjectLock) -> bytes:
-    """The lock file as it was sent."""
+    """Return the lock file as it was uploaded."""
     parts = view.scan(ProjectFile, lock.organization, lock.project, lock.upload)
     return zlib.decompress(b"".join(part.data for part in parts))
 
@@ -144,7 +144,7 @@ def content(view: View, lock: ProjectLock) -> bytes:
 def users_of(
     view: View, repository: str, package: str, requirement: Requirement | None = None
 ) -> Iterator[tuple[ProjectLock, ProjectRelease]]:
-    """The branches that use a package, perhaps in certain versions only."""
+    """Yield the lock files that use a package, optionally filtered by a version requirement."""
     for row in view.find(ProjectRelease, "package", f"{repository}/{package}"):
         if requirement is not None and not _matches(requirement, row.version):
             continue
@@ -161,7 +161,7 @@ def _matches(requirement: Requirement, version: str) -> bool:
 
 
 def changes(before: Iterable[Locked], after: Iterable[Locked]) -> tuple[LockChange, ...]:
-    """What differs between two lock files, by package."""
+    """Return the version changes between two lock files, sorted by package."""
     old, new = ({_shown(each): each.version for each in lock} for lock in (before, after))
     return tuple(
         LockChange(package=name, before=old.get(name), after=new.get(name))
@@ -192,7 +192,7 @@ def _is_label(text: str) -> bool:
 
 
 def rows(lock: ProjectLock, found: Sequence[Locked], data: bytes) -> Iterator[Record]:
-    """All that belongs to an upload, except the lock itself."""
+    """Yield an upload's `ProjectRelease` and `ProjectFile` rows."""
     key = {"organization": lock.organization, "project": lock.project, "upload": lock.upload}
     for n, each in enumerate(found):
         yield ProjectRelease(
@@ -211,7 +211,7 @@ def rows(lock: ProjectLock, found: Sequence[Locked], data: bytes) -> Iterator[Re
 
 
 def batches(found: Iterable[Record]) -> Iterator[list[Record]]:
-    """Rows in lists that fit a transaction."""
+    """Split rows into batches that each fit in a transaction."""
     batch, size = list[Record](), 0
     for row in found:
         more = len(msgspec.msgpack.encode(row)) + ROW_SIZE_MORE
@@ -233,9 +233,9 @@ def put_part(tx: Transaction, lock: ProjectLock, batch: Sequence[Record], now: d
 def complete(
     tx: Transaction, origin: Origin, lock: ProjectLock, batch: Sequence[Record], now: datetime
 ) -> None:
-    """Write the last rows of an upload, and let it take the place of the one before.
+    """Write the last rows of an upload, and replace the branch's previous lock file.
 
-    Raises NotFound when the organization is gone.
+    Raises NotFound if the organization was deleted.
     """
     organization = organizations.find(tx, lock.organization)
     for row in batch:
@@ -257,7 +257,7 @@ def complete(
 
 
 def seen_again(tx: Transaction, lock: ProjectLock, by: str, now: datetime) -> None:
-    """Note that a build still has the same lock file."""
+    """Record that an unchanged lock file was uploaded again."""
     row = tx.get(ProjectLock, lock.organization, lock.project, lock.ref)
     if row is not None:
         tx.put(msgspec.structs.replace(row, uploaded_at=now, uploaded_by=by))
@@ -266,7 +266,7 @@ def seen_again(tx: Transaction, lock: ProjectLock, by: str, now: datetime) -> No
 def remove(
     tx: Transaction, origin: Origin, organization: str, project: str, ref: str | None, now: datetime
 ) -> None:
-    """Forget a branch, or the whole project. Raises NotFound."""
+    """Delete one branch or, without `ref`, the whole project. Raises NotFound."""
     locks = branches(tx, organization, project)
     chosen = [lock for lock in locks if ref is None or lock.ref == ref]
     if not chosen:
@@ -285,7 +285,7 @@ def remove(
 
 
 def forget(tx: Transaction, lock: ProjectLock, now: datetime) -> None:
-    """Remove a lock; its rows go soon after."""
+    """Delete a lock file and mark its rows for cleanup."""
     tx.put(leftover(lock, now))
     tx.delete(lock)
     findings = tx.get(ProjectFindings, lock.organization, lock.project, lock.ref)
@@ -294,7 +294,7 @@ def forget(tx: Transaction, lock: ProjectLock, now: datetime) -> None:
 
 
 def forget_old(tx: Transaction, keys: Sequence[tuple[str, str, str]], now: datetime) -> int:
-    """Forget branches that no build has named for long, but never the main one of a project."""
+    """Delete branches without a recent upload, except each project's main branch."""
     gone = 0
     for organization, project, ref in keys:
         lock = tx.get(ProjectLock, organization, project, ref)
@@ -307,7 +307,7 @@ def forget_old(tx: Transaction, keys: Sequence[tuple[str, str, str]], now: datet
 
 
 def old(view: View, now: datetime) -> list[tuple[str, str, str]]:
-    """Branches that `forget_old` may have to forget."""
+    """Return the keys of branches without a recent upload, for `delete_stale`."""
     return [
         (lock.organization, lock.project, lock.ref)
         for lock in view.scan(ProjectLock)
@@ -316,12 +316,12 @@ def old(view: View, now: datetime) -> list[tuple[str, str, str]]:
 
 
 def leftovers(view: View, now: datetime) -> list[ProjectLeftover]:
-    """Uploads whose rows can go."""
+    """Return the uploads that are ready for cleanup."""
     return [row for row in view.scan(ProjectLeftover) if row.since + LEFT_FOR <= now]
 
 
 def clear(tx: Transaction, left: ProjectLeftover) -> bool:
-    """Delete some rows of an upload that is not needed. Returns whether there are more."""
+    """Delete one batch of an obsolete upload's rows. Returns whether to call again."""
     key = (left.organization, left.project, left.upload)
     found: list[Record] = list(islice(tx.scan(ProjectRelease, *key), FORGET_MAX))
     found = found or list(islice(tx.scan(ProjectFile, *key), FORGET_MAX))
@@ -333,7 +333,7 @@ def clear(tx: Transaction, left: ProjectLeftover) -> bool:
 
 
 def leftover(lock: ProjectLock, now: datetime) -> ProjectLeftover:
-    """The note that the rows of an upload have to go."""
+    """Build the row that marks an upload for cleanup."""
     return ProjectLeftover(
         organization=lock.organization, project=lock.project, upload=lock.upload, since=now
     )

@@ -1,4 +1,4 @@
-"""Where a release comes from: the CI job that made it, or the person and the kind of credential."""
+"""Release provenance: the CI job, or the user and credential type, that published a release."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ CI = "ci"
 
 
 def of(actor: Actor) -> Provenance | None:
-    """What a release that this actor publishes keeps; None for the operator's own work."""
+    """Return the provenance of a release that this actor publishes. None for the operator."""
     if actor.key is not None:
         return actor.key.provenance or Provenance(kind="key", by=actor.name)
     if actor.token is not None:
@@ -22,7 +22,7 @@ def of(actor: Actor) -> Provenance | None:
 
 
 def shown(row: Provenance) -> dict[str, str | None]:
-    """As the API has it. Only what is known."""
+    """Serialize provenance for the API, omitting unknown fields."""
     said = {
         "kind": row.kind,
         "by": row.by,
@@ -40,7 +40,7 @@ def shown(row: Provenance) -> dict[str, str | None]:
 
 
 def sentence(row: Provenance) -> str:
-    """One line for people."""
+    """Describe provenance in one line."""
     if row.kind != CI:
         how = {"key": "an API key", "oauth": "a signed-in client", "password": "a password"}
         return f"Published by {row.by} with {how.get(row.kind, row.kind)}"
@@ -50,10 +50,9 @@ def sentence(row: Provenance) -> str:
 
 
 def statement(release: Release, hub: str) -> bytes | None:
-    """What the hub says about the build of a release; None for one that no CI job made.
+    """Build a release's provenance attestation, or return None unless a CI job published it.
 
-    It says which job showed a token of its CI system while it published, and no more: the machine
-    that built the files signs nothing.
+    It attests only which job presented a CI token when publishing. The build machine signs nothing.
     """
     made = release.provenance
     if made is None or made.kind != CI:
@@ -87,7 +86,7 @@ def _known(said: dict[str, str | None]) -> dict[str, str]:
 
 
 def missing(releases: Sequence[Release]) -> frozenset[str]:
-    """Versions that no CI job made, though one published before them was made by one."""
+    """Return the versions published without CI after an earlier version was published with it."""
     found, built = [], False
     for release in sorted(releases, key=lambda each: each.created_at):
         made = release.provenance is not None and release.provenance.kind == CI
@@ -98,13 +97,13 @@ def missing(releases: Sequence[Release]) -> frozenset[str]:
 
 
 def repository_url(row: Provenance) -> str | None:
-    """Where the sources are, for systems whose addresses are known."""
+    """Return the source repository's URL, if the CI system's URL format is known."""
     base = _base(row)
     return f"{base}/{row.repository}" if base and row.repository else None
 
 
 def run_url(row: Provenance) -> str | None:
-    """Where the job can be looked at."""
+    """Return the URL of the CI run, if known."""
     sources = repository_url(row)
     if sources is None or row.run is None or not row.run.isdigit():
         return None
@@ -114,7 +113,7 @@ def run_url(row: Provenance) -> str | None:
 
 
 def _base(row: Provenance) -> str | None:
-    """The address of the system behind an issuer."""
+    """Derive the CI system's base URL from the issuer."""
     if row.issuer is None or row.issuer_kind not in ("github", "gitlab", "forgejo"):
         return None
     if row.issuer == "https://token.actions.githubusercontent.com":

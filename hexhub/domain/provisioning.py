@@ -31,11 +31,11 @@ from hexhub.schema import (
 R = TypeVar("R", ScimUser, ScimGroup)
 
 GROUPS_MAX = group_roles.GROUPS_MAX // 3
-"""Groups of one person: a mapping may know each by three names."""
+"""The limit per user. Each group contributes up to three names for mappings."""
 
 
 class Outdated(StateConflict):
-    """Somebody else changed the row meanwhile."""
+    """The row was changed concurrently."""
 
 
 def claim_of(issuer: str, value: str) -> str:
@@ -44,7 +44,7 @@ def claim_of(issuer: str, value: str) -> str:
 
 
 def find_user(view: View, id: str) -> ScimUser:
-    """Raises NotFound."""
+    """Return a SCIM user by ID. Raises NotFound."""
     row = view.get(ScimUser, id)
     if row is None:
         raise NotFound(f"there is no user {id}")
@@ -52,7 +52,7 @@ def find_user(view: View, id: str) -> ScimUser:
 
 
 def find_group(view: View, id: str) -> ScimGroup:
-    """Raises NotFound."""
+    """Return a SCIM group by ID. Raises NotFound."""
     row = view.get(ScimGroup, id)
     if row is None:
         raise NotFound(f"there is no group {id}")
@@ -68,7 +68,7 @@ def look_up(view: View, record: type[R], index: str, value: str) -> list[R]:
 
 
 def members(view: View, group: str, after: str, count: int) -> list[str]:
-    """The next ids of members after one."""
+    """Return up to `count` member IDs of a group, starting after `after`."""
     rows = view.scan(ScimMember, group, after=(group, after) if after else None)
     return [row.user for row in islice(rows, count)]
 

@@ -50,18 +50,18 @@ GOOD_FOR = timedelta(minutes=30)
 OWNERS_MAX, MATCHES_MAX, REFUSALS_MAX = 20, 500, 5
 """Bounds of one exchange. The oldest publishers count, so a later one cannot displace them."""
 PUBLISHERS_MAX = 50
-"""For one package."""
+"""The limit per package."""
 CLAIMS_MAX = 10
 TEXT_LENGTH_MAX = 255
 
 
 class AlreadyUsed(Unauthenticated):
-    """A token that was exchanged before, here or at another node."""
+    """The CI token was already exchanged on some node."""
 
 
 @dataclass(frozen=True, slots=True)
 class Granted:
-    """What a job got: a key, and the packages it is for (`repository/name`)."""
+    """A successful exchange: the key and the packages (`repository/name`) that it publishes."""
 
     key: Key
     packages: tuple[str, ...]
@@ -69,7 +69,7 @@ class Granted:
 
 @dataclass(frozen=True, slots=True)
 class NotGranted:
-    """Why a job got nothing, in words that it may read."""
+    """A refused exchange, with a reason that is safe to return to the job."""
 
     why: str
 
@@ -80,7 +80,7 @@ def of_package(view: View, repository: str, package: str) -> list[Publisher]:
 
 
 def pending(view: View, organization: str) -> list[Publisher]:
-    """The publishers of packages of an organization that do not exist yet, by name."""
+    """Return an organization's publishers for packages that are not published yet."""
     return [
         row
         for row in view.scan(Publisher, organization)
@@ -103,10 +103,10 @@ def add(
     *,
     expected: bool = False,
 ) -> Publisher:
-    """Let jobs that fit publish a package, which need not exist yet in an organization.
+    """Add a trusted publisher. Raises Invalid, NotFound, Forbidden.
 
-    With `expected` a public one need not either: they may once somebody has published it. Raises
-    Invalid, NotFound and what the right to manage the package raises.
+    A private package need not exist yet. With `expected`, neither does a public one, but jobs can
+    publish it only after its first manual release.
     """
     exists = tx.get(Package, repository, package) is not None
     if not origin.operator:
@@ -152,7 +152,7 @@ def add(
 def remove(
     tx: Transaction, origin: Origin, repository: str, package: str, id: str, now: datetime
 ) -> None:
-    """Take a publisher away, and the keys that its jobs hold. Raises NotFound."""
+    """Remove a publisher and withdraw its permissions from running jobs. Raises NotFound."""
     if not origin.operator:
         permissions.require_owner(tx, origin.actor, repository, package, "full")
     row = tx.get(Publisher, repository, package, id)
@@ -163,13 +163,13 @@ def remove(
 
 
 def forget(tx: Transaction, repository: str, package: str, now: datetime) -> None:
-    """Remove the publishers of a package that is removed: its name may be somebody else's later."""
+    """Delete a removed package's publishers, because its name may get a new owner."""
     for row in of_package(tx, repository, package):
         job_keys.delete_publisher(tx, row, now)
 
 
 def move(tx: Transaction, repository: str, package: str, target: str, now: datetime) -> None:
-    """Let the same jobs publish a package that is in another repository now."""
+    """Move a package's publishers to the `target` repository."""
     for row in of_package(tx, repository, package):
         job_keys.delete_publisher(tx, row, now)
         fetches = (target if each == repository else each for each in row.fetches)
@@ -196,6 +196,7 @@ def exchange(
 
     `claims` come from a token that `issuer` signed for this hub. Raises AlreadyUsed.
     """
+    # This read makes concurrent exchanges of one token conflict, so only one succeeds.
     if tx.get(SpentToken, token.id) is not None:
         raise AlreadyUsed("this token was already used: request a new one for each exchange")
     named = (row for row in _about(tx, issuer, claims) if repository in (None, row.repository))
@@ -262,7 +263,7 @@ def end(tx: Transaction, origin: Origin, key: Key, now: datetime) -> None:
 def restrict(
     tx: Transaction, origin: Origin, repository: str, package: str, only: bool, now: datetime
 ) -> None:
-    """Take releases of a package from trusted publishers only, or from its owners too."""
+    """Set whether a package accepts releases from trusted publishers only."""
     if not origin.operator:
         permissions.require_owner(tx, origin.actor, repository, package, "full")
     row = tx.get(Package, repository, package)
@@ -287,7 +288,7 @@ def restrict(
 
 
 def provenance(issuer: Issuer, claims: Mapping[str, Any]) -> Provenance:
-    """What a release keeps of the job that made it."""
+    """Build release provenance from a CI token's claims."""
     job = ci_claims.job(issuer.kind, claims)
     return Provenance(
         kind="ci",
@@ -304,7 +305,7 @@ def provenance(issuer: Issuer, claims: Mapping[str, Any]) -> Provenance:
 
 
 def _about(view: View, issuer: Issuer, claims: Mapping[str, Any]) -> Iterator[Publisher]:
-    """The publishers that name the repository of this job; all, where an issuer has no such thing."""
+    """Yield the publishers for the job's source repository, or all of a generic issuer."""
     about = ci_claims.identity(issuer.kind, claims)
     if about is None and issuer.kind != ci_claims.GENERIC:
         return
@@ -312,7 +313,7 @@ def _about(view: View, issuer: Issuer, claims: Mapping[str, Any]) -> Iterator[Pu
 
 
 def _nobody(issuer: Issuer, claims: Mapping[str, Any]) -> str:
-    """The same whether a package exists or not: a stranger's job learns nothing."""
+    """Return a refusal that does not reveal whether any package exists."""
     about = ci_claims.job(issuer.kind, claims).repository
     return f"no publisher for {about or 'this job'}"
 
@@ -393,7 +394,7 @@ def _fetches(view: View, origin: Origin, repository: str, given: object) -> tupl
 
 
 def _acts_for(view: View, origin: Origin, repository: str, package: str) -> str:
-    """Whose keys the jobs get: the organization's, or those of a full owner of a public package."""
+    """Return the owner of job keys: the organization, or a full owner of a public package."""
     if repository == PUBLIC and not origin.operator:
         return _owner_behind(view, origin.actor, package) or _owner(view, repository, package)
     return _owner(view, repository, package)
@@ -422,7 +423,7 @@ def _owner(view: View, repository: str, package: str) -> str:
 
 
 def with_current_owner(view: View, row: Publisher) -> Publisher:
-    """A publisher whose public package has since been created, or moved to its user's organization."""
+    """Update `acts_for` if the public package was since created or transferred."""
     kind, _, name = row.acts_for.partition(":")
     owner = None
     if kind == "user" and (user := view.get(User, name)) and not user.disabled:

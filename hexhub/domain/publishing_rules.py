@@ -29,7 +29,7 @@ PATTERN_LENGTH_MAX = 500
 
 
 def of(view: View, repository: str, package: str = "") -> PublishingRules:
-    """The rules of a repository, or those that a package has beside them."""
+    """Return the rules set on exactly this repository or package, or the defaults."""
     found = view.get(PublishingRules, repository, package)
     return found or PublishingRules(repository=repository, package=package)
 
@@ -40,7 +40,7 @@ def find(view: View, organization: str) -> PublishingRules:
 
 
 def secret_scan(view: View, repository: str, usual: str) -> str:
-    """What happens to releases with credentials in them; `usual` is the hub's setting."""
+    """Return the repository's secret scan mode, or else the hub's default."""
     return of(view, repository).secret_scan or usual
 
 
@@ -161,14 +161,14 @@ def change(
 
 
 def possible_approvers(view: View, repository: str, package: str) -> int:
-    """How many people could approve, with those who are expected."""
+    """Count the eligible approvers, including pending administrators."""
     expected = expected_members.all_of(view, repository)
     later = sum(row.role == "admin" for row in expected)
     return len(approvers(view, repository, package)) + later
 
 
 def number(typed: str) -> object:
-    """A number of approvals that was typed; other text stays, to be refused."""
+    """Parse a typed number of approvals. Other input is returned for `change` to reject."""
     return int(typed) if typed.isascii() and typed.isdigit() and len(typed) < 3 else typed
 
 
@@ -185,7 +185,7 @@ def _existing(view: View, repository: str, package: str) -> PublishingRules:
 def _with_approvals(
     view: View, rules: PublishingRules, origin: Origin, wanted: int
 ) -> PublishingRules:
-    """The rules with another number of approvals, or with one more person who wants a lower one."""
+    """Set the number of approvals, or add the caller's vote to lower it."""
     if wanted < rules.approvals and not origin.operator:
         user = origin.actor.user
         if user is None:
@@ -210,7 +210,7 @@ def _store(tx: Transaction, rules: PublishingRules) -> None:
 
 
 def shown(rules: PublishingRules) -> dict[str, object]:
-    """The rules in the shape in which they are given. A package has no `secret_scan` mode."""
+    """Serialize rules in the format that `change` accepts. A package has no `secret_scan` mode."""
     found: dict[str, object] = {
         "approvals": rules.approvals,
         "secret_scan_ignore": list(rules.secret_scan_ignore),
@@ -219,7 +219,7 @@ def shown(rules: PublishingRules) -> dict[str, object]:
 
 
 def answered(rules: PublishingRules) -> dict[str, object]:
-    """The same for who asks, with who wants fewer approvals while too few people do."""
+    """Serialize rules with any pending vote to lower the number of approvals."""
     lowering = {
         "to": rules.lower_to,
         "agreed": list(rules.agreed),

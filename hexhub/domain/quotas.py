@@ -1,8 +1,7 @@
-"""Quotas of repositories: the size of their tarballs, and the number of packages.
+"""Repository quotas for total tarball size and number of packages.
 
-The current sums are in the quota's own row and change in the transaction that changes what they
-count, so that two publishes at once cannot both take the last room. A repository without a quota
-has no such row, and no such conflicts.
+Usage is stored in the quota row and updated in the publishing transaction, so concurrent publishes
+cannot exceed the limit together. A repository without a quota has no row to conflict on.
 """
 
 from __future__ import annotations
@@ -22,7 +21,7 @@ PACKAGES_MAX = 1_000_000
 
 
 def used(view: View, repository: str) -> tuple[int, int]:
-    """The size of all tarballs of a repository and its number of packages, counted again."""
+    """Recount a repository's total tarball size and number of packages."""
     size = sum(release.size for release in view.scan(Release, repository))
     return size, view.count(Package, repository)
 
@@ -30,7 +29,7 @@ def used(view: View, repository: str) -> tuple[int, int]:
 def put(
     tx: Transaction, origin: Origin, repository: str, size: object, packages: object, now: datetime
 ) -> Quota:
-    """Set the limits of a repository; None for no limit of that kind. Existing packages may stay.
+    """Set a repository's limits (None: unlimited). Existing packages are not affected.
 
     Raises NotFound, Invalid.
     """
@@ -86,7 +85,7 @@ def _record(tx: Transaction, origin: Origin, action: str, quota: Quota, now: dat
 
 
 def check(view: View, repository: str, *, size: int, new_package: bool) -> None:
-    """Check that this many more bytes, and a package, still fit. Raises Invalid."""
+    """Raise Invalid if `size` more bytes or a new package would exceed the quota."""
     quota = view.get(Quota, repository)
     if quota is None:
         return
@@ -107,7 +106,7 @@ def check(view: View, repository: str, *, size: int, new_package: bool) -> None:
 
 
 def charge(tx: Transaction, repository: str, *, size: int = 0, packages: int = 0) -> None:
-    """Count an addition (or a removal, below 0), if the repository has a quota."""
+    """Adjust the recorded usage, if the repository has a quota. Negative values free space."""
     quota = tx.get(Quota, repository)
     if quota is not None:
         tx.put(

@@ -1,4 +1,4 @@
-"""Builds the registry's entries of packages from rows."""
+"""Builds registry resources from table rows."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from hexhub.schema import Advisory, Package, Release, Requirement
 def package(
     view: View, repository: str, name: str, only: str | None = None
 ) -> wire.RegistryPackage | None:
-    """The resource `packages/NAME`, or None for an unknown package; perhaps with one version alone."""
+    """Build `packages/NAME`, or return None if it has no release. `only` selects one version."""
     if only is None:
         releases = ascending(view, repository, name)
     else:
@@ -32,7 +32,7 @@ def package(
 def facts(
     view: View, repository: str, name: str, only: str | None = None
 ) -> wire.RegistryPackage | None:
-    """`package` with what rules need beside it."""
+    """Build a package's registry resource with its licenses, for rule evaluation."""
     found, row = package(view, repository, name, only), view.get(Package, repository, name)
     return found and replace(found, licenses=row.meta.licenses if row else None)
 

@@ -1,9 +1,9 @@
-"""Rules that block releases of a repository, and the reasons.
+"""Rules that block releases in a repository.
 
-Rules of `hexpm` apply to releases from the upstream, those of an organization to its own packages.
-Among the `allow` and `deny` rules that match a release the most specific one decides, and `deny`
-between equally specific ones. An `allow` that decides also overrides cooldown, retired, advisory and
-licence rules. Unknown facts count against a release.
+The rules of `hexpm` apply to upstream releases, and an organization's rules to its own packages.
+The most specific matching `allow` or `deny` rule wins, and `deny` wins a tie. A winning `allow`
+also overrides cooldown, retired, advisory and license rules. Evaluation fails closed when data is
+missing.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ SEVERITIES = tuple(each.name.lower() for each in Severity)
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """Whether a release is blocked, and by which rule; `until` when time will unblock it."""
+    """Whether a release is blocked, and by which rule. `until` is the end of a cooldown."""
 
     refused: bool
     rule: Rule | None = None
@@ -64,7 +64,7 @@ class RuleSet:
 
     @property
     def asks_for_licenses(self) -> bool:
-        """Whether a decision needs a package's licences, which the registry does not tell."""
+        """Whether a decision needs a package's licenses, which the registry does not include."""
         return any(rule.kind == license_rules.KIND for rule in self._automatic)
 
     def needs_licenses(self, name: str, version: str) -> bool:
@@ -86,9 +86,7 @@ class RuleSet:
         package: RegistryPackage | None,
         now: datetime,
     ) -> Verdict:
-        """Whether a release is allowed; `package` is its signed
-        registry entry, None when it is not available.
-        """
+        """Decide whether a release is blocked. `package` is its registry entry, if available."""
         if not self.rules:
             return FREE
         decisive = self._decisive(name, version)
@@ -114,7 +112,7 @@ class RuleSet:
         )
 
     def thin(self, path: str, entries: Mapping[str, bytes]) -> dict[str, bytes]:
-        """`names` or `versions` by package, without what `deny` rules block.
+        """Remove denied releases from the per-package entries of `names` or `versions`.
 
         These lists have neither dates nor reasons, so the other rules do not apply to them.
         """
@@ -164,7 +162,7 @@ class RuleSet:
 
 
 def _rank(rule: Rule) -> tuple[bool, bool, int, bool]:
-    """How specific a rule is, in an order that also decides between equals."""
+    """Rank a rule by specificity. `deny` wins a tie."""
     exact = "*" not in rule.pattern
     letters = len(rule.pattern.replace("*", ""))
     return exact, rule.requirement is not None, letters, rule.kind == "deny"
@@ -252,7 +250,7 @@ def make(
     now: datetime,
     repository: str = PUBLIC,
 ) -> Rule:
-    """Read a rule that a person typed. Raises Invalid, with everything that is wrong."""
+    """Validate user input and build a rule. Raises Invalid with all errors."""
     errors: dict[str, str | Errors] = {}
     names = str(pattern)
     if not isinstance(pattern, str) or not PATTERN.fullmatch(names):
@@ -274,7 +272,7 @@ def make(
     needed = str(requirement) if requirement is not None else None
     id = " ".join([kind, names, *([needed] if needed else [])])
     if kind == license_rules.KIND:
-        # a package can have many of this kind, and most are about all packages
+        # Several license rules can share a pattern, so the ID includes the license.
         id = f"{kind} {kept}" + (f" of {names}" if names != "*" else "")
     return Rule(
         repository=repository,
@@ -288,7 +286,7 @@ def make(
 
 
 def _value(kind: str, value: object) -> str | None:
-    """What a rule of this kind keeps besides the names."""
+    """Validate and normalize `Rule.value` for a kind of rule."""
     match kind:
         case "allow" | "deny" | "retired":
             return None
@@ -302,7 +300,10 @@ def _value(kind: str, value: object) -> str | None:
 
 
 def read(text: str, now: datetime, repository: str = PUBLIC) -> Rule:
-    """A rule as one line: `deny left_pad < 1.4.0`, `cooldown 7d`, `advisory high acme_*`. Raises Invalid."""
+    """Parse a one-line rule. Raises Invalid.
+
+    Examples: `deny left_pad < 1.4.0`, `cooldown 7d`, `advisory high acme_*`.
+    """
     kind, _, rest = text.strip().partition(" ")
     if kind == license_rules.KIND:
         licence, _, pattern = rest.partition(" of ")
@@ -317,7 +318,7 @@ def read(text: str, now: datetime, repository: str = PUBLIC) -> Rule:
 
 
 def written(rule: Rule) -> str:
-    """The line of which `read` makes this rule."""
+    """Format a rule as the line that `parse_rule` accepts."""
     if rule.kind == license_rules.KIND:
         return rule.id
     value = rule.value

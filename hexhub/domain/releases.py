@@ -47,9 +47,9 @@ class Published:
 
 
 def find(view: View, actor: Actor, repository: str, name: str, version: str) -> Release:
-    """A release that the actor may see.
+    """Return a release that is visible to the actor.
 
-    Raises BadRequest for an invalid version, before anything else; NotFound.
+    Raises BadRequest for an invalid version, which takes precedence over NotFound.
     """
     parsed = parse_version(version)
     package = packages.find(view, actor, repository, name)
@@ -57,7 +57,7 @@ def find(view: View, actor: Actor, repository: str, name: str, version: str) -> 
 
 
 def parse_version(text: str) -> Version:
-    """The version in a path. Raises BadRequest."""
+    """Parse a version from a URL path. Raises BadRequest."""
     try:
         return Version.parse(text)
     except Malformed:
@@ -130,7 +130,7 @@ def new_release(
     earlier: Release | None,
     now: datetime,
 ) -> Release:
-    """The row of a release that this actor publishes."""
+    """Build a release row. A replacement inherits the date, docs and retirement of `earlier`."""
     return Release(
         repository=repository,
         package=candidate.name,
@@ -193,7 +193,7 @@ def retire(
     retirement: Retirement,
     now: datetime,
 ) -> None:
-    """Retire a release."""
+    """Mark a release as retired. It can still be downloaded."""
     _change_retirement(tx, origin, repository, name, version, retirement, now)
 
 
@@ -253,7 +253,7 @@ def _writable(view: View, origin: Origin, repository: str, name: str) -> Package
 
 
 def retirement(reason: object, message: object) -> Retirement:
-    """Read the reason and message of a retirement. Raises Invalid."""
+    """Validate a retirement's reason and message. Raises Invalid."""
     problems = {"reason": _reason_problem(reason), "message": _message_problem(message)}
     errors = {field: problem for field, problem in problems.items() if problem}
     if errors:

@@ -140,7 +140,7 @@ def _notify_owners(
 
 @dataclass(frozen=True, slots=True)
 class Extent:
-    """What is removed together with an organization."""
+    """The data that is deleted together with an organization."""
 
     packages: tuple[str, ...]
     members: tuple[str, ...]
@@ -151,7 +151,7 @@ class Extent:
 
 
 def extent(view: View, name: str) -> Extent:
-    """What the removal of an organization would remove. Raises NotFound."""
+    """List the data that removing an organization would delete. Raises NotFound."""
     organizations.find(view, name)
     owned = [owner for owner in view.find(Owner, "user", name) if owner.repository == PUBLIC]
     names = {package.name for package in view.scan(Package, name)}

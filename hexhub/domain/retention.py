@@ -139,7 +139,7 @@ def remove(tx: Transaction, origin: Origin, repository: str, package: str, now: 
 
 
 def shown(row: Retention) -> dict[str, object]:
-    """Return the policy in the shape that `make` accepts."""
+    """Return the policy in the format that `build_policy` accepts."""
     return {"keep": min(row.keep, KEEP_MAX), "keep_days": row.keep_days, "only": row.only}
 
 
@@ -315,7 +315,7 @@ def ran(
     *,
     complete: bool = True,
 ) -> None:
-    """Email the expired versions. An incomplete run stays due."""
+    """Record a run and email the list of expired versions. An incomplete run stays due."""
     if complete and _is_same(of(tx, row.repository, row.package), row):
         tx.put(msgspec.structs.replace(row, ran_at=now))
     names = [f"{package} {version}" for package, versions in gone.items() for version in versions]

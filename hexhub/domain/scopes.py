@@ -1,4 +1,4 @@
-"""OAuth scopes: the texts, and the permissions that they stand for."""
+"""OAuth scopes and the permissions that they grant."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from hexhub.schema import PUBLIC, Key, Membership, Permission
 SCOPES_MAX = 200
 LENGTH_MAX = 8192
 ASSISTANT = "mcp"
-"""The scope of a token that is good for `/mcp` alone."""
+"""The scope of a token that is valid only for `/mcp`."""
 EXCEEDED = "Requested scopes exceed API key permissions"
 WRITING = frozenset({"api", "api:write"})
 MEANINGS = {
@@ -22,11 +22,11 @@ MEANINGS = {
     "repositories": "Fetch packages from all your organizations",
     ASSISTANT: "Let an assistant read the packages and documentation that you can read",
 }
-"""What a person is asked to agree to."""
+"""Descriptions for the consent page."""
 
 
 def split(text: object) -> tuple[str, ...]:
-    """The scopes of a parameter, each once. Raises OauthRefused for one that is no text."""
+    """Parse a `scope` parameter and remove duplicates. Raises OauthRefused."""
     if text is None:
         return ()
     if not isinstance(text, str) or len(text) > LENGTH_MAX or not text.isprintable():
@@ -38,25 +38,25 @@ def split(text: object) -> tuple[str, ...]:
 
 
 def spelled_out(scopes: Iterable[str]) -> tuple[str, ...]:
-    """`api` as the two scopes that it consists of, so that a person may choose."""
+    """Replace `api` with `api:read` and `api:write`, so that the user can choose."""
     both = ("api:read", "api:write")
     parts = (part for scope in scopes for part in (both if scope == "api" else (scope,)))
     return tuple(dict.fromkeys(parts))
 
 
 def permission(scope: str) -> Permission:
-    """The permission that a scope stands for."""
+    """Convert a scope to a permission."""
     domain, _, resource = scope.partition(":")
     return Permission(domain=domain, resource=resource or None)
 
 
 def writes(scopes: Iterable[str]) -> bool:
-    """Whether one of them lets a client change something."""
+    """Whether any of the scopes grants write access."""
     return any(scope in WRITING or scope.startswith("package") for scope in scopes)
 
 
 def meaning(scope: str) -> str:
-    """A scope in words for the person who is asked."""
+    """Return a scope's description for the consent page."""
     domain, _, resource = scope.partition(":")
     if domain == "repository":
         return f"Fetch packages from {resource}"
@@ -64,7 +64,7 @@ def meaning(scope: str) -> str:
 
 
 def expanded(view: View, owner: str, granted: Iterable[str]) -> tuple[str, ...]:
-    """`repositories` as one `repository:NAME` for each that the owner has now."""
+    """Replace `repositories` with a `repository:NAME` scope for each of the owner's."""
     found: list[str] = []
     for scope in granted:
         if scope == "repositories":
@@ -83,7 +83,10 @@ def repositories(view: View, owner: str) -> list[str]:
 
 
 def of_key(view: View, key: Key, wanted: tuple[str, ...]) -> tuple[str, ...]:
-    """What a key is exchanged for, of what was asked. Raises OauthRefused for more than it gives."""
+    """Resolve the scopes requested for a key.
+
+    Raises OauthRefused if they exceed its permissions.
+    """
     allowed = {text for given in key.permissions for text in _allowed(given)}
     every = any(given.domain == "repositories" for given in key.permissions)
     found: list[str] = []
@@ -95,7 +98,7 @@ def of_key(view: View, key: Key, wanted: tuple[str, ...]) -> tuple[str, ...]:
             found.append(scope)
         else:
             raise OauthRefused("invalid_scope", EXCEEDED)
-    if writes(found):  # as the key itself, which administers without being asked to
+    if writes(found):  # a write token inherits the key's administration permission
         found += sorted(text for text in allowed if text.startswith("organization:"))
     return tuple(dict.fromkeys(found))
 
@@ -122,7 +125,7 @@ def _allowed(given: Permission) -> tuple[str, ...]:
 
 
 def within(view: View, owner: str, scopes: Iterable[str]) -> bool:
-    """Whether the owner is in every repository that the scopes name."""
+    """Whether the owner has access to every repository that the scopes name."""
     kind, _, name = owner.partition(":")
     about = ("repository:", "docs:", "organization:")
     named = [scope.partition(":")[2] for scope in scopes if scope.startswith(about)]

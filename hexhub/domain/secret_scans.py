@@ -1,6 +1,6 @@
-"""What the search for credentials said of each release. Their values are never kept.
+"""Stores and formats secret scan results. Secret values are never stored.
 
-A release without a row, or with one about another tarball, was not searched.
+A release counts as not scanned if it has no row, or a row for a different tarball.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ EXEMPT = 'package: [secret_scan: [ignore: ["{file}"]]]'
 
 
 class Search:
-    """A search that goes on beside a publish. `row` is what is known so far, and what the publish keeps."""
+    """A scan that runs concurrently with a publish. `row` is the result so far."""
 
     def __init__(self, row: SecretScan) -> None:
         self.row = row
 
 
 def of(view: View, release: Release) -> SecretScan | None:
-    """What was said of a release; None when it was not searched."""
+    """Return a release's scan result, or None if it was not scanned."""
     row = view.get(SecretScan, release.repository, release.package, release.version)
     return row if row is not None and row.checksum == release.outer_checksum else None
 
@@ -37,7 +37,7 @@ def of(view: View, release: Release) -> SecretScan | None:
 def marked(
     view: View, repository: str | None = None, package: str | None = None
 ) -> Iterator[SecretScan]:
-    """What was said of releases in which something was found, or whose search did not end."""
+    """Yield the scans of published releases that have findings or did not complete."""
     if repository is None:
         rows = view.find(SecretScan, "marked")
     else:
@@ -50,7 +50,7 @@ def marked(
 
 
 def keep(tx: Transaction, rows: Sequence[SecretScan]) -> None:
-    """Write what was said of releases that are still there, where it is news."""
+    """Store changed scan results, skipping releases that were deleted or replaced."""
     for row in rows:
         release = tx.get(Release, row.repository, row.package, row.version)
         if release is None or release.outer_checksum != row.checksum:
@@ -70,13 +70,13 @@ def publish(
     row: SecretScan,
     now: datetime,
 ) -> None:
-    """Keep what was said of a release that is being published, and tell its owners what was found."""
+    """Store the scan of a new release, and notify its owners of any findings."""
     keep(tx, [row])
     if not row.found:
         return
     organization = None if package.repository == PUBLIC else package.repository
     params = audit_params.release(package, release) | {"found": len(row.found)}
-    # for the publisher's log and the organization's: anybody can read that of a public package
+    # Not in the package's audit log, which anyone can read for a public package.
     audit.record(tx, origin, "release.secrets", params, now, organization=organization)
     owners = [owner.username for owner in tx.scan(Owner, package.repository, package.name)]
     values = {
@@ -89,13 +89,13 @@ def publish(
 
 
 def place(finding: SecretFinding) -> str:
-    """`lib/a.ex, line 3`."""
+    """Format a finding's location, such as `lib/a.ex, line 3`."""
     file = finding.file[-SHOWN_LENGTH_MAX:]
     return f"{file}, line {finding.line}" if finding.line else file
 
 
 def sentence(found: Sequence[SecretFinding]) -> str:
-    """The first findings in words: never their values."""
+    """Summarize the first findings by type and location."""
     parts = [f"{each.kind} in {place(each)}" for each in found[:SHOWN]]
     more = len(found) - SHOWN
     return "; ".join([*parts, *([f"and {more} more"] if more > 0 else [])])
@@ -118,7 +118,7 @@ def refusal(found: Sequence[SecretFinding]) -> str:
 
 
 def shown(row: SecretScan | None) -> dict[str, object]:
-    """As the API and the operator's commands show it."""
+    """Serialize a scan result for the API and the CLI."""
     if row is None:
         row_of_nothing = {"findings": [], "ignore": [], "ignored": 0, "scanned_at": None}
         return {"state": "not scanned", "reason": None} | row_of_nothing

@@ -1,4 +1,4 @@
-"""Sessions: sign-ins of browsers and of OAuth clients, at most five of a user."""
+"""Browser and OAuth sessions. A user has at most five."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from hexhub.schema import AuthorizationCode, DeviceCode, Session, SessionUse, To
 GOOD_FOR = timedelta(days=30)
 LIVE_MAX = 5
 CONFIRMED_FOR = timedelta(hours=1)
-"""How long a given password allows actions that ask for one."""
+"""How long sensitive actions are allowed after the user authenticates."""
 
 BROWSER, OAUTH = "browser", "oauth"
 
 
 def live(view: View, owner: str, now: datetime) -> list[Session]:
-    """The sessions of `user:NAME`, the last used first."""
+    """Return the active sessions of `user:NAME`, most recently used first."""
     found = [row for row in view.find(Session, "owner", owner) if row.expires_at > now]
     return sorted(found, key=lambda row: last_used(view, row), reverse=True)
 
@@ -34,7 +34,7 @@ def last_used(view: View, session: Session) -> datetime:
 
 
 def create(tx: Transaction, origin: Origin, session: Session, now: datetime) -> Session:
-    """Store a new session; above five the least recently used one ends."""
+    """Store a new session. Beyond the limit, the least recently used session is revoked."""
     for spare in live(tx, session.owner, now)[LIVE_MAX - 1 :]:
         end(tx, spare, now)
     tx.put(session)
@@ -43,7 +43,7 @@ def create(tx: Transaction, origin: Origin, session: Session, now: datetime) -> 
 
 
 def of_browser(owner: str, secret_hash: str, ip: str, user_agent: str, now: datetime) -> Session:
-    """A session known by the keyed hash (64 hex digits) of a cookie."""
+    """Build a browser session from the keyed hash (64 hex digits) of its cookie."""
     return Session(
         id=secret_hash[:32],
         verifier=secret_hash[32:],
@@ -60,7 +60,7 @@ def of_browser(owner: str, secret_hash: str, ip: str, user_agent: str, now: date
 def of_client(
     owner: str, id: str, client: str, name: str, ip: str, user_agent: str, now: datetime
 ) -> Session:
-    """A session of an OAuth client that was approved from this address."""
+    """Build an OAuth session. `ip` and `user_agent` are those of the approval request."""
     return Session(
         id=id,
         owner=owner,
@@ -87,19 +87,19 @@ def by_cookie(view: View, secret_hash: str, now: datetime) -> tuple[Session, Use
 
 
 def confirm(tx: Transaction, session_id: str, now: datetime) -> None:
-    """Record that the password was given again."""
+    """Record that the user reauthenticated."""
     row = tx.get(Session, session_id)
     if row is not None:
         tx.put(msgspec.structs.replace(row, confirmed_at=now))
 
 
 def confirmed(session: Session, now: datetime) -> bool:
-    """Whether the password was given recently."""
+    """Whether the user authenticated recently enough for a sensitive action."""
     return now - session.confirmed_at < CONFIRMED_FOR
 
 
 def end(tx: Transaction, session: Session, now: datetime) -> None:
-    """End a session with all of its tokens, and the device code that it came from."""
+    """Delete a session and its device code, and revoke its tokens. Writes no audit record."""
     for token in list(tx.find(Token, "session", session.id)):
         if token.revoked_at is None:
             tx.put(msgspec.structs.replace(token, revoked_at=now))
@@ -113,7 +113,7 @@ def end(tx: Transaction, session: Session, now: datetime) -> None:
 
 
 def revoke(tx: Transaction, origin: Origin, owner: str, session_id: str, now: datetime) -> None:
-    """End one session of an owner. Raises NotFound."""
+    """Revoke one of an owner's sessions, with an audit record. Raises NotFound."""
     session = tx.get(Session, session_id)
     if session is None or session.owner != owner:
         raise NotFound
@@ -124,9 +124,9 @@ def revoke(tx: Transaction, origin: Origin, owner: str, session_id: str, now: da
 def end_at_provider(
     tx: Transaction, origin: Origin, username: str, ended: str | None, now: datetime
 ) -> None:
-    """End the browser sessions that came from one that ended at the provider; None: all of them.
+    """Revoke the browser sessions of the provider session `ended`, or all if it is None.
 
-    Clients and keys go on: this also comes when somebody merely signs out.
+    OAuth clients and keys remain valid, because an ordinary sign-out also triggers this.
     """
     owner = f"user:{username}"
     for session in list(tx.find(Session, "owner", owner)):
@@ -135,7 +135,7 @@ def end_at_provider(
 
 
 def end_all(tx: Transaction, owner: str, now: datetime, *, but: str | None = None) -> None:
-    """End every session and token of an owner, pending codes included; `but` is one to keep."""
+    """Revoke an owner's sessions, tokens and pending codes, except the session `but`."""
     for session in list(tx.find(Session, "owner", owner)):
         if session.id != but:
             end(tx, session, now)
@@ -158,7 +158,7 @@ def record_uses(tx: Transaction, uses: list[SessionUse]) -> None:
 def sign_out(
     tx: Transaction, origin: Origin, username: str, now: datetime, *, but: str | None = None
 ) -> None:
-    """Sign a person out of every browser and client; `but` is a session to keep."""
+    """Sign a user out of every browser and client, except the session `but`."""
     end_all(tx, f"user:{username}", now, but=but)
     audit.record(tx, origin, "session.revoke_all", {"username": username}, now, user=username)
 

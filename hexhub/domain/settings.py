@@ -1,4 +1,4 @@
-"""Values of the whole hub in the tables, such as the encrypted signing key."""
+"""Hub-wide values stored in the database, such as the encrypted signing key."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from hexhub.schema import Setting
 SIGNING_KEY = "signing_key"
 HASHING_KEY = "hashing_key"
 SCIM_TOKEN = "scim_token"
-"""The keyed hash of the token that the company's directory shows."""
+"""The keyed hash of the SCIM bearer token."""
 UNATTENDED = "unattended"
-"""What the operators were told that nobody administers it (domain/unattended.py)."""
+"""The names already reported as having no active administrator (domain/unattended.py)."""
 
 
 def get(view: View, name: str) -> bytes | None:
@@ -33,7 +33,7 @@ def put_once(tx: Transaction, name: str, value: bytes) -> bytes:
 
 
 def set_scim_token(tx: Transaction, origin: Origin, token_hash: str | None, now: datetime) -> None:
-    """Let the company's directory in by another token from now on; None: by none."""
+    """Replace the SCIM token, or revoke it with None."""
     if token_hash is None:
         tx.delete(Setting(name=SCIM_TOKEN, value=b""))
     else:

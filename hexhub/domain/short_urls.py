@@ -1,4 +1,4 @@
-"""Short addresses for long ones, as `mix hex.outdated` asks for them."""
+"""The URL shortener that `mix hex.outdated` uses."""
 
 from __future__ import annotations
 
@@ -26,10 +26,9 @@ ROOTS = ("hexdocs.pm", "staging.hex.pm")
 def shorten(
     tx: Transaction, url: object, codes: Sequence[str], own: Sequence[str], now: datetime
 ) -> ShortUrl:
-    """The short form of an address, the same each time.
+    """Return a URL's existing short code, or create one. Raises Invalid (field `url`).
 
-    `codes` are fresh ones to choose from, `own` the hosts of this hub with their ports. Raises
-    Invalid (field `url`).
+    `codes` are random candidates. `own` lists this hub's hosts with their ports.
     """
     validation.check({"url": _problem(url, own)})
     digest = hashlib.sha256(str(url).encode()).hexdigest()
@@ -45,7 +44,7 @@ def shorten(
 
 
 def find(view: View, code: str) -> ShortUrl:
-    """The address for a code. Raises NotFound."""
+    """Look up a short code. Raises NotFound."""
     row = view.get(ShortUrl, code)
     if row is None:
         raise NotFound

@@ -1,4 +1,4 @@
-"""The lines that add a package to a project, for each build tool."""
+"""Dependency declarations for each build tool."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ PLAIN_ATOM = re.compile(r"[a-z][A-Za-z0-9_]*")
 
 
 def configs(repository: str, name: str, app: str, version: str) -> dict[str, object]:
-    """The lines in answers of the API: `mix.exs`, `rebar.config`, `erlang.mk`."""
+    """Return the `configs` of an API response: `mix.exs`, `rebar.config` and `erlang.mk`."""
     where = "" if repository == PUBLIC else f', organization: "{repository}"'
     return {
         "mix.exs": _mix(name, app, version, where),
@@ -21,7 +21,7 @@ def configs(repository: str, name: str, app: str, version: str) -> dict[str, obj
 
 
 def mix(repository: str, name: str, app: str, version: str) -> str:
-    """For a client that has each organization as a repository of its name."""
+    """Return a mix.exs dependency, for a client with one named repository per organization."""
     where = "" if repository == PUBLIC else f', repo: "{repository}"'
     return _mix(name, app, version, where)
 
@@ -32,14 +32,14 @@ def _mix(name: str, app: str, version: str, where: str) -> str:
 
 
 def rebar(name: str, app: str, version: str) -> str:
-    """A dependency of rebar3."""
+    """Return a rebar.config dependency."""
     if app != name:
         return f'{{{_erlang_atom(app)}, "{version}", {{pkg, {name}}}}}'
     return f'{{{name}, "{version}"}}'
 
 
 def erlang_mk(name: str, version: str) -> str:
-    """A dependency of erlang.mk."""
+    """Return an erlang.mk dependency."""
     return f"dep_{name} = hex {version}"
 
 

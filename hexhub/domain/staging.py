@@ -87,7 +87,11 @@ def publish(
     *,
     search: secret_scans.Search | None,
 ) -> Published | Staged:
-    """Publish a release, or stage it for approval. Raises Invalid, Forbidden, NotFound."""
+    """Publish a release, or stage it for approval. Raises Invalid, Forbidden, NotFound.
+
+    Authorization and admission run in the writing transaction, so a concurrent change to the owners
+    or rules cannot be missed.
+    """
     name, scan = candidate.name, search.row if search is not None else None
     permissions.require_owner(tx, origin.actor, repository, name, "maintainer")
     lifecycle.clear_unowned_name(tx, repository, name, now)
@@ -188,7 +192,7 @@ def seen(view: View, actor: Actor, repository: str, name: str, version: str) -> 
 
 
 def waits(view: View, actor: Actor, repository: str, name: str, version: str) -> bool:
-    """Whether a release waits for approval that the actor may see. Raises BadRequest."""
+    """Whether the version is staged and visible to the actor. Raises BadRequest."""
     row = view.get(StagedRelease, repository, name, str(releases.parse_version(version)))
     return row is not None and _may_see(view, actor, repository, name)
 
@@ -227,7 +231,7 @@ def why_not(view: View, actor: Actor, row: StagedRelease) -> str | None:
 
 
 def _is_called(user: User, name: str | None) -> bool:
-    """Whether a CI system's name for a person is one of this user's."""
+    """Whether a CI username equals the user's username or one of their profile handles."""
     if name is None:
         return False
     handles = (handle.rstrip("/").rpartition("/")[2] for handle in user.handles.values())

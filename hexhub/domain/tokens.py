@@ -1,4 +1,4 @@
-"""Access tokens: created, refreshed, exchanged for a key, revoked."""
+"""Issues, refreshes and revokes OAuth access tokens."""
 
 from __future__ import annotations
 
@@ -22,12 +22,12 @@ from hexhub.schema import Key, OauthClient, Session, Token
 ACCESS_FOR = timedelta(seconds=1800)
 """Must be above 300 s: with less left, clients refresh before every command."""
 SHOWN_MAX = 100
-"""Tokens of keys on one page: a busy CI makes many short-lived ones."""
+"""The maximum number of key tokens listed. A busy CI system creates many."""
 
 
 @dataclass(frozen=True, slots=True)
 class Mint:
-    """What new tokens need: the signing key, and two fresh ids."""
+    """The inputs for issuing tokens: the signing key and two new IDs."""
 
     key: TokenKey
     access_id: str
@@ -36,7 +36,7 @@ class Mint:
 
 @dataclass(frozen=True, slots=True)
 class Issued:
-    """New tokens for their holder; `row` is what is stored."""
+    """The signed tokens to return to the client, and their stored row."""
 
     access: str
     refresh: str | None
@@ -51,9 +51,9 @@ def issue(
     granted: tuple[str, ...],
     now: datetime,
 ) -> Issued:
-    """Create a pair of tokens for a session.
+    """Issue an access token and a refresh token for a session.
 
-    The refresh token ends with the session, however often used.
+    The refresh token expires with the session. Refreshing does not extend it.
     """
     found = scopes.expanded(tx, session.owner, granted)
     until = now + ACCESS_FOR
@@ -79,7 +79,7 @@ def issue(
 def refresh(
     tx: Transaction, mint: Mint, client: OauthClient, presented: str, now: datetime
 ) -> Issued:
-    """Exchange a refresh token for a new pair; the old pair ends. Raises OauthRefused."""
+    """Exchange a refresh token for a new pair, and revoke the old pair. Raises OauthRefused."""
     try:
         claims = mint.key.read(presented, None)
     except Malformed:
@@ -104,9 +104,9 @@ def exchange(
     wanted: tuple[str, ...],
     now: datetime,
 ) -> Issued:
-    """A short-lived token for an API key (client credentials), without a session.
+    """Exchange an API key for a short-lived token (client credentials grant).
 
-    As sessions, six parallel jobs of a CI would end one another's.
+    No session is created, because the session limit would make parallel CI jobs revoke each other.
     """
     source = principals.of_key(tx, job_keys.rows_of_secret(tx, lookup), now)
     if source is None or source.key is None:
@@ -142,13 +142,13 @@ def actor(view: View, claims: Claims, now: datetime) -> Actor | None:
 
 
 def revoke(tx: Transaction, row: Token, now: datetime) -> None:
-    """End a pair of tokens. The row stays until the refresh token would have expired."""
+    """Revoke a token pair. The row is retained until the refresh token would have expired."""
     if row.revoked_at is None:
         tx.put(msgspec.structs.replace(row, revoked_at=now))
 
 
 def live_of_keys(view: View, held: Iterable[Token], now: datetime) -> list[tuple[Token, Key]]:
-    """The newest valid ones of somebody's tokens that were exchanged for keys, with these keys."""
+    """Return the newest valid tokens in `held` that were issued for API keys, with those keys."""
     valid = [row for row in held if row.key and row.revoked_at is None and row.expires_at > now]
     valid.sort(key=lambda row: row.created_at, reverse=True)
     pairs = ((row, view.get(Key, row.key)) for row in valid if row.key)
@@ -183,7 +183,7 @@ def revoke_presented(
 def revoke_by_hash(
     tx: Transaction, origin: Origin, token_hash: str, now: datetime
 ) -> Session | None:
-    """End the session of the refresh token with this SHA-256 (hex, any case), if there is one."""
+    """Revoke the session of the refresh token with this SHA-256 (hex, any case), if any."""
     row = next(tx.find(Token, "refresh_hash", token_hash.lower()), None)
     session = tx.get(Session, row.session) if row is not None and row.session else None
     if session is not None:

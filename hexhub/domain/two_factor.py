@@ -1,4 +1,4 @@
-"""The second factor of an account: TOTP, and recovery codes for a lost device."""
+"""Two-factor authentication with TOTP and recovery codes."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from hexhub.formats import one_time_password
 from hexhub.schema import TwoFactor
 
 USED_MAX = 2 * len(one_time_password.STEPS)
-"""How many used steps are remembered: more than can count at a time."""
+"""The number of used time steps to store. It exceeds the number that are valid at once."""
 NEEDED = "Two-factor authentication must be enabled for API write access"
 REQUIRED = "Two-factor authentication required. Include X-Hex-OTP header with your TOTP code."
 WRONG = "Invalid two-factor authentication code"
@@ -23,13 +23,13 @@ TOO_MANY = "Too many failed two-factor authentication attempts. Please try again
 
 
 def enabled(view: View, username: str) -> TwoFactor | None:
-    """The second factor of a user, if it is on."""
+    """Return the user's second factor, or None unless it is enabled."""
     row = view.get(TwoFactor, username)
     return row if row is not None and row.confirmed else None
 
 
 def begin(tx: Transaction, username: str, secret: bytes, now: datetime) -> TwoFactor:
-    """Keep a wrapped secret that counts once a code of it was shown. Raises Invalid when it is on."""
+    """Store an encrypted TOTP secret, pending `confirm`. Raises Invalid if already enabled."""
     user = users.find(tx, username)
     if enabled(tx, user.username):
         raise Invalid({"code": "two-factor authentication is already enabled"})
@@ -46,7 +46,7 @@ def confirm(
     recovery_hashes: tuple[str, ...],
     now: datetime,
 ) -> None:
-    """Turn it on: a right code of this very secret was shown. Raises NotFound."""
+    """Enable the second factor after the caller verified a code for `secret`. Raises NotFound."""
     row = tx.get(TwoFactor, username)
     if row is None or row.secret != secret:
         raise NotFound
@@ -62,7 +62,7 @@ def rotate(
     recovery_hashes: tuple[str, ...],
     now: datetime,
 ) -> None:
-    """New recovery codes; the former ones are void. Raises NotFound when it is off."""
+    """Replace all recovery codes. Raises NotFound unless the second factor is enabled."""
     row = enabled(tx, username)
     if row is None:
         raise NotFound
@@ -73,7 +73,7 @@ def rotate(
 
 
 def turn_off(tx: Transaction, origin: Origin, username: str, now: datetime) -> None:
-    """Take the second factor away, for its owner or, after a lost device, by the operator."""
+    """Disable two-factor authentication, at the request of the user or the operator."""
     row = tx.get(TwoFactor, username)
     if row is not None:
         tx.delete(row)
@@ -88,7 +88,7 @@ def _tell(tx: Transaction, username: str, template: str, now: datetime) -> None:
 
 
 def use_recovery_code(tx: Transaction, username: str, code_hash: str) -> bool:
-    """Whether this is an unused recovery code; it is used then."""
+    """Consume a recovery code. Returns False if it is unknown or already used."""
     row = enabled(tx, username)
     if row is None:
         return False
@@ -102,7 +102,7 @@ def use_recovery_code(tx: Transaction, username: str, code_hash: str) -> bool:
 
 
 def sign_in_with(tx: Transaction, username: str, step: int) -> bool:
-    """Whether nobody has signed in yet with the code of this step of time; it is used then."""
+    """Consume a TOTP time step for sign-in. Returns False if it was already used."""
     row = enabled(tx, username)
     if row is None or step in row.used_steps:
         return False

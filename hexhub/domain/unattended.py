@@ -1,4 +1,4 @@
-"""What nobody administers who can sign in, and whether the operators were told of it."""
+"""Sends an alert when an organization or the hub has no active administrator."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ HUB = "this hub"
 
 
 def tell(tx: Transaction, names: Sequence[str], operator: str | None, now: datetime) -> list[str]:
-    """Mail the administrators of the hub what they do not know yet; else `operator`, an address.
+    """Email the hub administrators about the `names` not reported yet, and return those.
 
-    Returns what is new.
+    If the hub has no administrator, the email goes to the `operator` address.
     """
     known = settings.get(tx, settings.UNATTENDED)
     told = msgspec.json.decode(known, type=list[str]) if known else []

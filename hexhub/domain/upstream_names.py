@@ -1,7 +1,7 @@
-"""Which names may be looked up at the upstream, and who may publish a name that exists there.
+"""Dependency confusion protection: reserved names, and name clashes with the upstream.
 
-A name that is published here in any repository, or reserved, is never looked up: the question would
-reveal it, and the answer could be an attacker's package.
+A name that is reserved, or published in any local repository, is never requested from the upstream.
+The request would disclose the name, and the response could be an attacker's package.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ CLASH = "exists at the upstream; an administrator can allow it"
 
 
 def withheld(view: View, name: str) -> bool:
-    """Whether the upstream must never be asked for this name."""
-    # the upstream has names with capitals: a stranger's, when they resemble ours
+    """Whether this name must never be requested from the upstream."""
+    # Upstream names may contain capitals, which could be used to imitate a local name.
     lower = name.lower()
     if any(allowed.wins == "upstream" for allowed in view.scan(AllowedName, lower)):
         return False
@@ -33,7 +33,7 @@ def withheld(view: View, name: str) -> bool:
 
 
 def withheld_among(view: View, names: Iterable[str], ours: Set[str]) -> set[str]:
-    """Of many names of the upstream, those that are published here or reserved."""
+    """Filter upstream names to those that are published locally or reserved."""
     wins = preferred(view)
     patterns = [translate(row.pattern) for row in view.scan(ReservedName)]
     matches = re.compile("|".join(patterns)).match if patterns else lambda name: None
@@ -50,9 +50,7 @@ def reserved(view: View, name: str) -> bool:
 
 
 def preferred(view: View) -> frozenset[str]:
-    """Names whose package is served from the upstream at the
-    public addresses, although one exists here.
-    """
+    """Return the names that are served from the upstream although a local package exists."""
     return frozenset(row.name for row in view.scan(AllowedName) if row.wins == "upstream")
 
 
@@ -63,7 +61,7 @@ def check_new(view: View, repository: str, name: str, clash: str) -> None:
 
 
 def unchecked(view: View) -> list[Package]:
-    """Packages published while the upstream could not be asked for their name."""
+    """Return the packages published while the upstream was unavailable for the name check."""
     return list(view.find(Package, "clash", "unchecked"))
 
 
@@ -77,7 +75,7 @@ def clashes(view: View) -> list[Package]:
 
 
 def note(tx: Transaction, repository: str, name: str, clash: str) -> None:
-    """Record the upstream's answer about a name that was not checked."""
+    """Record whether the upstream has a package's name."""
     package = tx.get(Package, repository, name)
     if package is not None and package.clash != clash:
         tx.put(msgspec.structs.replace(package, clash=clash))
@@ -102,7 +100,7 @@ def allow(
 
 
 def disallow(tx: Transaction, origin: Origin, repository: str, name: str, now: datetime) -> None:
-    """Withdraw that permission. Raises NotFound."""
+    """Remove an exception that `allow` added. Raises NotFound."""
     row = tx.get(AllowedName, name, repository)
     if row is None:
         raise NotFound(f"{repository}/{name} was not allowed")
@@ -111,7 +109,7 @@ def disallow(tx: Transaction, origin: Origin, repository: str, name: str, now: d
 
 
 def reserve(tx: Transaction, origin: Origin, pattern: object, now: datetime) -> ReservedName:
-    """Never ask the upstream for names that match a pattern such as `acme_*`."""
+    """Reserve a pattern such as `acme_*`. Matching names are never requested upstream."""
     if not isinstance(pattern, str) or not PATTERN.fullmatch(pattern) or not pattern.strip("*"):
         raise Invalid({"pattern": "must be a name in lower case, with * for any characters"})
     row = ReservedName(pattern=pattern, created_at=now)

@@ -1,4 +1,4 @@
-"""Tells which releases are still in use, so that nothing takes them away."""
+"""Finds the releases that are still in use and must not be deleted."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ LATELY = timedelta(days=90)
 def reasons(
     view: View, repository: str, package: str, releases: Collection[Release], today: date
 ) -> dict[str, str]:
-    """Why releases of a package are in use, by version; those that nobody seems to need are absent."""
+    """Return why each version is in use: a lock file or a recent download. Others are omitted."""
     found = {
         row.version: f"it is in the lock file of {lock.organization}/{lock.project}"
         for lock, row in projects.users_of(view, repository, package)

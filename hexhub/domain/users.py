@@ -1,4 +1,4 @@
-"""Accounts of people: create, find, change, disable."""
+"""User accounts, passwords and one-time links."""
 
 from __future__ import annotations
 
@@ -35,11 +35,11 @@ from hexhub.schema import (
 )
 
 CONFIRM = "confirm"
-"""The purpose of a link by which somebody who is signed in proves that it is still them."""
+"""The purpose of a link that reauthenticates a signed-in user."""
 
 
 def find(view: View, username: str) -> User:
-    """The account of this name, in any case. Raises NotFound."""
+    """Return a user by case-insensitive username. Raises NotFound."""
     user = view.get(User, username.lower())
     if user is None:
         raise NotFound
@@ -52,7 +52,7 @@ def find_by_address(view: View, address: str) -> User | None:
 
 
 def find_public(view: View, name_or_address: str) -> User:
-    """By user name, or by an address that is verified and public."""
+    """Return a user by username or verified public email address. Raises NotFound."""
     if "@" not in name_or_address:
         return find(view, name_or_address)
     user = find_by_address(view, name_or_address)
@@ -79,9 +79,10 @@ def create(
     full_name: str | None = None,
     proven: Collection[str] = (),
 ) -> User:
-    """Make an account. Raises Invalid (fields `username`, `emails`).
+    """Create an account. Raises Invalid (fields `username`, `emails`).
 
-    `proven` are the name and addresses that are surely theirs; what an operator gives is.
+    `proven` lists the usernames and email addresses known to belong to the user. Values that an
+    operator supplies count as proven.
     """
     username = username.lower() if isinstance(username, str) else username
     address = address.lower() if isinstance(address, str) else address
@@ -131,7 +132,7 @@ def set_password(
     *,
     keep: str | None = None,
 ) -> User:
-    """Replace the password, and end every session but `keep`: somebody may know the old one."""
+    """Change the password. Sessions other than `keep` may be compromised, and are revoked."""
     user = _change(tx, username, now, password_hash=password_hash)
     sessions.end_all(tx, f"user:{user.username}", now, but=keep)
     audit.record(tx, origin, "password.update", {}, now, user=user.username)
@@ -140,9 +141,9 @@ def set_password(
 
 
 def set_admin(tx: Transaction, origin: Origin, username: str, admin: bool, now: datetime) -> User:
-    """Grant or remove administrator rights. The last administrator keeps them.
+    """Grant or revoke the hub administrator role.
 
-    Raises Invalid also for somebody who has them by a group alone: they end there.
+    Raises Invalid when revoking it from the last administrator, or if it comes only from a group.
     """
     before = find(tx, username)
     by_group = tx.get(GroupRole, HUB, before.username) is not None and before.admin
@@ -158,7 +159,7 @@ def set_admin(tx: Transaction, origin: Origin, username: str, admin: bool, now: 
 
 
 def disable(tx: Transaction, origin: Origin, username: str, now: datetime) -> User:
-    """Disable an account and end its credentials in the same transaction."""
+    """Disable an account and revoke its credentials in the same transaction."""
     user = find(tx, username)
     if user.admin and not user.disabled and len(administrators(tx)) == 1:
         raise Invalid({"username": "cannot disable the last administrator"})
@@ -170,7 +171,7 @@ def disable(tx: Transaction, origin: Origin, username: str, now: datetime) -> Us
 
 
 def end_credentials(tx: Transaction, username: str, now: datetime) -> None:
-    """End every key, session, token, link and pending device code of a user."""
+    """Revoke every key, session, token, link and pending device code of a user."""
     owner = f"user:{username}"
     for key in list(tx.find(Key, "owner", owner)):
         if not key.revoked(now):
@@ -181,7 +182,7 @@ def end_credentials(tx: Transaction, username: str, now: datetime) -> None:
 
 
 def enable(tx: Transaction, origin: Origin, username: str, now: datetime) -> User:
-    """Enable an account again. Keys that were revoked stay so; those of a suspended one work."""
+    """Enable an account. Revoked keys stay revoked; keys that were only suspended work again."""
     user = find(tx, username)
     remaining = suspension_state.after_resume(suspension_state.sources(tx, user))
     return _set_suspension(tx, origin, user, remaining, now)
@@ -202,7 +203,7 @@ def administrators(view: View) -> list[User]:
 
 
 def has_administrator(view: View) -> bool:
-    """Whether anybody administers this hub."""
+    """Whether the hub has an active administrator."""
     return any(user.admin and not user.disabled for user in view.scan(User))
 
 
@@ -243,7 +244,7 @@ def add_link(
 
 
 def find_link(view: View, token_hash: str, purpose: str, now: datetime) -> Link:
-    """A valid link. Raises NotFound."""
+    """Return an unexpired one-time link with this purpose. Raises NotFound."""
     link = view.get(Link, token_hash)
     if link is None or link.purpose != purpose or link.expires_at <= now:
         raise NotFound("This link is no longer valid")
@@ -251,7 +252,7 @@ def find_link(view: View, token_hash: str, purpose: str, now: datetime) -> Link:
 
 
 def use_link(tx: Transaction, token_hash: str, purpose: str, now: datetime) -> str:
-    """Use a one-time link up; whom it was for. Raises NotFound."""
+    """Consume a one-time link and return its username. Raises NotFound."""
     link = find_link(tx, token_hash, purpose, now)
     tx.delete(link)
     return link.username
@@ -260,7 +261,7 @@ def use_link(tx: Transaction, token_hash: str, purpose: str, now: datetime) -> s
 def confirm_by_link(
     tx: Transaction, token_hash: str, username: str, session_id: str, now: datetime
 ) -> None:
-    """Let a session count as one whose password was just given. Raises NotFound for others' links."""
+    """Reauthenticate a session with a one-time link. Raises NotFound for another user's link."""
     if use_link(tx, token_hash, CONFIRM, now) != username:
         raise NotFound("This link belongs to another user")
     sessions.confirm(tx, session_id, now)
@@ -269,10 +270,10 @@ def confirm_by_link(
 def use_password_link(
     tx: Transaction, origin: Origin, token_hash: str, password_hash: str, now: datetime
 ) -> User:
-    """Set the password with a one-time link, which is used up."""
+    """Consume a password reset link and set the password."""
     link = find_link(tx, token_hash, "password", now)
     tx.delete(link)
-    # somebody who knew the old password may be signed in with it
+    # The old password may have been compromised.
     sessions.end_all(tx, f"user:{link.username}", now)
     user = _change(tx, link.username, now, password_hash=password_hash)
     audit.record(tx, origin, "password.reset.finish", {}, now, user=user.username)

@@ -1,4 +1,4 @@
-"""Checks single values, with the messages of hexpm."""
+"""Field validators. Each returns an error message in hex.pm's wording, or None if valid."""
 
 from __future__ import annotations
 
@@ -133,11 +133,11 @@ RESERVED_PACKAGES = frozenset(
         "repos",
     ]
 )
-"""docs/protocol/api.md#reserved-package-names has them by subject."""
+"""docs/protocol/api.md#reserved-package-names lists them by category."""
 
 
 def text(value: object) -> str | None:
-    """A problem with a value that must be a text without NUL, or None."""
+    """Return an error unless the value is a non-empty string without NUL."""
     if value is None or value == "":
         return BLANK
     if not isinstance(value, str):
@@ -146,29 +146,29 @@ def text(value: object) -> str | None:
 
 
 def label(value: object) -> str | None:
-    """A problem with a name that people choose freely and lists show, or None."""
+    """Return an error unless the value is a non-empty string without control characters."""
     problem = text(value)
     return problem or (CONTROLS if has_controls(str(value)) else None)
 
 
 def username(value: object) -> str | None:
-    """A problem with a user name, or None."""
+    """Return the validation error for a username, or None."""
     return _name(value, USERNAME, 3, RESERVED_USERNAMES)
 
 
 def package_name(value: object) -> str | None:
-    """A problem with the name of a new package, or None."""
+    """Return the validation error for a package name, or None."""
     return _name(value, PACKAGE_NAME, 2, RESERVED_PACKAGES)
 
 
 def new_package_name(value: object, repository: str) -> str | None:
-    """The same where it is to be published. An organization may call its packages as Elixir does."""
+    """Like `package_name`, but a private repository may use reserved names."""
     problem = package_name(value)
     return None if problem == RESERVED and repository != PUBLIC else problem
 
 
 def organization_name(value: object) -> str | None:
-    """A problem with the name of a new organization, or None."""
+    """Return the validation error for an organization name, or None."""
     return _name(value, ORGANIZATION_NAME, 3, RESERVED_PACKAGES | RESERVED_USERNAMES)
 
 
@@ -189,19 +189,19 @@ def _length_problem(value: str, length_min: int, length_max: int) -> str | None:
 
 
 def address(value: object) -> str | None:
-    """A problem with an e-mail address, or None."""
+    """Return the validation error for an email address, or None."""
     if problem := text(value) or _length_problem(str(value), 0, ADDRESS_LENGTH_MAX):
         return problem
     return None if ADDRESS.fullmatch(str(value)) else "has invalid format"
 
 
 def full_name(value: object) -> str | None:
-    """A problem with a person's name, or None."""
+    """Return the validation error for a full name, or None."""
     return label(value) or _length_problem(str(value), 0, FULL_NAME_LENGTH_MAX)
 
 
 def password(value: object) -> str | None:
-    """A problem with a new password, or None."""
+    """Return the validation error for a new password, or None."""
     return text(value) or _length_problem(str(value), 8, PASSWORD_LENGTH_MAX)
 
 
@@ -215,7 +215,7 @@ def check(checks: Mapping[str, str | Errors | None]) -> None:
 
 
 def strings(value: object, check_each: Callable[[str], str | None] | None = None) -> str | None:
-    """A problem with a list of texts, or None."""
+    """Return the first validation error in a list of strings, or None."""
     if not isinstance(value, list) or not all(isinstance(item, str) for item in value):
         return "expected type list(string)"
     if check_each is None:
