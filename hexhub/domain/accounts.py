@@ -61,12 +61,12 @@ def update_profile(
 ) -> User:
     """Update the public profile. Raises Invalid (fields `full_name`, `handles`)."""
     full_name = full_name.strip()
-    wrong: dict[str, Errors | str] = {
+    errors: dict[str, Errors | str] = {
         service: "has invalid format"
         for service, handle in typed.items()
         if service in HANDLES and handle and not HANDLE.fullmatch(handle)
     }
-    validation.check({"full_name": _full_name_problem(full_name), "handles": wrong or None})
+    validation.check({"full_name": _full_name_problem(full_name), "handles": errors or None})
     user = msgspec.structs.replace(
         users.find(tx, username),
         full_name=full_name or None,

@@ -43,7 +43,7 @@ def put(
     """Store advisories. Returns the ids of those that are new or changed."""
     changed: list[str] = []
     touched: set[tuple[str, str]] = set()
-    news: list[tuple[Advisory, Advisory | None]] = []
+    updates: list[tuple[Advisory, Advisory | None]] = []
     for entry in entries:
         before = tx.get(Advisory, entry.id)
         row = _updated(before, entry)
@@ -51,14 +51,14 @@ def put(
             continue
         tx.put(row)
         changed.append(row.id)
-        news.append((row, before))
+        updates.append((row, before))
         for one in (*row.affected, *(before.affected if before else ())):
             touched.add((one.repository, one.package))
     for repository, name in touched:
         package = tx.get(Package, repository, name)
         if package is not None:
             tx.put(packages.touched(package, now))
-    for row, before in news:
+    for row, before in updates:
         _notify_owners(tx, row, before, now)
     if changed:
         audit.record(tx, origin, "advisory.import", {"ids": changed}, now)
@@ -98,17 +98,17 @@ def _notify_owners(tx: Transaction, row: Advisory, before: Advisory | None, now:
         if not versions:
             continue
         more = len(versions) - VERSIONS_MAX
-        about = name if repository == PUBLIC else f"{repository}/{name}"
+        full_name = name if repository == PUBLIC else f"{repository}/{name}"
         values = {
             "advisory": row.id,
             "summary": row.summary,
-            "package": about,
+            "package": full_name,
             "versions": ", ".join(versions[:VERSIONS_MAX])
             + (f" and {more} more" if more > 0 else ""),
-            "link": f"/packages/{about}",
+            "link": f"/packages/{full_name}",
         }
-        people = packages.people(tx, package) or [repository]
-        mails.queue_for_users(tx, people, "advisory", values, now)
+        recipients = packages.people(tx, package) or [repository]
+        mails.queue_for_users(tx, recipients, "advisory", values, now)
 
 
 def _row(entry: osv.Vulnerability) -> Advisory:

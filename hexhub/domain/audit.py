@@ -63,7 +63,7 @@ class Origin:
 
     @property
     def creator(self) -> str:
-        """The creator to record on a new grant: `by`, or the creator of the organization key used."""
+        """The creator of a new grant: `by`, or the creator of the organization key used."""
         if self.operator or self.actor.organization is None:
             return self.by
         key = self.actor.key
@@ -92,7 +92,7 @@ def record(
     if package is not None and package.repository != PUBLIC:
         organization = package.repository
     moment = events.moment(now)
-    made = AuditRecord(
+    row = AuditRecord(
         moment=moment,
         by=origin.by,
         n=numbering.next_free(tx, AuditRecord, moment, origin.by),
@@ -105,9 +105,9 @@ def record(
         ip=origin.ip,
         user_agent=origin.user_agent[:USER_AGENT_LENGTH_MAX],
     )
-    tx.put(made)
-    events.queue(tx, made)
-    return made
+    tx.put(row)
+    events.queue(tx, row)
+    return row
 
 
 def _credential(actor: Actor) -> str | None:

@@ -24,8 +24,10 @@ def package(row: Package) -> Params:
 
 def release(of: Package, row: Release) -> Params:
     """Return the params of a release event, with provenance if a CI job published it."""
-    retirement, made = row.retirement, row.provenance
-    built = {"provenance": provenance.shown(made)} if made and made.kind == provenance.CI else {}
+    retirement, source = row.retirement, row.provenance
+    built = (
+        {"provenance": provenance.shown(source)} if source and source.kind == provenance.CI else {}
+    )
     return {
         "package": package(of),
         "release": {

@@ -163,9 +163,9 @@ def _matches(pattern: str, uri: str) -> bool:
 
 def every(view: View) -> list[OauthClient]:
     """Return the built-in clients, then the registered clients by name."""
-    made = {client.client_id: client for client in view.scan(OauthClient)}
-    own = [made.pop(client_id, client) for client_id, client in SEEDED.items()]
-    return own + sorted(made.values(), key=lambda client: client.name)
+    registered = {client.client_id: client for client in view.scan(OauthClient)}
+    own = [registered.pop(client_id, client) for client_id, client in SEEDED.items()]
+    return own + sorted(registered.values(), key=lambda client: client.name)
 
 
 def check(client: OauthClient) -> None:

@@ -22,22 +22,22 @@ def forget_organization(
     """
     owner = f"user:{username}"
     for key in list(tx.find(Key, "owner", owner)):
-        left = tuple(p for p in key.permissions if not _about(p, organization))
-        if key.revoked(now) or len(left) == len(key.permissions):
+        remaining = tuple(p for p in key.permissions if not _about(p, organization))
+        if key.revoked(now) or len(remaining) == len(key.permissions):
             continue
-        if left:
-            tx.put(msgspec.structs.replace(key, permissions=left, updated_at=now))
+        if remaining:
+            tx.put(msgspec.structs.replace(key, permissions=remaining, updated_at=now))
         else:
             tx.put(msgspec.structs.replace(key, revoke_at=now, updated_at=now))
             audit.record(tx, origin, "key.remove", audit_params.key(key), now)
-    gone = {f"repository:{organization}", f"docs:{organization}"}
+    removed = {f"repository:{organization}", f"docs:{organization}"}
     for token in list(tx.find(Token, "owner", owner)):
-        if not gone.isdisjoint((*token.scopes, *token.granted)):
+        if not removed.isdisjoint((*token.scopes, *token.granted)):
             tx.put(
                 msgspec.structs.replace(
                     token,
-                    scopes=tuple(scope for scope in token.scopes if scope not in gone),
-                    granted=tuple(scope for scope in token.granted if scope not in gone),
+                    scopes=tuple(scope for scope in token.scopes if scope not in removed),
+                    granted=tuple(scope for scope in token.granted if scope not in removed),
                 )
             )
 

@@ -61,11 +61,11 @@ def settle(
         if row is None or row.due is None:
             continue
         attempts = row.attempts + 1
-        over = outcome.good or outcome.status == GONE or attempts >= TRIES_MAX
+        finished = outcome.good or outcome.status == GONE or attempts >= TRIES_MAX
         tx.put(
             msgspec.structs.replace(
                 row,
-                due=None if over else events.moment(now + pause(attempts, outcome)),
+                due=None if finished else events.moment(now + pause(attempts, outcome)),
                 attempts=attempts,
                 tried_at=outcome.at,
                 status=outcome.status,
@@ -76,16 +76,16 @@ def settle(
         )
         if outcome.status == GONE:
             _end(tx, organization, hook, "the receiver returned 410 Gone", now)
-        elif over and not outcome.good:
+        elif finished and not outcome.good:
             why = outcome.error or f"the last response status was {outcome.status}"
             _end(tx, organization, hook, f"{TRIES_MAX} attempts failed: {why}", now)
 
 
 def pause(attempts: int, outcome: Outcome) -> timedelta:
     """Return the backoff (30 s to a day, plus up to 10% jitter), or `Retry-After` if longer."""
-    usual: timedelta = FIRST_RETRY * GROWTH ** (attempts - 1) * (1 + outcome.jitter / 10)
-    asked = min(outcome.retry_after or timedelta(), LAST_RETRY)
-    return max(min(usual, LAST_RETRY * 1.1), asked)
+    backoff: timedelta = FIRST_RETRY * GROWTH ** (attempts - 1) * (1 + outcome.jitter / 10)
+    requested = min(outcome.retry_after or timedelta(), LAST_RETRY)
+    return max(min(backoff, LAST_RETRY * 1.1), requested)
 
 
 def _end(tx: Transaction, organization: str, hook: str, why: str, now: datetime) -> None:

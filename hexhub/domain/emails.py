@@ -123,8 +123,8 @@ def remove(tx: Transaction, origin: Origin, username: str, address: str, now: da
         if link.address == address:
             tx.delete(link)
     _put(tx, user, tuple(email for email in user.emails if email != found), now)
-    gone = audit_params.email(address, public=found.public)
-    audit.record(tx, origin, "email.remove", gone, now, user=user.username)
+    params = audit_params.email(address, public=found.public)
+    audit.record(tx, origin, "email.remove", params, now, user=user.username)
 
 
 def choose_primary(
@@ -134,8 +134,8 @@ def choose_primary(
     user = users.find(tx, username)
     if not _find(user, address).verified:
         raise Invalid({"email": "verify the address first"})
-    told = {"username": user.username, "address": address}
-    mails.queue_for_users(tx, [user.username], "email_primary", told, now)
+    values = {"username": user.username, "address": address}
+    mails.queue_for_users(tx, [user.username], "email_primary", values, now)
     _choose(tx, origin, user, address, "primary", now)
 
 

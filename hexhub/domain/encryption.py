@@ -56,7 +56,7 @@ def require_current(view: View, root: bytes) -> None:
 def guarded(
     root: bytes, work: Callable[Concatenate[Transaction, P], T]
 ) -> Callable[Concatenate[Transaction, P], T]:
-    """Wrap a transaction that stores values encrypted with `root`, so that a stale one is refused."""
+    """Wrap a transaction that stores values encrypted with `root`, to refuse a stale secret."""
 
     def run(tx: Transaction, /, *args: P.args, **kwargs: P.kwargs) -> T:
         require_current(tx, root)

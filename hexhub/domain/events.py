@@ -241,5 +241,5 @@ def sentence(who: str, kind: str, params: Mapping[str, Any]) -> str:
     An unknown type, written by a newer release, is shown by its name.
     """
     template = KINDS.get(kind)
-    said = template.format_map(_Names(names(params))) if template else f"did {kind}"
-    return " ".join((said if kind in ANNOUNCEMENTS else f"{who} {said}").split())
+    summary = template.format_map(_Names(names(params))) if template else f"did {kind}"
+    return " ".join((summary if kind in ANNOUNCEMENTS else f"{who} {summary}").split())

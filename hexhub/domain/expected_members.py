@@ -100,11 +100,11 @@ def arrive(
         role = memberships.highest(
             row.role, memberships.by_hand(tx, row.organization, user.username)
         )
-        counts = memberships.set_by_hand(tx, row.organization, user.username, role)
+        effective = memberships.set_by_hand(tx, row.organization, user.username, role)
         params: audit.Params = {
             "organization": audit_params.organization(organization),
             "user": audit_params.user(user),
-            "role": counts,
+            "role": effective,
         }
         action = "organization.member.add" if new else "organization.member.role"
         audit.record(tx, origin, action, params, now, organization=row.organization)

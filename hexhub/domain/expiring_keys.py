@@ -29,12 +29,12 @@ def chunk(view: View, after: str, count: int) -> list[Key]:
     return list(islice(view.scan(Key, after=(after,) if after else None), count))
 
 
-def is_due(key: Key, told: datetime, now: datetime) -> bool:
+def is_due(key: Key, watermark: datetime, now: datetime) -> bool:
     """Whether a key needs an expiry notification."""
     end = key.revoke_at
     return (
         end is not None
-        and told < end <= now + TOLD_BEFORE
+        and watermark < end <= now + TOLD_BEFORE
         and end - key.created_at > TOLD_BEFORE
         and not key.revoked(now)
     )
@@ -53,10 +53,10 @@ def batches(due: list[Key]) -> list[list[Key]]:
 
 def tell(tx: Transaction, lookups: list[str], until: datetime, now: datetime) -> int:
     """Notify about the keys that are still due, advance the watermark, and return their number."""
-    told, count = told_until(tx, now), 0
+    watermark, count = told_until(tx, now), 0
     for lookup in lookups:
         key = tx.get(Key, lookup)
-        if key is None or key.revoke_at is None or not is_due(key, told, now):
+        if key is None or key.revoke_at is None or not is_due(key, watermark, now):
             continue
         count += 1
         kind, _, owner = key.owner.partition(":")
@@ -71,6 +71,6 @@ def tell(tx: Transaction, lookups: list[str], until: datetime, now: datetime) ->
         page = f"/orgs/{owner}?show=keys" if organization else "/dashboard/keys"
         values = {"name": key.name, "owner": owner, "day": day, "link": page}
         mails.queue_for_owner(tx, key.owner, "key_expiring", values, now)
-    if until > told:
+    if until > watermark:
         tx.put(Setting(name=TOLD_UNTIL, value=until.isoformat().encode()))
     return count

@@ -56,7 +56,7 @@ def chunk(view: View, kind: type[Passing], after: str, count: int) -> list[Passi
 
 def forget(tx: Transaction, kind: type[Passing], keys: list[str], now: datetime) -> int:
     """Delete those of these rows that have expired. Returns how many."""
-    gone = 0
+    deleted = 0
     for key in keys:
         row = tx.get(kind, key)
         if row is None or not ended(row, now):
@@ -65,5 +65,5 @@ def forget(tx: Transaction, kind: type[Passing], keys: list[str], now: datetime)
             sessions.end(tx, row, now)
         else:
             tx.delete(row)
-        gone += 1
-    return gone
+        deleted += 1
+    return deleted

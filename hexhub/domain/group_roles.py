@@ -156,9 +156,11 @@ def apply_to_each(
     tx: Transaction, people: Mapping[str, Iterable[str]], source: str, now: datetime
 ) -> dict[str, list[str]]:
     """Call `apply` for several users, skipping deleted accounts."""
-    there = {name: groups for name, groups in people.items() if tx.get(User, name) is not None}
+    existing = {name: groups for name, groups in people.items() if tx.get(User, name) is not None}
     given_by = table(tx)
-    full = {name: apply(tx, name, groups, source, now, given_by) for name, groups in there.items()}
+    full = {
+        name: apply(tx, name, groups, source, now, given_by) for name, groups in existing.items()
+    }
     return {name: organizations for name, organizations in full.items() if organizations}
 
 
@@ -174,9 +176,9 @@ def changes(
 
 def outdated(view: View, username: str, given_by: Table | None = None) -> bool:
     """Whether a user's stored roles differ from those that the mappings now grant."""
-    wanted, there = _wanted(view, username, given_by), _there(view, username)
-    return wanted != {row.organization: (row.role, row.groups) for row in there.values()} or any(
-        memberships.differs(view, row) for row in there.values()
+    wanted, existing = _wanted(view, username, given_by), _there(view, username)
+    return wanted != {row.organization: (row.role, row.groups) for row in existing.values()} or any(
+        memberships.differs(view, row) for row in existing.values()
     )
 
 
@@ -209,8 +211,8 @@ def set_again(
     user = tx.get(User, username)
     if user is None:
         return []
-    wanted, there, full = _wanted(tx, username, given_by), _there(tx, username), []
-    for name in sorted(wanted.keys() | there.keys()):
+    wanted, existing, full = _wanted(tx, username, given_by), _there(tx, username), []
+    for name in sorted(wanted.keys() | existing.keys()):
         role, groups = wanted.get(name, (None, ()))
         if name == HUB:
             _administers(tx, user, role, groups, now)
@@ -229,10 +231,10 @@ def set_all_again(tx: Transaction, usernames: Iterable[str], now: datetime) -> i
     return changed
 
 
-def forget_former(tx: Transaction, now: datetime, at_once: int = 100) -> int:
+def forget_former(tx: Transaction, now: datetime, batch_size: int = 100) -> int:
     """Revoke the access of one batch of former members whose grace period has expired."""
     late = (row for row in tx.scan(FormerMember) if row.ended_at <= now - KEYS_KEPT_FOR)
-    rows = list(islice(late, at_once))
+    rows = list(islice(late, batch_size))
     for row in rows:
         tx.delete(row)
         organizations.forget(tx, OPERATOR, row.username, row.organization, now)
@@ -272,9 +274,9 @@ def _there(view: View, username: str) -> dict[str, GroupRole]:
 def _administers(
     tx: Transaction, user: User, role: str | None, groups: tuple[str, ...], now: datetime
 ) -> None:
-    counts = memberships.set_by_groups(tx, HUB, user.username, role, groups) is not None
-    if counts != user.admin:
-        params = audit_params.user(user) | {"admin": counts}
+    effective = memberships.set_by_groups(tx, HUB, user.username, role, groups) is not None
+    if effective != user.admin:
+        params = audit_params.user(user) | {"admin": effective}
         audit.record(tx, OPERATOR, "user.update", params, now, user=user.username)
 
 
@@ -289,12 +291,12 @@ def _belongs(
         return True
     if before is None and role is not None and not organizations.has_seat(tx, organization):
         return False
-    counts = memberships.set_by_groups(tx, name, user.username, role, groups)
-    if counts == before:
+    effective = memberships.set_by_groups(tx, name, user.username, role, groups)
+    if effective == before:
         return True
     action = (
         "organization.member.remove"
-        if counts is None
+        if effective is None
         else "organization.member.role"
         if before
         else "organization.member.add"
@@ -305,11 +307,11 @@ def _belongs(
         action,
         organization,
         user,
-        counts,
+        effective,
         now,
         groups=groups,
     )
-    if counts is None:
+    if effective is None:
         tx.put(FormerMember(organization=name, username=user.username, ended_at=now))
         offboarding.offboard(tx, OPERATOR, user.username, now, name)
     return True

@@ -85,19 +85,19 @@ def settled(
             after = _settled(before, name, value, box, now)
         except Invalid as error:
             raise Invalid({" ".join(filter(None, (HOOK, *name))): error.errors}) from None
-        said = shown(after)
+        config = shown(after)
         if before is not None:
-            _mark_changed(said, before, after)
-        found[name] = (said, after)
+            _mark_changed(config, before, after)
+        found[name] = (config, after)
     return found
 
 
-def _mark_changed(said: dict[str, Any], before: Hook, after: Hook) -> None:
+def _mark_changed(config: dict[str, Any], before: Hook, after: Hook) -> None:
     """Mark changed secrets, so that a plan shows them even if their source is unchanged."""
-    if before.url != after.url and isinstance(said["url"], dict):
-        said["url"] = said["url"] | CHANGED
+    if before.url != after.url and isinstance(config["url"], dict):
+        config["url"] = config["url"] | CHANGED
     if before.secrets != after.secrets:
-        said["secret"] = said.get("secret", {}) | CHANGED
+        config["secret"] = config.get("secret", {}) | CHANGED
 
 
 def _settled(before: Hook | None, name: Name, value: Any, box: Box, now: datetime) -> Hook:
@@ -125,9 +125,9 @@ def _settled(before: Hook | None, name: Name, value: Any, box: Box, now: datetim
     )
 
 
-def _place(given: Any, usual: dict[str, str]) -> dict[str, str]:
+def _place(given: Any, default: dict[str, str]) -> dict[str, str]:
     """Return a secret's source: an environment variable, a file or a literal URL."""
-    return {key: given[key] for key in ("env", "file", PLAIN) if given.get(key)} or usual
+    return {key: given[key] for key in ("env", "file", PLAIN) if given.get(key)} or default
 
 
 def _with_address(

@@ -178,15 +178,15 @@ def deliveries(view: View, hook: Hook) -> list[Delivery]:
 
 def record_of(view: View, delivery: Delivery) -> AuditRecord | None:
     """Return a delivery's audit record, or an unsaved record for an announcement."""
-    told = delivery.announcement
-    if told is not None:
+    announcement = delivery.announcement
+    if announcement is not None:
         return AuditRecord(
             moment=delivery.moment,
             by=delivery.by,
             n=delivery.n,
             action=delivery.event,
-            params=told.data,
-            organization=told.organization,
+            params=announcement.data,
+            organization=announcement.organization,
         )
     return view.get(AuditRecord, delivery.moment, delivery.by, delivery.n)
 
@@ -204,10 +204,10 @@ def url_problem(url: object) -> str | None:
         return f"must be a URL of at most {URL_LENGTH_MAX} characters"
     try:
         parts = urlsplit(url)
-        fine = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
+        valid = parts.scheme in ("http", "https") and bool(parts.hostname) and parts.port != 0
     except ValueError:
-        fine = False
-    if not fine or " " in url:
+        valid = False
+    if not valid or " " in url:
         return "must begin with https:// and a host"
     return "must not contain a username or password" if "@" in parts.netloc else None
 
@@ -237,9 +237,9 @@ def _require(view: View, origin: Origin, organization: str) -> None:
 
 
 def _check(problems: dict[str, str | None]) -> None:
-    wrong: Errors = {field: problem for field, problem in problems.items() if problem}
-    if wrong:
-        raise Invalid(wrong)
+    errors: Errors = {field: problem for field, problem in problems.items() if problem}
+    if errors:
+        raise Invalid(errors)
 
 
 def _format_problem(format: object) -> str | None:

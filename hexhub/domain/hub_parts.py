@@ -87,7 +87,7 @@ def _put_issuer(tx: Transaction, origin: Origin, name: Name, value: Any, now: da
 
 
 def _remove_issuer(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
-    """Refuse while the issuer has publishers, which would be deleted without appearing in the plan."""
+    """Refuse while the issuer has publishers, whose deletion the plan would not show."""
     for row in tx.scan(PublisherRow):
         if row.issuer == name[0]:
             where = f"{row.repository}/{row.package}"
@@ -252,15 +252,15 @@ def _publishers(view: View) -> Iterator[tuple[Name, Any]]:
 
 def publisher_value(given: Publisher, repository: str) -> Any:
     """Normalize a publisher for comparison by dropping default values."""
-    usual = [] if repository == PUBLIC else [repository]
-    repositories = list(dict.fromkeys(given.repositories or usual))
+    default = [] if repository == PUBLIC else [repository]
+    repositories = list(dict.fromkeys(given.repositories or default))
     return plain(
         Publisher(
             issuer=None if given.issuer == GITHUB else given.issuer,
             claims=given.claims,
             workflow=given.workflow or None,
             environment=given.environment or None,
-            repositories=None if repositories == usual else repositories,
+            repositories=None if repositories == default else repositories,
         )
     )
 
@@ -334,14 +334,14 @@ def _package(name: Name) -> str:
     return name[1] if len(name) > 1 else ""
 
 
-def _publishing(field: str, usual: object, *, of_package: bool = False) -> Kind:
+def _publishing(field: str, default: object, *, of_package: bool = False) -> Kind:
     """Build the kind for one publishing setting of organizations or of packages."""
 
     def there(view: View) -> Iterator[tuple[Name, Any]]:
         for row in view.scan(PublishingRules):
             if bool(row.package) == of_package:
                 value = publishing_rules.shown(row)[field]
-                if value != usual:
+                if value != default:
                     yield tuple(filter(None, (row.repository, row.package))), value
 
     def put(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
@@ -352,8 +352,8 @@ def _publishing(field: str, usual: object, *, of_package: bool = False) -> Kind:
         kind_of(field, of_package=of_package),
         there,
         put,
-        lambda tx, origin, name, now: put(tx, origin, name, usual, now),
-        defaults=(usual,),
+        lambda tx, origin, name, now: put(tx, origin, name, default, now),
+        defaults=(default,),
     )
 
 
@@ -371,7 +371,7 @@ def _trusted_only(view: View) -> Iterator[tuple[Name, Any]]:
 def _put_trusted_only(
     tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime
 ) -> None:
-    """Unlike the command, accept a package without releases or publishers: an export can have one."""
+    """Unlike the command, accept a package without releases or publishers, as in an export."""
     repository, package = name
     publishing_rules.set_trusted_only(tx, repository, package, value, now)
     row = tx.get(Package, repository, package)

@@ -43,7 +43,7 @@ class Change:
 
 
 BOOKKEEPING = Change("=", "", ())
-"""A write that only changes which items are managed. It takes room in a transaction, not in a plan."""
+"""A write that only changes which items are managed. Transactions count it; plans omit it."""
 LAST_ADMIN = "admin (kept as the last administrator, and no longer managed)"
 
 
@@ -66,61 +66,61 @@ def version(file: HubFile) -> str:
 
 def exported(view: View) -> HubFile:
     """Export the hub's configuration in a stable order."""
-    there = {kind.word: sorted(kind.there(view), key=lambda part: part[0]) for kind in KINDS}
+    existing = {kind.word: sorted(kind.there(view), key=lambda part: part[0]) for kind in KINDS}
     of: dict[str, dict[str, Any]] = defaultdict(dict)
-    for (name,), _ in there["organization"]:
+    for (name,), _ in existing["organization"]:
         of[name]["members"] = {}
-    for (name, who), role in there["member"]:
+    for (name, who), role in existing["member"]:
         of[name]["members"][who] = role
-    for (name,), seats in there["seats"]:
+    for (name,), seats in existing["seats"]:
         of[name]["seats"] = seats
-    for (name,), quota in there["quota"]:
+    for (name,), quota in existing["quota"]:
         of[name]["quota"] = quota
-    for (name, _), rule in there["rule"]:
+    for (name, _), rule in existing["rule"]:
         of[name].setdefault("rules", []).append(rule)
-    for (name, policy), value in there["policy"]:
+    for (name, policy), value in existing["policy"]:
         of[name].setdefault("policies", {})[policy] = value
-    for (name, package, _), value in there["publisher"]:
+    for (name, package, _), value in existing["publisher"]:
         of[name].setdefault("publishers", {}).setdefault(package, []).append(value)
-    _export_protections(there, of)
-    for (name, hook), value in there[HOOK]:
+    _export_protections(existing, of)
+    for (name, hook), value in existing[HOOK]:
         of[name or PUBLIC].setdefault("hooks", {})[hook] = value
     groups: dict[str, list[str]] = defaultdict(list)
-    for (group, where), role in there["group"]:
+    for (group, where), role in existing["group"]:
         groups[group].append(f"{where}:{role}" if where else role)
     found: dict[str, Any] = {
         "organizations": {name: part for name, part in sorted(of.items()) if name != PUBLIC},
         "groups": groups,
-        "issuers": {name: value for (name,), value in there["issuer"] if name != GITHUB},
+        "issuers": {name: value for (name,), value in existing["issuer"] if name != GITHUB},
         **of[PUBLIC],
-        "reserved_names": [name for (name,), _ in there["reserved name"]],
-        "notice": next((value for _, value in there["notice"]), None),
+        "reserved_names": [name for (name,), _ in existing["reserved name"]],
+        "notice": next((value for _, value in existing["notice"]), None),
     }
     return hub_parts.typed({name: part for name, part in found.items() if part})
 
 
 def _export_protections(
-    there: dict[str, list[tuple[Name, Any]]], of: dict[str, dict[str, Any]]
+    existing: dict[str, list[tuple[Name, Any]]], of: dict[str, dict[str, Any]]
 ) -> None:
     for field in Publishing.__struct_fields__:
-        for (name,), value in there[hub_parts.kind_of(field)]:
+        for (name,), value in existing[hub_parts.kind_of(field)]:
             of[name].setdefault("publishing", {})[field] = value
-    for (name,), value in there["retention"]:
+    for (name,), value in existing["retention"]:
         of[name]["retention"] = value
-    for (name, project, advisory), value in there[hub_parts.ACCEPTED_ADVISORY]:
+    for (name, project, advisory), value in existing[hub_parts.ACCEPTED_ADVISORY]:
         entry = {"advisory": advisory, "project": project or None, **value}
         of[name].setdefault("accepted_advisories", []).append(entry)
     settings = (
         (name, field, value)
         for field in Package.__struct_fields__
-        for name, value in there[hub_parts.kind_of(field, of_package=True)]
+        for name, value in existing[hub_parts.kind_of(field, of_package=True)]
     )
     for (name, package), field, value in sorted(settings):
         of[name].setdefault("packages", {}).setdefault(package, {})[field] = value
 
 
 def parts(files: Iterable[HubFile], now: datetime, *, prune: bool = False) -> dict[str, Parts]:
-    """Return the items of the files by kind. Raises Invalid for conflicts and for an empty prune."""
+    """Return the items of the files by kind. Raises Invalid for conflicts or an empty prune."""
     found: dict[str, Parts] = {kind.word: {} for kind in KINDS}
     has_blank_file = False
     for file in files:
@@ -240,12 +240,12 @@ def changes(
     managed = {(row.kind, row.name) for row in tx.scan(AppliedPart)}
     for kind in KINDS:
         items = wanted[kind.word]
-        there = dict(kind.there(tx)) if items else {}
+        existing = dict(kind.there(tx)) if items else {}
         for name, value in sorted(items.items(), key=_administrators_first):
             adopted = (kind.word, name) not in managed
             if adopted:
                 tx.put(_applied(kind, name, now))
-            if (there[name] == value) if name in there else (value in kind.defaults):
+            if (existing[name] == value) if name in existing else (value in kind.defaults):
                 if adopted:
                     yield BOOKKEEPING
                 continue
@@ -262,8 +262,8 @@ def changes(
                     kind.put(tx, origin, name, value, moment)
                 if kind.word == "publisher":
                     previous = _replace_publisher(tx, origin, kind, name, items, moment)
-            sign = "~" if previous in there else "+"
-            yield Change(sign, kind.word, name, there.get(previous), value)
+            sign = "~" if previous in existing else "+"
+            yield Change(sign, kind.word, name, existing.get(previous), value)
     if prune:
         yield from _pruned(tx, origin, wanted, now + timedelta(microseconds=count))
 
@@ -293,10 +293,10 @@ def _named(kind: str, name: Name) -> Iterator[None]:
     try:
         yield
     except (Invalid, NotFound, KeyInvalid) as error:
-        said: Errors = {"": str(error)}
+        errors: Errors = {"": str(error)}
         if isinstance(error, Invalid):
-            said = error.errors
-        raise Invalid({title(kind, name)[:300]: said}) from None
+            errors = error.errors
+        raise Invalid({title(kind, name)[:300]: errors}) from None
 
 
 def title(kind: str, name: Name) -> str:
@@ -325,21 +325,21 @@ def _pruned(
     for kind in reversed(KINDS):
         if kind.remove is None or not managed[kind.word]:
             continue
-        there, is_member = dict(kind.there(tx)), kind.word == "member"
+        existing, is_member = dict(kind.there(tx)), kind.word == "member"
         for row in managed[kind.word]:
             name = hub_parts.member_name(tx, row.name) if is_member else row.name
             if name in wanted[kind.word]:
                 continue
             tx.delete(row)
-            if name not in there:
+            if name not in existing:
                 yield BOOKKEEPING
             elif is_member and name[0] not in with_members and hub_parts.is_last_admin(tx, name):
                 # Organizations are never pruned, and each needs an administrator.
-                yield Change("~", kind.word, name, there.pop(name), LAST_ADMIN)
+                yield Change("~", kind.word, name, existing.pop(name), LAST_ADMIN)
             else:
                 with _named(kind.word, name):
                     kind.remove(tx, origin, name, now)
-                yield Change("-", kind.word, name, there.pop(name))
+                yield Change("-", kind.word, name, existing.pop(name))
 
 
 def _applied(kind: Kind, name: Name, now: datetime) -> AppliedPart:

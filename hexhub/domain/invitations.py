@@ -84,11 +84,11 @@ def invite(
     known = users.find_by_address(tx, address)
     if known is not None and memberships.by_hand(tx, found.name, known.username) is not None:
         raise Invalid({"email": "already belongs to a member"})
-    there = list(tx.scan(Invitation, found.name))
-    for row in there:
+    existing = list(tx.scan(Invitation, found.name))
+    for row in existing:
         if not is_valid(tx, row, now):
             tx.delete(row)
-    if len(there) >= INVITATIONS_MAX and all(row.address != address for row in there):
+    if len(existing) >= INVITATIONS_MAX and all(row.address != address for row in existing):
         raise Invalid({"email": f"exceeds the limit of {INVITATIONS_MAX} pending invitations"})
     row = Invitation(
         organization=found.name,
@@ -141,11 +141,11 @@ def accept(
     that they create.
     """
     row = find(tx, token_hash, now)
-    there = memberships.by_hand(tx, row.organization, username)
-    if organizations.includes(there, row.role):
+    existing = memberships.by_hand(tx, row.organization, username)
+    if organizations.includes(existing, row.role):
         raise Invalid({"organization": ALREADY})
     tx.delete(row)
-    if there is None:
+    if existing is None:
         return organizations.add_member(tx, origin, row.organization, username, row.role, now)
     return organizations.set_role(tx, origin, row.organization, username, row.role, now)
 
@@ -175,8 +175,8 @@ def join(
     user = users.create(
         tx, origin, username, address, password_hash, now, verified=verified, proven=known
     )
-    there = memberships.by_hand(tx, row.organization, user.username)
-    if organizations.includes(there, row.role):
+    existing = memberships.by_hand(tx, row.organization, user.username)
+    if organizations.includes(existing, row.role):
         tx.delete(row)  # the user already received the role as a pending member
     else:
         accept(tx, origin, token_hash, user.username, now)

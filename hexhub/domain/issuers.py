@@ -92,9 +92,9 @@ def _url_problem(url: object) -> str | None:
         return "must be a URL such as https://gitlab.example.com"
     try:
         parts = urlsplit(url)
-        fine = parts.scheme in ("http", "https") and bool(parts.hostname)
+        valid = parts.scheme in ("http", "https") and bool(parts.hostname)
     except ValueError:
-        fine = False
-    if not fine or parts.username or parts.query or parts.fragment:
+        valid = False
+    if not valid or parts.username or parts.query or parts.fragment:
         return "must be a URL such as https://gitlab.example.com"
     return None

@@ -48,8 +48,8 @@ def begin(tx: Transaction, origin: Origin, job: Job) -> Job:
 
 def write(tx: Transaction, job: Job) -> bool:
     """Store a job's progress. Returns whether cancellation was requested."""
-    there = tx.get(Job, job.id)
-    stop = there is not None and there.stop
+    stored = tx.get(Job, job.id)
+    stop = stored is not None and stored.stop
     tx.put(
         msgspec.structs.replace(
             job,

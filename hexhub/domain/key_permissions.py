@@ -26,15 +26,15 @@ ONLY_ADMINISTRATORS = (
 )
 
 
-def wanted(view: View, owner: str, asked: object) -> tuple[Permission, ...]:
+def wanted(view: View, owner: str, requested: object) -> tuple[Permission, ...]:
     """Validate requested permissions, defaulting to `api`. Raises Invalid (field `permissions`)."""
-    if asked is None or asked == []:
+    if requested is None or requested == []:
         return (Permission(domain="api"),)
-    if not isinstance(asked, list) or not all(isinstance(item, dict) for item in asked):
+    if not isinstance(requested, list) or not all(isinstance(item, dict) for item in requested):
         raise Invalid({"permissions": "expected type list(map)"})
-    if len(asked) > PERMISSIONS_MAX:
+    if len(requested) > PERMISSIONS_MAX:
         raise Invalid({"permissions": f"should have at most {PERMISSIONS_MAX} item(s)"})
-    return tuple(_permission(view, owner, item) for item in asked)
+    return tuple(_permission(view, owner, item) for item in requested)
 
 
 def require_giver(view: View, origin: Origin, owner: str, given: Sequence[Permission]) -> None:
@@ -81,8 +81,8 @@ def _permission(view: View, owner: str, item: dict[object, object]) -> Permissio
     kind, _, name = owner.partition(":")
     if domain == ADMINISTERS and resource is None and kind == "org":
         resource = name
-    if wrong := _shape_problem(domain, resource):
-        raise Invalid({"permissions": wrong})
+    if errors := _shape_problem(domain, resource):
+        raise Invalid({"permissions": errors})
     assert isinstance(domain, str)
     assert resource is None or isinstance(resource, str)
     if domain == "package" and resource and "/" not in resource:
@@ -101,13 +101,13 @@ def _shape_problem(domain: object, resource: object) -> Errors | None:
         return {"domain": "is invalid"}
     if resource is not None and validation.text(resource):
         return {"resource": "expected type string"}
-    fits = {
+    valid = {
         "api": resource in (None, "read", "write"),
         "repositories": resource is None,
         permissions.ASSISTANT: resource is None,
         permissions.SET_UP: resource is None,
     }.get(str(domain), resource is not None)
-    return None if fits else {"resource": RESOURCE_INVALID}
+    return None if valid else {"resource": RESOURCE_INVALID}
 
 
 def _access_problem(view: View, owner: str, domain: str, resource: str | None) -> str | None:

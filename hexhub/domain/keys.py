@@ -105,18 +105,18 @@ def revoke(tx: Transaction, origin: Origin, owner: str, name: str, now: datetime
 
 def revoke_all(tx: Transaction, origin: Origin, owner: str, now: datetime) -> list[Key]:
     """Revoke all active keys of an owner, and return them."""
-    ended = [end(tx, origin, key, now) for key in live(tx, owner, now)]
-    if ended:
+    revoked = [end(tx, origin, key, now) for key in live(tx, owner, now)]
+    if revoked:
         _tell(tx, owner, "keys_revoked", "", now)
-    return ended
+    return revoked
 
 
 def grant(
-    tx: Transaction, origin: Origin, owner: str, name: str, asked: object, now: datetime
+    tx: Transaction, origin: Origin, owner: str, name: str, requested: object, now: datetime
 ) -> Key:
     """Add a permission to a key. Raises NotFound, Invalid, Forbidden."""
     key = find(tx, owner, name, now)
-    (given,) = key_permissions.wanted(tx, owner, [asked])
+    (given,) = key_permissions.wanted(tx, owner, [requested])
     key_permissions.require_giver(tx, origin, owner, [given])
     if given in key.permissions:
         return key
@@ -134,20 +134,20 @@ def grant(
 
 
 def withdraw(
-    tx: Transaction, origin: Origin, owner: str, name: str, asked: object, now: datetime
+    tx: Transaction, origin: Origin, owner: str, name: str, requested: object, now: datetime
 ) -> Key:
     """Remove a permission from a key and revoke its tokens.
 
     Raises NotFound, and Invalid for the last permission.
     """
     key = find(tx, owner, name, now)
-    (taken,) = key_permissions.wanted(tx, owner, [asked])
-    left = tuple(each for each in key.permissions if each != taken)
-    if len(left) == len(key.permissions):
+    (taken,) = key_permissions.wanted(tx, owner, [requested])
+    remaining = tuple(each for each in key.permissions if each != taken)
+    if len(remaining) == len(key.permissions):
         raise Invalid({"permissions": "the key does not have this permission"})
-    if not left:
+    if not remaining:
         raise Invalid({"permissions": "cannot remove the last permission: revoke the key instead"})
-    changed = msgspec.structs.replace(key, permissions=left, updated_at=now)
+    changed = msgspec.structs.replace(key, permissions=remaining, updated_at=now)
     tx.put(changed)
     for token in list(tx.find(Token, "owner", owner)):
         if token.key == key.lookup and token.revoked_at is None:

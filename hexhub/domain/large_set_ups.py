@@ -97,8 +97,8 @@ def step(
     row = tx.get(SetUpChange, id)
     if row is None:
         return []
-    made = hub_setup.changes(tx, origin, wanted, box, now, prune=row.prune)
-    found = list(islice(made, STEP))
+    applied = hub_setup.changes(tx, origin, wanted, box, now, prune=row.prune)
+    found = list(islice(applied, STEP))
     if len(found) < STEP:
         forget(tx, id)
     else:

@@ -32,10 +32,10 @@ def value(given: object) -> str:
 
     Raises Invalid for a license that does not exist, because such a rule would protect nothing.
     """
-    action, _, licence = str(given or "").strip().partition(" ")
-    if action not in ACTIONS or not licence.strip():
+    action, _, license_id = str(given or "").strip().partition(" ")
+    if action not in ACTIONS or not license_id.strip():
         raise Invalid({KIND: "must be deny or allow, followed by a license"})
-    return f"{action} {_licence(licence.strip())}"
+    return f"{action} {_licence(license_id.strip())}"
 
 
 def _licence(text: str) -> str:
@@ -57,20 +57,20 @@ def _licence(text: str) -> str:
     return found
 
 
-def judge(said: Sequence[str] | None, rules: Sequence[Rule]) -> tuple[Rule | None, str]:
+def judge(declared: Sequence[str] | None, rules: Sequence[Rule]) -> tuple[Rule | None, str]:
     """Return the rule that blocks a package with these licenses (or None), and the reason.
 
     `declared` is None if the licenses could not be determined. Evaluation then fails closed.
     """
     any_deny = next((rule for rule in rules if _parts(rule)[0] == "deny"), None)
-    if said is None:
+    if declared is None:
         blocking = _decisive(UNKNOWN, rules) or any_deny
         return _unless_allowed(blocking), "its license could not be determined"
-    if not said:
+    if not declared:
         return _unless_allowed(_decisive(NONE, rules)), "it declares no license"
-    if len(said) > LENGTH_MAX or sum(map(len, said)) > LENGTH_MAX:
+    if len(declared) > LENGTH_MAX or sum(map(len, declared)) > LENGTH_MAX:
         return any_deny, f"its license declaration is longer than {LENGTH_MAX:,} characters"
-    terms = [(text, license_terms.read(text)) for text in dict.fromkeys(said)]
+    terms = [(text, license_terms.read(text)) for text in dict.fromkeys(declared)]
     for text, each in terms:
         if (found := _blocking(each, rules)) is not None:
             rule, name = found
@@ -121,17 +121,17 @@ def _matches(pattern: str, name: str) -> bool:
 
 
 def _parts(rule: Rule) -> tuple[str, str]:
-    action, _, licence = (rule.value or "").partition(" ")
-    return action, licence
+    action, _, license_id = (rule.value or "").partition(" ")
+    return action, license_id
 
 
 def _rank(rule: Rule) -> tuple[bool, int, bool, int, bool]:
     """Rank a rule by specificity: package pattern first, then license."""
-    action, licence = _parts(rule)
+    action, license_id = _parts(rule)
     return (
         "*" not in rule.pattern,
         len(rule.pattern.replace("*", "")),
-        "*" not in licence,
-        len(licence.replace("*", "")),
+        "*" not in license_id,
+        len(license_id.replace("*", "")),
         action == "deny",
     )

@@ -56,26 +56,26 @@ def _keep(
     tx: Transaction,
     organization: str,
     username: str,
-    hand: str | None,
+    manual: str | None,
     group: str | None,
     groups: tuple[str, ...],
 ) -> str | None:
-    counts, before = highest(hand, group), tx.get(GroupRole, organization, username)
-    _count(tx, organization, username, counts)
-    if group is not None and counts is not None:
+    effective, before = highest(manual, group), tx.get(GroupRole, organization, username)
+    _count(tx, organization, username, effective)
+    if group is not None and effective is not None:
         row = GroupRole(
             organization=organization,
             username=username,
             role=group,
             groups=groups,
-            by_hand=hand,
-            counts=counts,
+            by_hand=manual,
+            counts=effective,
         )
         if row != before:
             tx.put(row)
     elif before is not None:
         tx.delete(before)
-    return counts
+    return effective
 
 
 def _counting(view: View, organization: str, username: str) -> str | None:

@@ -79,8 +79,8 @@ def put(tx: Transaction, origin: Origin, new: MirrorSettings, now: datetime) -> 
         for name in ("paused", *BOUNDS)
         if getattr(new, name) != getattr(old, name)
     }
-    said = ", ".join(f"{name} {_said(value)}" for name, value in changed.items())
-    audit.record(tx, origin, "mirror.settings", {"said": said} | changed, now)
+    summary = ", ".join(f"{name} {_said(value)}" for name, value in changed.items())
+    audit.record(tx, origin, "mirror.settings", {"said": summary} | changed, now)
 
 
 def _said(value: bool | int | None) -> str:

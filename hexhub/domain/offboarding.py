@@ -82,7 +82,7 @@ def _offboard_from(
 
 
 def _cancel_invitations(tx: Transaction, username: str, organization: str) -> tuple[str, ...]:
-    """Cancel sent and received invitations. A received link would readmit the user as a new account."""
+    """Cancel sent and received invitations. A received link could admit a new account."""
     user = tx.get(User, username)
     addresses = user.verified_addresses if user else ()
     rows = tx.scan(Invitation, organization) if organization else tx.scan(Invitation)

@@ -116,30 +116,30 @@ class AuditReader:
         found = {}
         for place, key in self._keys.items():
             id_, by = self._makers.get(place, (None, UNKNOWN))
-            made = by if id_ == audit.number(key.created_at) else UNKNOWN
+            creator = by if id_ == audit.number(key.created_at) else UNKNOWN
             administered = key.lookup in self._administered or self._may_have(key)
-            found[key.lookup] = Past(made, administered)
+            found[key.lookup] = Past(creator, administered)
         return found
 
 
 def note_past(tx: Transaction, past: dict[str, Past], now: datetime) -> list[Key]:
     """Store each key's history once. Audits and returns the keys that lost administration."""
-    less = []
+    limited = []
     for lookup, known in past.items():
         key = tx.get(Key, lookup)
         if key is None or key.made_by is not None:
             continue
-        may = any(given.domain == ADMINISTERS for given in key.permissions)
+        permitted = any(given.domain == ADMINISTERS for given in key.permissions)
         key = msgspec.structs.replace(
-            key, made_by=known.made_by, narrowed=known.administered and not may
+            key, made_by=known.made_by, narrowed=known.administered and not permitted
         )
         tx.put(key)
         if key.narrowed:
-            less.append(key)
+            limited.append(key)
             params = audit_params.key(key) | {"allow_again": grant_command(key)}
             organization = key.owner.partition(":")[2]
             audit.record(tx, audit.OPERATOR, "key.limit", params, now, organization=organization)
-    return less
+    return limited
 
 
 def _moment(moment: datetime) -> str:

@@ -145,8 +145,8 @@ def add_member(
     validation.check({"role": _role_problem(role)})
     if role_of(tx, name, user.username) is None and not has_seat(tx, organization):
         raise InvalidAsText("not enough seats to add member")
-    counts = memberships.set_by_hand(tx, name, user.username, str(role))
-    member = Membership(organization=name, username=user.username, role=str(counts))
+    effective = memberships.set_by_hand(tx, name, user.username, str(role))
+    member = Membership(organization=name, username=user.username, role=str(effective))
     record(tx, origin, "organization.member.add", organization, user, member.role, now)
     values = {"organization": name}
     mails.queue_for_users(tx, [user.username], "member_added", values, now)
@@ -192,8 +192,8 @@ def set_role(
     if _only_administrator(tx, name) == user.username and not _admin_by_group(tx, member):
         raise InvalidAsText("cannot demote last admin member")
     validation.check({"role": _role_problem(role)})
-    counts = memberships.set_by_hand(tx, name, user.username, str(role))
-    changed = msgspec.structs.replace(member, role=str(counts))
+    effective = memberships.set_by_hand(tx, name, user.username, str(role))
+    changed = msgspec.structs.replace(member, role=str(effective))
     if changed != member:
         record(tx, origin, "organization.member.role", organization, user, changed.role, now)
     return changed
@@ -257,9 +257,9 @@ def _remove_by_hand(
         by_group = tx.get(GroupRole, name, user.username)
         if by_group is not None and by_group.role != "admin":
             raise InvalidAsText("cannot remove last admin member")
-    counts = memberships.set_by_hand(tx, name, user.username, None)
-    if counts != before:
-        record(tx, origin, "organization.member.role", organization, user, counts, now)
+    effective = memberships.set_by_hand(tx, name, user.username, None)
+    if effective != before:
+        record(tx, origin, "organization.member.role", organization, user, effective, now)
 
 
 def forget(tx: Transaction, origin: Origin, username: str, name: str, now: datetime) -> None:

@@ -75,8 +75,8 @@ def put(
     action = "owner.transfer" if transfer else "owner.add"
     _audit(tx, origin, action, package, owner, now)
     if tell and (current is None or transfer):
-        told = [*(other.username for other in others), username]
-        _tell(tx, told, "owner_added", owner, now)
+        recipients = [*(other.username for other in others), username]
+        _tell(tx, recipients, "owner_added", owner, now)
     return owner
 
 
@@ -96,8 +96,8 @@ def remove(
         raise Invalid({"username": "cannot remove the last full owner of package"})
     tx.delete(owner)
     _audit(tx, origin, "owner.remove", package, owner, now)
-    told = [*(other.username for other in others), username]
-    _tell(tx, told, "owner_removed", owner, now)
+    recipients = [*(other.username for other in others), username]
+    _tell(tx, recipients, "owner_removed", owner, now)
 
 
 def _tell(

@@ -66,7 +66,7 @@ def move(
 
 
 def _may_follow(view: View, row: Publisher, target: str) -> bool:
-    """Whether a publisher moves with its package. Its jobs could read the target's other packages."""
+    """Whether a publisher moves with its package. Its jobs could read the whole target."""
     creator = grants.creator(view, row.created_by, row.created_at)
     return (
         target == PUBLIC

@@ -99,7 +99,7 @@ def may_delegate(actor: Actor, given: Permission, organization: str | None) -> b
 
 
 def may_delegate_fetch(actor: Actor, repository: str | None) -> bool:
-    """Whether the credential may grant fetch access to a repository, or (None) to all its owner's."""
+    """Whether the credential may grant fetch access to a repository, or (None) to all."""
     if actor.user is not None and actor.key is not None and allows(actor, "api", "write"):
         # The one exception to the subset rule: `mix hex.organization auth` and
         # `rebar3 hex user auth` create their repository keys with a personal `api` key.
@@ -278,7 +278,7 @@ def _job_publishes(view: View, actor: Actor, repository: str, package: str) -> b
 
 
 def _require_unrevoked(view: View, actor: Actor) -> None:
-    """Raise 401 if the key was revoked, or its user suspended, while the request was in progress."""
+    """Raise 401 if the key was revoked, or its user suspended, during the request."""
     if actor.credential is None:
         return
     key = view.get(Key, actor.key_lookup) if actor.key_lookup else None

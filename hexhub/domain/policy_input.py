@@ -82,13 +82,13 @@ def _bare(errors: Errors, name: str) -> str | Errors:
 def _known_keys(given: Given, known: Iterable[str], silent: Iterable[str] = ()) -> None:
     """Raise Invalid for unknown keys, suggesting the closest valid key."""
     known = tuple(known)
-    wrong: Errors = {
+    errors: Errors = {
         key[:100]: OF_RULES if key in LICENSES else f"is unknown{suggestion(key, known)}"
         for key in given
         if key not in known and key not in silent
     }
-    if wrong:
-        raise Invalid(wrong)
+    if errors:
+        raise Invalid(errors)
 
 
 def _description_problem(value: object) -> str | None:

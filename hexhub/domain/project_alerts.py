@@ -90,15 +90,15 @@ def checked(
     """Store the result of rechecking a lock file, and send alerts for new findings."""
     if tx.get(ProjectLock, lock.organization, lock.project, lock.ref) != lock:
         return  # A newer upload replaced the lock file, and was checked separately.
-    if news := note(tx, lock, results, now):
-        tell(tx, lock, news, now)
-        _announce(tx, lock, news, now)
+    if new_findings := note(tx, lock, results, now):
+        tell(tx, lock, new_findings, now)
+        _announce(tx, lock, new_findings, now)
 
 
 def _announce(
     tx: Transaction,
     lock: ProjectLock,
-    news: Sequence[tuple[CheckedRelease, Finding]],
+    new_findings: Sequence[tuple[CheckedRelease, Finding]],
     now: datetime,
 ) -> None:
     """Notify webhooks, omitting the private packages of other organizations."""
@@ -113,7 +113,7 @@ def _announce(
             "text": finding.text[:500],
             "clean_version": result.clean,
         }
-        for result, finding in news
+        for result, finding in new_findings
         if result.release.organization in (PUBLIC, lock.organization)
     ]
     if known:
@@ -143,15 +143,15 @@ def line(lock: ProjectLock, result: CheckedRelease, finding: Finding) -> str:
     each = result.release
     name = each.name if each.organization == PUBLIC else f"{each.organization}/{each.name}"
     what = f"{finding.id}, {finding.text}" if finding.kind == "advisory" else finding.text
-    way = f"; {result.clean} is clean" if result.clean else ""
+    fix = f"; {result.clean} is clean" if result.clean else ""
     where = f"{lock.organization}/{lock.project} ({lock.ref})"
-    return f"{where}: {name} {each.version}: {what} ({finding.severity}){way}"
+    return f"{where}: {name} {each.version}: {what} ({finding.severity}){fix}"
 
 
 def tell(
     tx: Transaction,
     lock: ProjectLock,
-    news: Sequence[tuple[CheckedRelease, Finding]],
+    new_findings: Sequence[tuple[CheckedRelease, Finding]],
     now: datetime,
 ) -> None:
     """Add findings to the next digest of each recipient who can see the package."""
@@ -162,7 +162,7 @@ def tell(
         actor = Actor(user=user)
         lines = [
             line(lock, result, finding)
-            for result, finding in news
+            for result, finding in new_findings
             if permissions.may_see(tx, actor, result.release.organization)
         ]
         if not lines:

@@ -240,8 +240,10 @@ def complete(
     organization = organizations.find(tx, lock.organization)
     for row in batch:
         tx.put(row)
-    if (begun := tx.get(ProjectLeftover, lock.organization, lock.project, lock.upload)) is not None:
-        tx.delete(begun)
+    if (
+        marker := tx.get(ProjectLeftover, lock.organization, lock.project, lock.upload)
+    ) is not None:
+        tx.delete(marker)
     before = tx.get(ProjectLock, lock.organization, lock.project, lock.ref)
     if before is not None:
         tx.put(leftover(before, now))
@@ -295,15 +297,15 @@ def forget(tx: Transaction, lock: ProjectLock, now: datetime) -> None:
 
 def forget_old(tx: Transaction, keys: Sequence[tuple[str, str, str]], now: datetime) -> int:
     """Delete branches without a recent upload, except each project's main branch."""
-    gone = 0
+    deleted = 0
     for organization, project, ref in keys:
         lock = tx.get(ProjectLock, organization, project, ref)
         if lock is None or lock.uploaded_at + FORGOTTEN_AFTER > now:
             continue
         if branches(tx, organization, project)[0].ref != ref:
             forget(tx, lock, now)
-            gone += 1
-    return gone
+            deleted += 1
+    return deleted
 
 
 def old(view: View, now: datetime) -> list[tuple[str, str, str]]:
@@ -327,8 +329,8 @@ def clear(tx: Transaction, left: ProjectLeftover) -> bool:
     found = found or list(islice(tx.scan(ProjectFile, *key), FORGET_MAX))
     for row in found:
         tx.delete(row)
-    if not found and (noted := tx.get(ProjectLeftover, *key)) is not None:
-        tx.delete(noted)
+    if not found and (marker := tx.get(ProjectLeftover, *key)) is not None:
+        tx.delete(marker)
     return bool(found)
 
 

@@ -23,7 +23,7 @@ def of(actor: Actor) -> Provenance | None:
 
 def shown(row: Provenance) -> dict[str, str | None]:
     """Serialize provenance for the API, omitting unknown fields."""
-    said = {
+    fields = {
         "kind": row.kind,
         "by": row.by,
         "issuer": row.issuer,
@@ -36,7 +36,7 @@ def shown(row: Provenance) -> dict[str, str | None]:
         "repository_url": repository_url(row),
         "run_url": run_url(row),
     }
-    return {name: value for name, value in said.items() if value is not None}
+    return {name: value for name, value in fields.items() if value is not None}
 
 
 def sentence(row: Provenance) -> str:
@@ -54,13 +54,13 @@ def statement(release: Release, hub: str) -> bytes | None:
 
     It attests only which job presented a CI token when publishing. The build machine signs nothing.
     """
-    made = release.provenance
-    if made is None or made.kind != CI:
+    build = release.provenance
+    if build is None or build.kind != CI:
         return None
-    sources = repository_url(made) or made.issuer
+    sources = repository_url(build) or build.issuer
     name = Component(release.repository, release.package, release.version, hub=hub).purl
-    workflow = {"repository": sources, "path": made.workflow, "ref": made.ref}
-    built_from = {"uri": f"git+{sources}" + (f"@{made.ref}" if made.ref else "")}
+    workflow = {"repository": sources, "path": build.workflow, "ref": build.ref}
+    built_from = {"uri": f"git+{sources}" + (f"@{build.ref}" if build.ref else "")}
     return attestation.statement(
         name,
         release.outer_checksum,
@@ -68,31 +68,31 @@ def statement(release: Release, hub: str) -> bytes | None:
             "buildDefinition": {
                 "buildType": f"{hub}/help/ci",
                 "externalParameters": {"workflow": _known(workflow)},
-                "internalParameters": _known({"environment": made.environment}),
+                "internalParameters": _known({"environment": build.environment}),
                 "resolvedDependencies": [
-                    built_from | ({"digest": {"gitCommit": made.commit}} if made.commit else {})
+                    built_from | ({"digest": {"gitCommit": build.commit}} if build.commit else {})
                 ],
             },
             "runDetails": {
-                "builder": {"id": made.issuer},
-                "metadata": _known({"invocationId": run_url(made) or made.run}),
+                "builder": {"id": build.issuer},
+                "metadata": _known({"invocationId": run_url(build) or build.run}),
             },
         },
     )
 
 
-def _known(said: dict[str, str | None]) -> dict[str, str]:
-    return {name: value for name, value in said.items() if value is not None}
+def _known(fields: dict[str, str | None]) -> dict[str, str]:
+    return {name: value for name, value in fields.items() if value is not None}
 
 
 def missing(releases: Sequence[Release]) -> frozenset[str]:
     """Return the versions published without CI after an earlier version was published with it."""
     found, built = [], False
     for release in sorted(releases, key=lambda each: each.created_at):
-        made = release.provenance is not None and release.provenance.kind == CI
-        if built and not made:
+        build = release.provenance is not None and release.provenance.kind == CI
+        if built and not build:
             found.append(release.version)
-        built = built or made
+        built = built or build
     return frozenset(found)
 
 

@@ -1,6 +1,6 @@
 """SCIM provisioning: the directory's users and groups, and the accounts that they manage.
 
-An account matches the SCIM user whose `externalId` equals the claim HEXHUB_OIDC_SCIM_CLAIM, which is
+An account matches the SCIM user whose `externalId` equals the claim HEXHUB_OIDC_SCIM_CLAIM,
 recorded at each sign-in and re-check. Usernames and email addresses are reassigned, so they never
 establish a match.
 """

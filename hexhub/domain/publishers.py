@@ -1,6 +1,6 @@
 """Trusted publishers: CI jobs that publish a package without a stored secret.
 
-A job exchanges the token signed by its CI system for a 30-minute key. The key publishes the packages
+A job exchanges the token signed by its CI system for a 30-minute key. The key publishes packages
 whose publishers match the job, and fetches from the repositories that those publishers name.
 """
 
@@ -329,18 +329,18 @@ def _key(
 ) -> Key:
     """The key row for the matching publishers of one owner."""
     granted = (each for row in rows for each in job_keys.permissions_of(view, row))
-    made = provenance(issuer, claims)
+    source = provenance(issuer, claims)
     return Key(
         lookup=job_keys.row_lookup(secret_hash[:32], position),
         verifier=secret_hash[32:],
         owner=rows[0].acts_for,
-        name=f"{made.repository or issuer.name} job {made.run or secret_hash[:6]}"[
+        name=f"{source.repository or issuer.name} job {source.run or secret_hash[:6]}"[
             :TEXT_LENGTH_MAX
         ],
         permissions=tuple(dict.fromkeys(granted)),
         made_by=rows[0].created_by,
         publishers=tuple(map(job_keys.reference, rows)),
-        provenance=made,
+        provenance=source,
         revoke_at=now + GOOD_FOR,
         created_at=now,
         updated_at=now,

@@ -1,4 +1,4 @@
-"""Publishing protections of an organization or package: approvals, secret scan, trusted publishers."""
+"""Publishing protections: approvals, secret scan, trusted publishers."""
 
 from __future__ import annotations
 
@@ -39,9 +39,9 @@ def find(view: View, organization: str) -> PublishingRules:
     return of(view, organizations.find(view, organization).name)
 
 
-def secret_scan(view: View, repository: str, usual: str) -> str:
+def secret_scan(view: View, repository: str, default: str) -> str:
     """Return the repository's secret scan mode, or else the hub's default."""
-    return of(view, repository).secret_scan or usual
+    return of(view, repository).secret_scan or default
 
 
 def secret_scan_ignore(view: View, repository: str, package: str) -> tuple[str, ...]:
@@ -118,25 +118,25 @@ def change(
     pending = expected and bool(package) and tx.get(Package, repository, package) is None
     rules = of(tx, repository, package) if pending else _existing(tx, repository, package)
     known = tuple(shown(rules))
-    wrong: dict[str, str | Errors] = {
+    errors: dict[str, str | Errors] = {
         key[:100]: f"is unknown{suggestion(key, known)}"
         for key in given
         if key not in (*known, "lowering")
     }
     mode = given.get("secret_scan")
     if mode is not None and mode not in SECRET_SCANS:
-        wrong["secret_scan"] = one_of(SECRET_SCANS)
+        errors["secret_scan"] = one_of(SECRET_SCANS)
     wanted = given.get("approvals", rules.approvals)
     if not isinstance(wanted, int) or isinstance(wanted, bool) or wanted not in APPROVALS:
-        wrong["approvals"] = one_of(map(str, APPROVALS))
+        errors["approvals"] = one_of(map(str, APPROVALS))
     elif (
         wanted > rules.approvals
         and not pending
         and possible_approvers(tx, repository, package) < wanted
     ):
-        wrong["approvals"] = "not enough approvers: add an administrator or a full owner"
-    if wrong:
-        raise Invalid(wrong)
+        errors["approvals"] = "not enough approvers: add an administrator or a full owner"
+    if errors:
+        raise Invalid(errors)
     changed = msgspec.structs.replace(
         rules,
         secret_scan=given.get("secret_scan", rules.secret_scan),

@@ -20,12 +20,12 @@ def package(
         releases = [row for row in (view.get(Release, repository, name, only),) if row]
     if not releases:
         return None
-    about = relevant_advisories(view, repository, name, releases)
+    relevant = relevant_advisories(view, repository, name, releases)
     return wire.RegistryPackage(
         name=name,
         repository=repository,
-        releases=tuple(_release(release, repository, about) for release in releases),
-        advisories=tuple(advisories.entry(row) for row in about),
+        releases=tuple(_release(release, repository, relevant) for release in releases),
+        advisories=tuple(advisories.entry(row) for row in relevant),
     )
 
 
@@ -59,7 +59,9 @@ def names_entry(row: Package) -> wire.NamesEntry:
     return wire.NamesEntry(name=row.name, updated_at=row.updated_at)
 
 
-def versions_entry(name: str, releases: list[Release], about: list[Advisory]) -> wire.VersionsEntry:
+def versions_entry(
+    name: str, releases: list[Release], relevant: list[Advisory]
+) -> wire.VersionsEntry:
     """A package's entry in `versions`, from releases in ascending order and its advisories."""
     return wire.VersionsEntry(
         name=name,
@@ -68,12 +70,12 @@ def versions_entry(name: str, releases: list[Release], about: list[Advisory]) ->
         with_advisories=tuple(
             i
             for i, release in enumerate(releases)
-            if any(advisories.affects(row, release) for row in about)
+            if any(advisories.affects(row, release) for row in relevant)
         ),
     )
 
 
-def _release(release: Release, repository: str, about: list[Advisory]) -> wire.RegistryRelease:
+def _release(release: Release, repository: str, relevant: list[Advisory]) -> wire.RegistryRelease:
     retirement = release.retirement
     return wire.RegistryRelease(
         version=release.version,
@@ -90,7 +92,7 @@ def _release(release: Release, repository: str, about: list[Advisory]) -> wire.R
         if retirement
         else None,
         advisory_indexes=tuple(
-            i for i, row in enumerate(about) if advisories.affects(row, release)
+            i for i, row in enumerate(relevant) if advisories.affects(row, release)
         ),
         published_at=release.created_at,
     )

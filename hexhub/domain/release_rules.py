@@ -120,14 +120,14 @@ class RuleSet:
         if not denying:
             return dict(entries)
         concerned = re.compile("|".join(denying)).match
-        thinned = {}
+        filtered = {}
         for name, entry in entries.items():
             left: bytes | None = entry
             if concerned(name):
                 left = self._thin_names(name, entry) if path == "names" else self._thin(entry)
             if left is not None:
-                thinned[name] = left
-        return thinned
+                filtered[name] = left
+        return filtered
 
     def _thin_names(self, name: str, entry: bytes) -> bytes | None:
         rules = [rule for rule in self._named if fnmatchcase(name, rule.pattern)]
@@ -260,9 +260,9 @@ def make(
             Requirement.parse(str(requirement))
         except Malformed as error:
             errors["requirement"] = str(error)
-    kept: str | None = None
+    normalized: str | None = None
     try:
-        kept = _value(kind, value)
+        normalized = _value(kind, value)
     except Invalid as error:
         errors.update(error.errors)
     if errors:
@@ -273,14 +273,14 @@ def make(
     id = " ".join([kind, names, *([needed] if needed else [])])
     if kind == license_rules.KIND:
         # Several license rules can share a pattern, so the ID includes the license.
-        id = f"{kind} {kept}" + (f" of {names}" if names != "*" else "")
+        id = f"{kind} {normalized}" + (f" of {names}" if names != "*" else "")
     return Rule(
         repository=repository,
         id=id,
         kind=kind,
         pattern=names,
         requirement=needed,
-        value=kept,
+        value=normalized,
         created_at=now,
     )
 

@@ -100,8 +100,8 @@ def put(
             assert release.publisher is not None
             tx.put(Owner(repository=repository, package=name, username=release.publisher))
     earlier = tx.get(Release, repository, name, release.version)
-    more = release.size - (earlier.size if earlier else 0)
-    quotas.charge(tx, repository, size=more, packages=int(new))
+    growth = release.size - (earlier.size if earlier else 0)
+    quotas.charge(tx, repository, size=growth, packages=int(new))
     package = packages.touched(package, now, meta=meta)
     tx.put(package)
     tx.put(release)

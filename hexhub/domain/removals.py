@@ -175,11 +175,11 @@ def remove_organization(
 ) -> None:
     """Remove an organization, once it has no packages. Raises NotFound, Invalid."""
     organization, text = organizations.find(tx, name), _reason(reason)
-    there = extent(tx, name)
-    if there.left_without_owner:
-        listed = ", ".join(there.left_without_owner[:10])
+    preview = extent(tx, name)
+    if preview.left_without_owner:
+        listed = ", ".join(preview.left_without_owner[:10])
         raise Invalid({"organization": f"is the only owner of public packages: {listed}"})
-    if there.packages:
+    if preview.packages:
         raise Invalid({"organization": "still has packages"})
     lifecycle.delete(tx, organization, now)
     tx.put(FormerUser(username=name, deleted_at=now))

@@ -1,7 +1,7 @@
 """Selects the version of a package that mix would install for a set of requirements.
 
 Hex's solver takes the highest matching stable version, and a pre-release only when no stable
-version matches. It never sees a release that a rule blocks. It does select a retired release, with a
+version matches. It never sees a blocked release. It does select a retired release, with a
 warning, after which users pin the best version that is not retired.
 """
 

@@ -85,18 +85,18 @@ def found(view: View, repository: str, package: str = "") -> Retention:
 def make(repository: str, package: str, given: Mapping[str, object], now: datetime) -> Retention:
     """Validate user input and build a policy. Raises Invalid."""
     known = ("keep", "keep_days", "only")
-    wrong: dict[str, str | Errors] = {
+    errors: dict[str, str | Errors] = {
         key[:100]: f"is unknown{suggestion(key, known)}" for key in given if key not in known
     }
     row = Retention(repository=repository, package=package, created_at=now)
     for field in ("keep", "keep_days"):
         value = given.get(field, getattr(row, field))
         if not isinstance(value, int) or isinstance(value, bool) or not 1 <= value <= KEEP_MAX:
-            wrong[field] = f"must be a whole number from 1 to {KEEP_MAX}"
+            errors[field] = f"must be a whole number from 1 to {KEEP_MAX}"
     if given.get("only", row.only) not in ONLY:
-        wrong["only"] = one_of(ONLY)
-    if wrong:
-        raise Invalid(wrong)
+        errors["only"] = one_of(ONLY)
+    if errors:
+        raise Invalid(errors)
     if given.get("only") == KEEP_ALL:
         return msgspec.structs.replace(row, only=KEEP_ALL, keep=_UNLIMITED, keep_days=KEEP_MAX)
     return msgspec.structs.replace(row, **given)
@@ -275,8 +275,8 @@ def expire(
 
     Returns the expired versions, and the `previous` of the next batch.
     """
-    there = tx.get(Package, row.repository, package)
-    if there is None or not _is_same(effective(tx, row.repository, package), row):
+    package_row = tx.get(Package, row.repository, package)
+    if package_row is None or not _is_same(effective(tx, row.repository, package), row):
         return [], None
     selection = _select(tx, row, package, previous, now)
     unneeded = [
@@ -285,8 +285,8 @@ def expire(
         if version in selection.versions
         and (release := tx.get(Release, row.repository, package, version))
     ]
-    gone = _unused(tx, row.repository, package, unneeded, now)
-    for release in gone:
+    expired = _unused(tx, row.repository, package, unneeded, now)
+    for release in expired:
         tx.delete(release)
         quotas.charge(tx, row.repository, size=-release.size)
         tx.put(
@@ -298,19 +298,19 @@ def expire(
                 expired_at=now,
             )
         )
-        params = audit_params.release(there, release)
-        audit.record(tx, OPERATOR, "release.expire", params, now, package=there)
-    if gone:
-        there = packages.touched(there, now)
-        tx.put(there)
-    inputs = replace(selection.inputs, package=there)
-    return [release.version for release in gone], replace(selection, inputs=inputs)
+        params = audit_params.release(package_row, release)
+        audit.record(tx, OPERATOR, "release.expire", params, now, package=package_row)
+    if expired:
+        package_row = packages.touched(package_row, now)
+        tx.put(package_row)
+    inputs = replace(selection.inputs, package=package_row)
+    return [release.version for release in expired], replace(selection, inputs=inputs)
 
 
 def ran(
     tx: Transaction,
     row: Retention,
-    gone: Mapping[str, Sequence[str]],
+    expired: Mapping[str, Sequence[str]],
     now: datetime,
     *,
     complete: bool = True,
@@ -318,7 +318,9 @@ def ran(
     """Record a run and email the list of expired versions. An incomplete run stays due."""
     if complete and _is_same(of(tx, row.repository, row.package), row):
         tx.put(msgspec.structs.replace(row, ran_at=now))
-    names = [f"{package} {version}" for package, versions in gone.items() for version in versions]
+    names = [
+        f"{package} {version}" for package, versions in expired.items() for version in versions
+    ]
     if not names:
         return
     more = len(names) - SHOWN
@@ -331,8 +333,8 @@ def ran(
         if row.repository != PUBLIC
         else f"/packages/{row.package}?show=manage",
     }
-    people = owners if row.package and owners else [row.repository]
-    mails.queue_for_users(tx, people, "releases_expired", values, now)
+    recipients = owners if row.package and owners else [row.repository]
+    mails.queue_for_users(tx, recipients, "releases_expired", values, now)
 
 
 def restorable(

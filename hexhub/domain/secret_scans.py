@@ -55,10 +55,10 @@ def keep(tx: Transaction, rows: Sequence[SecretScan]) -> None:
         release = tx.get(Release, row.repository, row.package, row.version)
         if release is None or release.outer_checksum != row.checksum:
             continue
-        there = of(tx, release)
-        if there is not None and there.found and row.why_not and not row.found:
+        stored = of(tx, release)
+        if stored is not None and stored.found and row.why_not and not row.found:
             continue  # A failed rescan does not clear earlier findings.
-        if there is None or msgspec.structs.replace(there, scanned_at=row.scanned_at) != row:
+        if stored is None or msgspec.structs.replace(stored, scanned_at=row.scanned_at) != row:
             tx.put(row)
 
 
@@ -120,8 +120,8 @@ def refusal(found: Sequence[SecretFinding]) -> str:
 def shown(row: SecretScan | None) -> dict[str, object]:
     """Serialize a scan result for the API and the CLI."""
     if row is None:
-        row_of_nothing = {"findings": [], "ignore": [], "ignored": 0, "scanned_at": None}
-        return {"state": "not scanned", "reason": None} | row_of_nothing
+        empty = {"findings": [], "ignore": [], "ignored": 0, "scanned_at": None}
+        return {"state": "not scanned", "reason": None} | empty
     return {
         "state": "not scanned" if row.why_not else "found" if row.found else "clean",
         "reason": row.why_not,

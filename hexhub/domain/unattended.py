@@ -20,10 +20,10 @@ def tell(tx: Transaction, names: Sequence[str], operator: str | None, now: datet
     If the hub has no administrator, the email goes to the `operator` address.
     """
     known = settings.get(tx, settings.UNATTENDED)
-    told = msgspec.json.decode(known, type=list[str]) if known else []
-    if list(names) != told:
+    reported = msgspec.json.decode(known, type=list[str]) if known else []
+    if list(names) != reported:
         tx.put(Setting(name=settings.UNATTENDED, value=msgspec.json.encode(names)))
-    new = [name for name in names if name not in told]
+    new = [name for name in names if name not in reported]
     if not new:
         return []
     values = {"name": ", ".join(new)}
