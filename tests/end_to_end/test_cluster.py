@@ -113,7 +113,7 @@ def test_the_id_of_a_request_is_in_the_logs_of_every_node_that_worked_for_it(
         ("request", published, (first,)),
         ("peer offered object", published, (second, third)),
         ("request", asked, (third,)),
-        ("a peer asks", asked, (first, second)),
+        ("peer requested object", asked, (first, second)),
     ):
         # Lines are written behind the answer.
         until(lambda: any(event in said(node, id) for node in nodes), f"{event} in a log")  # noqa: B023

@@ -176,7 +176,7 @@ def test_without_the_secret_or_with_a_name_that_is_taken_nobody_joins(
     try:
         refused = same.try_command("cluster", "join", _address(first))
         assert refused.code == 5
-        assert "a member called hub2 is there already" in refused.stderr
+        assert "a member named hub2 already exists" in refused.stderr
     finally:
         same.stop()
 
