@@ -207,7 +207,7 @@ def test_an_unknown_name_is_refused_with_a_suggestion() -> None:
         ),
         ({"OFFLINE": "maybe"}, "OFFLINE must be true or false, not 'maybe'"),
         ({"COOKIE": "short"}, "COOKIE must have at least 32 characters"),
-        ({"NODE_NAME": "run"}, "NODE_NAME must not be run: data/run is taken, not 'run'"),
+        ({"NODE_NAME": "run"}, "NODE_NAME must not be run: data/run is reserved, not 'run'"),
         (
             {"HEXHUB_URL": "https://h/x"},
             "HEXHUB_URL must not have a path: HexHub is served at the root of its host, "

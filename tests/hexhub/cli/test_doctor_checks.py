@@ -78,7 +78,7 @@ def upstream_at(moment: datetime) -> Iterator[str]:
 
 @pytest.mark.parametrize(
     ("off", "level", "words"),
-    [(0, "ok", ""), (3600, "bad", "ahead of ours"), (-7200, "bad", "behind ours")],
+    [(0, "ok", ""), (3600, "bad", "ahead of the local clock"), (-7200, "bad", "behind ours")],
 )
 def test_the_clock_is_compared_with_the_upstreams(
     tmp_path: Path, off: int, level: str, words: str
@@ -145,7 +145,10 @@ def test_members_are_looked_at_one_by_one(tmp_path: Path) -> None:
     found = list(around.members(Told(settings(tmp_path), said)))
     assert [each.about for each in found] == ["member hub2", "clock", "member hub3"]
     assert found[0].said == "follower, 3 entries behind, version 0.1.0"
-    assert (found[1].level, found[1].said) == ("bad", "the clock of hub2 is 45.0 s behind ours")
+    assert (found[1].level, found[1].said) == (
+        "bad",
+        "the clock of hub2 is 45.0 s behind the local clock",
+    )
     assert (found[2].level, "cannot connect to" in found[2].said) == ("bad", True)
 
 

@@ -18,7 +18,7 @@ async def test_a_hook_is_added_tested_and_removed(tmp_path: Path) -> None:
         assert made.out.count("\n") == 1
         (row,) = json.loads((await node("hook", "list", "--json")).out)
         tried = await node("hook", "test", row["id"])
-        assert (tried.code, "answered 200" in tried.out) == (0, True), tried
+        assert (tried.code, "returned 200" in tried.out) == (0, True), tried
         assert "hook.test" in (await node("hook", "log", row["id"])).out
         sent = inbox.messages[0].id
         assert (await node("hook", "resend", row["id"], sent)).code == 0

@@ -237,7 +237,7 @@ async def test_an_import_hides_no_package_of_the_upstream_unless_allowed(
     command += ("--repository", "acme", "--user", "mara")
     for more in (("--dry-run",), ()):
         done = await place.node(*command, *more)
-        assert (done.code, "left out pine-1.0.0.tar: name" in done.out) == (10, True), done
+        assert (done.code, "skipped pine-1.0.0.tar: name" in done.out) == (10, True), done
         assert "hexhub package allow acme/pine" in done.out
         assert "1 release" in done.out
         assert (await place.node.hub.nobody.get("/packages/pine")).status == 200

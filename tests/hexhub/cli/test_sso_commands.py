@@ -76,7 +76,7 @@ async def test_people_with_many_groups_are_no_obstacle(tmp_path: Path) -> None:
             people[f"person{number}"] = ["dev", *(f"{n:04}{'x' * 200}" for n in range(1_000))]
             await node.hub.user(f"person{number}")
         assert await group_roles.apply_to_each(hub.store, people, OIDC, hub.now()) == {}
-        assert "10 people" in (await node("sso", "map", "dev", "acme:read")).out
+        assert "10 users" in (await node("sso", "map", "dev", "acme:read")).out
 
 
 async def test_status_and_doctor_list_the_gaps_in_deprovisioning(tmp_path):
