@@ -51,11 +51,15 @@ def github(**changes):
             github(environment=None),
             "environment must be release, but is missing",
         ),
-        (Expected({"repository": "acme/core"}), github(event_name="pull_request"), "anybody"),
+        (
+            Expected({"repository": "acme/core"}),
+            github(event_name="pull_request"),
+            "anyone can open",
+        ),
         (
             Expected({"repository": "acme/core"}),
             github(event_name="pull_request_target"),
-            "anybody",
+            "anyone can open",
         ),
         (
             Expected({"repository": "acme/core"}, pinned={"repository_id": "73"}),
@@ -93,7 +97,7 @@ def test_a_workflow_of_another_repository_is_another_workflow():
         (
             Expected({"project_path": "acme/core"}),
             {"pipeline_source": "merge_request_event"},
-            "anybody",
+            "anyone can open",
         ),
     ],
 )
