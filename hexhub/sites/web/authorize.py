@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from urllib.parse import parse_qsl, urlencode, urlsplit
 
 from aiohttp.web import Response, StreamResponse
@@ -26,6 +27,8 @@ FIELDS = (
     "code_challenge_method",
 )
 STATE_LENGTH_MAX = 2048
+_CSP_HOST = re.compile(r"[A-Za-z0-9.-]+(:[0-9]+)?")
+"""A content security policy cannot name other hosts, such as IPv6 addresses."""
 
 
 class _Wrong(Exception):
@@ -90,7 +93,7 @@ def _back(redirect_uri: str, state: str, **fields: str) -> Response:
 def _origin(redirect_uri: str) -> str:
     """The application's origin, as a content security policy names it."""
     parts = urlsplit(redirect_uri)
-    web = parts.scheme in ("http", "https") and ";" not in parts.netloc
+    web = parts.scheme in ("http", "https") and _CSP_HOST.fullmatch(parts.netloc)
     return f"{parts.scheme}://{parts.netloc}" if web else f"{parts.scheme}:"
 
 

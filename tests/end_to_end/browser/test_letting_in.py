@@ -6,6 +6,7 @@ import base64
 import hashlib
 import json
 import re
+import socket
 import threading
 from collections.abc import Iterator
 from http.server import BaseHTTPRequestHandler, HTTPServer
@@ -37,13 +38,23 @@ class _Application(BaseHTTPRequestHandler):
         """Say nothing."""
 
 
-@pytest.fixture(scope="module")
-def application() -> Iterator[str]:
+class _IPv6Server(HTTPServer):
+    address_family = socket.AF_INET6
+
+
+@pytest.fixture(params=["127.0.0.1", "[::1]"])
+def application(request) -> Iterator[str]:
     """The address of a web application on another origin."""
-    server = HTTPServer(("127.0.0.1", 0), _Application)
+    if request.param == "127.0.0.1":
+        server = HTTPServer(("127.0.0.1", 0), _Application)
+    else:
+        try:
+            server = _IPv6Server(("::1", 0), _Application)
+        except OSError:
+            pytest.skip("IPv6 is disabled")
     thread = threading.Thread(target=server.serve_forever)
     thread.start()
-    yield f"http://127.0.0.1:{server.server_port}/back"
+    yield f"http://{request.param}:{server.server_port}/back"
     server.shutdown()
     thread.join()
     server.server_close()
@@ -112,7 +123,7 @@ def test_an_application_elsewhere_gets_its_code(
     }
     page.goto(f"/oauth/authorize?{urlencode(query)}")
     page.click("button[value=approve]")
-    page.wait_for_url(f"{application}?**")
+    page.wait_for_url(lambda url: url.startswith(f"{application}?"))
     assert page.locator("body").inner_text() == "thank you"
     found = parse_qs(urlsplit(page.url).query)
     tokens = _post(
