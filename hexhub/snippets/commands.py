@@ -50,6 +50,10 @@ def mix_retire(target: Target) -> str:
     return _with_api(target, mix_task(target, task))
 
 
+def mix_policy(target: Target) -> str:
+    return f"mix hex.config policy {word(target.repository)}/{word(target.policy)}"
+
+
 def rebar3_environment(target: Target) -> str:
     return f"export HEX_CDN={target.url}/repo"
 
@@ -94,6 +98,20 @@ def lock_check(target: Target) -> str:
         upload, path = "--data-binary @mix.lock", "check?"
     url = f"{target.url}/api/{path}fail=critical&format=text"
     return f'curl --fail-with-body {upload}{auth} "{url}"'
+
+
+def _api_get(target: Target, path: str, *, authenticated: bool) -> str:
+    auth = f" -H 'Authorization: {KEY_PLACEHOLDER}'" if authenticated else ""
+    # zsh treats an unquoted `?` as a file name pattern.
+    return f"curl -H 'Accept: application/json'{auth} '{target.url}/api/{path}'"
+
+
+def api_search(target: Target) -> str:
+    return _api_get(target, "packages?search=json", authenticated=target.needs_key)
+
+
+def api_user(target: Target) -> str:
+    return _api_get(target, "users/me", authenticated=True)
 
 
 def mcp_stdio(target: Target) -> str:

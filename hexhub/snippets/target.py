@@ -22,6 +22,7 @@ class Target:
     """An API key that fetches packages, or a shell expression that expands to one."""
     package: str = "my_package"
     version: str = "1.0.0"
+    policy: str = "POLICY"
 
     @property
     def private(self) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from hexhub import snippets
 from hexhub.hub import Hub
@@ -32,9 +32,9 @@ def target_of(hub: Hub, repository: str, read_key: str = snippets.KEY_PLACEHOLDE
     return Target(hub.url, repository, hub.fingerprint, public_key, anonymous_read, read_key)
 
 
-def snippet(name: str, hub: Hub, repository: str = PUBLIC) -> str:
+def snippet(name: str, hub: Hub, repository: str = PUBLIC, policy: str = "POLICY") -> str:
     """Render a snippet; templates call this."""
-    return snippets.render(name, target_of(hub, repository))
+    return snippets.render(name, replace(target_of(hub, repository), policy=policy))
 
 
 def gate(url: str, repository: str, *, closed: bool = False) -> Step:

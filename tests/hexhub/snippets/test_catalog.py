@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import json
 import re
 import subprocess
@@ -13,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from hexhub.snippets import CATALOG, Target, render
+from tests.hexhub import hubs
 from tests.programs import require
 
 ROOT = Path(__file__).resolve().parents[3]
@@ -141,6 +143,23 @@ def test_templates_do_not_define_client_commands():
         assert not re.search(r"HEX_API_URL[=:]|hex\.repo (add|set)|repo_key", file.read_text()), (
             file
         )
+
+
+def test_copyable_commands_come_from_the_catalog():
+    for file in (ROOT / "hexhub").glob("**/templates/**/*.html"):
+        assert not re.search(r'copyable\("(curl|mix|rebar3|hexhub|helm) ', file.read_text()), file
+
+
+@pytest.mark.parametrize("anonymous_read", ["true", "false"])
+async def test_the_api_examples_succeed(tmp_path, anonymous_read):
+    require("curl")
+    async with hubs.running(tmp_path, anonymous_read=anonymous_read) as hub:
+        key = (await hub.user("mara")).authorization
+        target = Target(hub.url, "hexpm", anonymous_read=anonymous_read == "true")
+        for name in ("api-search", "api-user"):
+            command = render(name, target).replace("KEY", key) + " --fail --noproxy '*'"
+            # `failglob` rejects an unquoted `?`, as zsh does.
+            await asyncio.to_thread(check, "bash", "-O", "failglob", "-c", command)
 
 
 def test_the_manual_shows_the_current_snippets():
