@@ -78,7 +78,11 @@ def upstream_at(moment: datetime) -> Iterator[str]:
 
 @pytest.mark.parametrize(
     ("off", "level", "words"),
-    [(0, "ok", ""), (3600, "bad", "ahead of the local clock"), (-7200, "bad", "behind ours")],
+    [
+        (0, "ok", ""),
+        (3600, "bad", "ahead of the local clock"),
+        (-7200, "bad", "behind the local clock"),
+    ],
 )
 def test_the_clock_is_compared_with_the_upstreams(
     tmp_path: Path, off: int, level: str, words: str
