@@ -84,10 +84,10 @@ def invite(
     known = users.find_by_address(tx, address)
     if known is not None and memberships.by_hand(tx, found.name, known.username) is not None:
         raise Invalid({"email": "already belongs to a member"})
-    existing = list(tx.scan(Invitation, found.name))
-    for row in existing:
+    for row in list(tx.scan(Invitation, found.name)):
         if not is_valid(tx, row, now):
             tx.delete(row)
+    existing = list(tx.scan(Invitation, found.name))
     if len(existing) >= INVITATIONS_MAX and all(row.address != address for row in existing):
         raise Invalid({"email": f"exceeds the limit of {INVITATIONS_MAX} pending invitations"})
     row = Invitation(

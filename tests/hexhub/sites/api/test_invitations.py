@@ -7,6 +7,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from hexhub.domain import invitations
 from hexhub.schema import Mail
 from tests.hexhub import hubs
 from tests.hexhub.hubs import Person, TestHub
@@ -52,3 +53,11 @@ async def test_a_mail_has_the_link_and_the_answer_has_not(tmp_path: Path) -> Non
             (mail,) = [each for each in view.scan(Mail) if each.template == "invitation"]
         assert mail.to == "nia@example.org"
         assert "/invitation?key=" in mail.values["link"]
+
+
+async def test_expired_invitations_do_not_count_toward_the_limit(hub, mara, monkeypatch):
+    monkeypatch.setattr(invitations, "INVITATIONS_MAX", 1)
+    assert (await mara.post(PATH, {"email": "a@example.org"})).status == 201
+    assert (await mara.post(PATH, {"email": "b@example.org"})).status == 422
+    hub.clock.ahead = invitations.GOOD_FOR + hub.minute
+    assert (await mara.post(PATH, {"email": "b@example.org"})).status == 201
