@@ -42,7 +42,7 @@ async def test_an_organization_that_lost_its_last_administrator_is_told_once(hub
     told = [("boss@example.org", "acme")]
     assert await look(hub) == told
     assert await look(hub) == told
-    assert "administers acme" in (await browser.get("/admin")).text
+    assert "No active administrator for acme" in (await browser.get("/admin")).text
     await hub.hub.store.transact(suspension.resume, OPERATOR, "mara", hub.hub.now())
     assert await look(hub) == told
     await leaves(hub, "mara")
