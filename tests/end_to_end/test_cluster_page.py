@@ -19,8 +19,8 @@ from tests.support.own_network import own_network
 pytestmark = pytest.mark.long
 
 PAGE = (ROOT / "docs" / "operations" / "cluster.md").read_text("utf-8")
-ON_ONE_MACHINE, ON_THREE = (text for _, text in blocks(PAGE, "## Bring up three fresh nodes"))
-((_, GROW),) = blocks(PAGE, "## Grow one node to three")
+ON_ONE_MACHINE, ON_THREE = (text for _, text in blocks(PAGE, "## Create a cluster"))
+((_, GROW),) = blocks(PAGE, "## Add nodes")
 SETTINGS = {"UPSTREAM_ENABLED": "false"}
 
 

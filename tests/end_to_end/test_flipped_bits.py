@@ -98,7 +98,7 @@ def test_a_lone_node_serves_none_of_it_and_says_so_until_it_is_put_back_from_a_b
         health = node.request("GET", "/health").json()
         assert not health["parts"]["storage"]["ok"]
         assert health["parts"]["storage"]["damaged"] == 1
-        page = (ROOT / "docs/operations/storage.md").read_text()
+        page = (ROOT / "docs/operations/storage-verification.md").read_text()
         (line,) = re.findall(r"^tar xOzf .+$", page, flags=re.M)
         line = line.replace("/backup/hub.tar.gz", str(backup))
         line = line.replace("/var/lib/hexhub", node.environment["DATA_DIR"])

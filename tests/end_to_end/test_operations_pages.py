@@ -36,7 +36,14 @@ def test_the_lines_on_installing_and_storage_do_what_the_pages_say(
     try:
         node.create_user("mara")
         node.must_publish(package("one"), node.create_key("mara", "api"))
-        pages = ("install", "storage", "garbage-collection", "storage-verification")
+        pages = (
+            "install",
+            "reverse-proxy",
+            "upgrade",
+            "storage",
+            "garbage-collection",
+            "storage-verification",
+        )
         for line in (line for page in pages for line in lines(f"operations/{page}.md")):
             if line.startswith(ELSEWHERE) or line == "hexhub serve":  # it runs already
                 continue

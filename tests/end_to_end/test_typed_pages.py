@@ -24,7 +24,20 @@ from tests.support.packages import mix_project, tarball
 
 pytestmark = pytest.mark.long
 
-PAGES = ("configuration-as-code", "retention", "secret-scanning", "accounts", "governing", "mirror")
+PAGES = (
+    "configuration-as-code",
+    "retention",
+    "secret-scanning",
+    "accounts",
+    "api-keys",
+    "organizations",
+    "rate-limits",
+    "licenses",
+    "dependency-policies",
+    "announcements",
+    "mirror",
+    "package-rules",
+)
 NEEDS_A_PROVIDER = ("hexhub user unlink", "hexhub sso scim-token")  # test_leavers has one
 POLICY = {"repositories": [{"repository": "hexpm", "cooldown": "7d"}]}
 LOCK = '%{{"jason": {{:hex, :jason, "1.4.5", "{}", [:mix], [], "hexpm", "{}"}}}}\n'
