@@ -1,7 +1,7 @@
-"""OpenID issuers: their discovery document, their keys, and whether a token is theirs.
+"""OpenID Connect discovery, signing keys and token verification.
 
-An issuer is asked when it is first needed and not at the start, so that one that is away stops
-nothing. What is known of it stays good while it is away.
+An issuer is contacted on first use, so an outage cannot prevent startup. Its cached metadata and
+keys remain in use while it is unavailable.
 """
 
 from __future__ import annotations
@@ -27,38 +27,38 @@ ALGORITHMS = (
     *("RS256", "RS384", "RS512", "PS256", "PS384", "PS512"),
     *("ES256", "ES384", "ES512", "EdDSA", "Ed25519"),
 )
-"""Signatures that prove who made a token. Never `none`, nor one with a shared secret."""
+"""Asymmetric algorithms only. `none` and shared-secret algorithms do not prove the issuer."""
 CLOCKS_DIFFER = timedelta(seconds=60)
 TOKEN_LENGTH_MAX = 16 * 1024
 DOCUMENT_SIZE_MAX = 512 * 1024
 DOCUMENT_GOOD_FOR = timedelta(hours=1)
 KEYS_EVERY = timedelta(minutes=1)
-"""How often an unknown key id may have the keys loaded again: anybody can make one up."""
+"""The minimum interval between key reloads, since anyone can send an unknown key ID."""
 AGAIN_AFTER = timedelta(seconds=5)
-"""How long an issuer that failed is not asked again, so that nobody waits in line for it."""
+"""How long a failure is cached, so that requests do not queue for an unavailable issuer."""
 
 LOGOUT = "http://schemas.openid.net/event/backchannel-logout"
-"""The event that a logout token tells of."""
+"""The event type of a logout token."""
 
 Claims = dict[str, Any]
 PublicKey = RSAKey | ECKey | OKPKey
 
 
 class BadToken(Malformed):
-    """A token that does not count; the text says why, without repeating what the token says."""
+    """An invalid token. The message never includes the token's contents."""
 
 
 class WrongTime(BadToken):
-    """A token that is not valid now; if it was made just now, a clock is wrong."""
+    """An expired or not yet valid token. For a newly issued token, this indicates clock skew."""
 
 
 class IssuerAway(Unavailable):
-    """The issuer does not answer, or not as OpenID Connect asks."""
+    """The issuer is unreachable or returned an invalid response."""
 
 
 @dataclass(frozen=True, slots=True)
 class Discovery:
-    """What an issuer says of itself. Endpoints that it lacks are None."""
+    """An issuer's discovery document. Unsupported endpoints are None."""
 
     issuer: str
     jwks_uri: str
@@ -68,22 +68,22 @@ class Discovery:
     end_session_endpoint: str | None
     scopes: tuple[str, ...]
     secret_in_body: bool = False
-    """Whether the token endpoint takes a client's secret in the body alone, not by Basic."""
+    """Whether the token endpoint supports `client_secret_post` but not `client_secret_basic`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Logout:
-    """What a logout token says: who signed out, which of their sessions ended, or both."""
+    """A logout token, which identifies a user, a session or both."""
 
     subject: str | None
     session: str | None
     token_id: str
     until: datetime
-    """When the token ends; until then it counts once."""
+    """The token's expiry. Replays must be rejected until then."""
 
 
 class Issuer:
-    """One issuer, by its exact name. `client` is how it is asked."""
+    """An issuer with its cached metadata and keys. `name` is its exact issuer identifier."""
 
     def __init__(self, name: str, client: Client, now: Callable[[], datetime]) -> None:
         self.name = name
@@ -97,12 +97,12 @@ class Issuer:
         self._failed: tuple[datetime, IssuerAway] | None = None
 
     async def discovery(self) -> Discovery:
-        """What the issuer says of itself. Raises IssuerAway when that was never heard."""
+        """Return the discovery document. Raises IssuerAway only if none is cached."""
         async with self._lock:
             return await self._discover()
 
     async def verify(self, token: str, audience: str, length_max: int = TOKEN_LENGTH_MAX) -> Claims:
-        """The claims of a token that this issuer made for `audience`. Raises BadToken, IssuerAway."""
+        """Verify a token for `audience` and return its claims. Raises BadToken, IssuerAway."""
         header = _header(token, length_max)
         keys = await self._keys_for(header.get("kid"))
         claims = _signed(token, header, keys)
@@ -110,7 +110,7 @@ class Issuer:
         return claims
 
     async def check(self) -> int:
-        """Ask it now; how many keys it shows. Raises IssuerAway."""
+        """Reload the metadata and keys, and return the key count. Raises IssuerAway."""
         async with self._lock:
             self._discovered_at = self._failed = None
             found = await self._discover()
@@ -132,7 +132,7 @@ class Issuer:
         return self._discovery
 
     async def _keys_for(self, key_id: object) -> tuple[PublicKey, ...]:
-        """The issuer's keys, loaded again for an id that is not among them."""
+        """Return the signing keys, reloading them if they are stale or `key_id` is unknown."""
         async with self._lock:
             known, now = self._keys, self._now()
             if known and self._keys_at is not None:
@@ -156,31 +156,31 @@ class Issuer:
         try:
             status, body = await self._client.get(address, DOCUMENT_SIZE_MAX)
             if status != 200:
-                raise IssuerAway(f"{address} answers {status}")
+                raise IssuerAway(f"{address} returned {status}")
             return msgspec.json.decode(body, type=dict[str, Any])
         except IssuerAway as error:
             away = error
         except msgspec.DecodeError:
-            away = IssuerAway(f"{address} is no JSON object")
+            away = IssuerAway(f"{address} did not return a JSON object")
         except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
             words = (str(error) or type(error).__name__).splitlines()[0][:200]
-            away = IssuerAway(f"{self.name} does not answer: {words}")
+            away = IssuerAway(f"{self.name} is unreachable: {words}")
         self._failed = (self._now(), away)
         raise away
 
 
 def _discovery(found: Mapping[str, Any], name: str) -> Discovery:
-    """Raises IssuerAway. The name must be the very one that was set, or anybody's would do."""
+    """Parse a discovery document. Its issuer must match exactly, to prevent impersonation."""
 
     def text(field: str) -> str | None:
         value = found.get(field)
         return value if isinstance(value, str) and value else None
 
     if found.get("issuer") != name:
-        raise IssuerAway(f"{name} calls itself {found.get('issuer')!r}: set that as the issuer")
+        raise IssuerAway(f"{name} identifies as {found.get('issuer')!r}: set that as the issuer")
     jwks_uri = text("jwks_uri")
     if jwks_uri is None:
-        raise IssuerAway(f"{name} names no keys (jwks_uri)")
+        raise IssuerAway(f"{name} advertises no jwks_uri")
     scopes = found.get("scopes_supported")
     ways = found.get("token_endpoint_auth_methods_supported")
     return Discovery(
@@ -200,7 +200,7 @@ def _discovery(found: Mapping[str, Any], name: str) -> Discovery:
 
 
 def _keys(found: Mapping[str, Any]) -> tuple[PublicKey, ...]:
-    """Those that sign; one that cannot be read leaves the others good."""
+    """Parse the signing keys in a JWKS, skipping invalid ones."""
     keys: list[PublicKey] = []
     for each in found.get("keys") or ():
         if not isinstance(each, dict) or each.get("use", "sig") != "sig":
@@ -216,7 +216,7 @@ def _keys(found: Mapping[str, Any]) -> tuple[PublicKey, ...]:
         except (JoseError, ValueError, TypeError, KeyError):
             continue
     if not keys:
-        raise IssuerAway("the issuer shows no key that can be read")
+        raise IssuerAway("the issuer publishes no usable signing key")
     return tuple(keys)
 
 
@@ -234,14 +234,14 @@ def _header(token: str, length_max: int = TOKEN_LENGTH_MAX) -> Mapping[str, Any]
     try:
         header = jws.extract_compact(token.encode(), registry=_registry(token)).headers()
     except (JoseError, ValueError, TypeError, RecursionError) as error:
-        raise BadToken("this is no signed token (JWT)") from error
+        raise BadToken("the token is not a signed JWT") from error
     if header.get("alg") not in ALGORITHMS:
-        raise BadToken("the token is not signed with a public key")
+        raise BadToken("the token is not signed with a public key algorithm")
     return header
 
 
 def _signed(token: str, header: Mapping[str, Any], keys: tuple[PublicKey, ...]) -> Claims:
-    """The claims, when one of these keys signed them. A key may name the only algorithm it is for."""
+    """Verify the signature and return the claims. A key's `alg` restricts its use."""
     algorithm, key_id = header["alg"], header.get("kid")
     for key in keys:
         if None not in (key_id, key.kid) and key.kid != key_id:
@@ -250,41 +250,41 @@ def _signed(token: str, header: Mapping[str, Any], keys: tuple[PublicKey, ...]) 
             continue
         try:
             with warnings.catch_warnings():
-                # The library would have EdDSA called Ed25519; issuers still use the older name.
+                # The library deprecates the name EdDSA in favor of Ed25519, but issuers still use it.
                 warnings.simplefilter("ignore")
                 found = jws.deserialize_compact(token, key, registry=_registry(token))
             return msgspec.json.decode(found.payload, type=Claims)
         except msgspec.DecodeError:
-            raise BadToken("the token says nothing that can be read") from None
+            raise BadToken("the token's payload is not a JSON object") from None
         except (JoseError, ValueError, TypeError):
             continue
     raise BadToken("the token is not signed by a key of this issuer")
 
 
 def _check(claims: Claims, issuer: str, audience: str, now: datetime) -> None:
-    """Raise BadToken unless the token is of this issuer, for this audience, and valid now."""
+    """Validate the issuer, audience and validity period. Raises BadToken."""
     if claims.get("iss") != issuer:
-        raise BadToken("the token is of another issuer")
+        raise BadToken("the token is from another issuer")
     named = claims.get("aud")
     if audience not in (named if isinstance(named, list) else [named]):
-        raise BadToken(f"the token is not for {audience}: ask for this audience")
+        raise BadToken(f"the token is not for {audience}: request this audience")
     moment, spare = now.timestamp(), CLOCKS_DIFFER.total_seconds()
     times = {name: claims.get(name) for name in ("exp", "nbf", "iat")}
     if any(
         isinstance(value, bool) or not isinstance(value, int | float | None)
         for value in times.values()
     ):
-        raise BadToken("the token's times are no numbers")
+        raise BadToken("the token's exp, nbf and iat must be numbers")
     if times["exp"] is None:
         raise BadToken("the token never expires")
     if times["exp"] + spare <= moment:
-        raise WrongTime("the token has expired; or a clock is wrong")
+        raise WrongTime("the token has expired; request a new one or check for clock skew")
     if max(times["nbf"] or 0, times["iat"] or 0) - spare > moment:
-        raise WrongTime("the token is not valid yet; a clock is wrong")
+        raise WrongTime("the token is not valid yet; check for clock skew")
 
 
 class Issuers:
-    """The issuers that this node has asked, by name; `client` is how they are asked."""
+    """A bounded cache of issuers that share an HTTP client."""
 
     KNOWN_MAX = 200
 
@@ -294,7 +294,7 @@ class Issuers:
         self._known: LRUCache[str, Issuer] = LRUCache(self.KNOWN_MAX)
 
     def get(self, name: str) -> Issuer:
-        """The issuer of this name, with what is known of it."""
+        """Return the cached issuer with this identifier, creating it if needed."""
         if name not in self._known:
             self._known[name] = Issuer(name, self._client, self.now)
         return self._known[name]
@@ -304,43 +304,43 @@ class Issuers:
 
 
 def logout(claims: Claims) -> Logout:
-    """The claims of a logout token, once `Issuer.verify` has taken it. Raises BadToken.
+    """Parse the claims of a logout token that passed `Issuer.verify`. Raises BadToken.
 
     OpenID Connect Back-Channel Logout 1.0, §2.4 and §2.6.
     """
     events = claims.get("events")
     if not isinstance(events, dict) or not isinstance(events.get(LOGOUT), dict):
-        raise BadToken("the token is not for a logout (events)")
+        raise BadToken("the token is not a logout token (events)")
     if "nonce" in claims:
-        raise BadToken("the token is for a sign-in (nonce)")
+        raise BadToken("an ID token cannot be used for logout (nonce)")
     if claims.get("iat") is None:
-        raise BadToken("the token does not say when it was made (iat)")
+        raise BadToken("the token has no issue time (iat)")
     told = {name: claims.get(name) for name in ("sub", "sid", "jti")}
     if any(
         value is not None and (not isinstance(value, str) or not value) for value in told.values()
     ):
-        raise BadToken("the token's sub, sid or jti is no text")
+        raise BadToken("the token's sub, sid and jti must be non-empty strings")
     if told["jti"] is None:
-        raise BadToken("the token has no number of its own (jti)")
+        raise BadToken("the token has no ID (jti)")
     if told["sub"] is None and told["sid"] is None:
-        raise BadToken("the token names nobody (sub or sid)")
+        raise BadToken("the token has no subject or session (sub or sid)")
     try:
         until = datetime.fromtimestamp(claims["exp"], UTC) + CLOCKS_DIFFER
     except (ValueError, OverflowError, OSError) as error:
-        raise BadToken("the token ends at no date") from error
+        raise BadToken("the token's expiry is out of range (exp)") from error
     return Logout(told["sub"], told["sid"], str(told["jti"]), until)
 
 
 def issuer_of(token: str) -> str:
-    """Who a token says it is from, before anything of it is believed. Raises BadToken."""
+    """Return a token's `iss` claim without verifying it. Raises BadToken."""
     _header(token)
     try:
         claims = msgspec.json.decode(
             jws.extract_compact(token.encode(), registry=_registry(token)).payload, type=Claims
         )
     except (msgspec.DecodeError, JoseError, ValueError) as error:
-        raise BadToken("the token says nothing that can be read") from error
+        raise BadToken("the token's payload is not a JSON object") from error
     name = claims.get("iss")
     if not isinstance(name, str):
-        raise BadToken("the token names no issuer")
+        raise BadToken("the token has no issuer (iss)")
     return name

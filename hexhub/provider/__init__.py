@@ -1,4 +1,4 @@
-"""The OpenID provider that people sign in with."""
+"""The OpenID Connect client for single sign-on."""
 
 from hexhub.provider.sign_in import Provider
 from hexhub.provider.values import (

@@ -1,4 +1,4 @@
-"""The provider's endpoints for tokens and for what it says of a person, and the clock behind them."""
+"""Requests to the identity provider's token and userinfo endpoints."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ ANSWER_SIZE_MAX = 256 * 1024
 
 
 class Endpoints:
-    """How they are asked, as the client that the settings name."""
+    """Calls the provider's endpoints and tracks its clock skew."""
 
     def __init__(self, client: Client, now: Callable[[], datetime]) -> None:
         self._client = client
         self._now = now
         self.ahead: timedelta | None = None
-        """How far the provider's clock was ahead of this node's when it last answered."""
+        """How far the provider's clock was ahead of this node's in its last response."""
 
     async def close(self) -> None:
         await self._client.close()
@@ -35,9 +35,9 @@ class Endpoints:
     async def tokens(
         self, settings: ProviderSettings, found: Discovery, fields: Mapping[str, str]
     ) -> Mapping[str, Any]:
-        """What the token endpoint gives for these fields. Raises NotSignedIn, IssuerAway."""
+        """POST to the token endpoint and return the response. Raises NotSignedIn, IssuerAway."""
         if found.token_endpoint is None:
-            raise IssuerAway(f"{settings.issuer} names no token_endpoint")
+            raise IssuerAway(f"{settings.issuer} advertises no token_endpoint")
         sent, headers = dict(fields), {"Accept": "application/json"}
         if settings.client_secret is None or found.secret_in_body:
             sent["client_id"] = settings.client_id
@@ -57,23 +57,23 @@ class Endpoints:
         rejected = error in ("invalid_grant", "interaction_required", "login_required")
         if error in ("invalid_client", "unauthorized_client") or (status == 401 and not rejected):
             raise NotSignedIn(
-                f"{settings.name} does not know this hub any more. Please tell an administrator of the hub.",
-                "the provider refuses HEXHUB_OIDC_CLIENT_ID with HEXHUB_OIDC_CLIENT_SECRET",
+                f"{settings.name} rejected this hub's client credentials. Contact an administrator.",
+                "the provider rejected HEXHUB_OIDC_CLIENT_ID or HEXHUB_OIDC_CLIENT_SECRET",
             )
         if rejected and status < 500:
             raise Lapsed(
-                "This sign-in took too long, or was used already. Start again.",
-                "the provider refuses the code or token (invalid_grant)",
+                "This sign-in has expired or was already used. Sign in again.",
+                "the provider rejected the code or token (invalid_grant)",
             )
         if 400 <= status < 500 and status != 429:
             raise Unexplained(
-                f"{settings.name} refuses this sign-in. Please tell an administrator of the hub.",
-                f"{found.token_endpoint} answers {status} ({_word(error)})",
+                f"{settings.name} rejected this sign-in. Contact an administrator.",
+                f"{found.token_endpoint} returned {status} ({_word(error)})",
             )
-        raise IssuerAway(f"{found.token_endpoint} answers {status} ({_word(error)})")
+        raise IssuerAway(f"{found.token_endpoint} returned {status} ({_word(error)})")
 
     async def userinfo(self, found: Discovery, access_token: object, subject: str) -> Claims | None:
-        """What the userinfo endpoint tells; None where it does not answer for this person."""
+        """Fetch the userinfo claims. Returns None on failure or a subject mismatch."""
         if found.userinfo_endpoint is None or not isinstance(access_token, str):
             return {}
         headers = {"Authorization": f"Bearer {access_token}", "Accept": "application/json"}
@@ -81,34 +81,34 @@ class Endpoints:
             status, answer = await self._ask("GET", found.userinfo_endpoint, headers, None)
         except IssuerAway:
             return None
-        # Another subject would be somebody else's data (OpenID Connect Core §5.3.2).
+        # A different subject would be another user's data (OpenID Connect Core §5.3.2).
         return dict(answer) if status == 200 and answer.get("sub") == subject else None
 
     async def _ask(
         self, method: str, address: str, headers: Mapping[str, str], body: bytes | None
     ) -> tuple[int, Mapping[str, Any]]:
-        """Status and JSON object; an empty one for what is none. Raises IssuerAway."""
+        """Return the status and JSON body (empty for a non-JSON error). Raises IssuerAway."""
         try:
             async with self._client.open(method, address, headers=headers, data=body) as response:
                 found = await read(response, ANSWER_SIZE_MAX)
                 status = response.status
                 self._compare(response.headers.get("Date"))
         except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
-            raise IssuerAway(f"{address} does not answer: {type(error).__name__}") from error
+            raise IssuerAway(f"{address} is unreachable: {type(error).__name__}") from error
         try:
             return status, msgspec.json.decode(found, type=dict[str, Any])
         except msgspec.DecodeError:
             if status == 200:
-                raise IssuerAway(f"{address} answers no JSON object") from None
+                raise IssuerAway(f"{address} did not return a JSON object") from None
             return status, {}
 
     def _compare(self, date: str | None) -> None:
-        """Note by the header of an answer how far the provider's clock is from this node's."""
+        """Record the provider's clock skew from a response's Date header."""
         with contextlib.suppress(ValueError, TypeError, OverflowError):
             self.ahead = parsedate_to_datetime(date or "") - self._now()
 
 
 def _word(error: object) -> str:
-    """An error code that may be shown and logged."""
+    """Return the error code if it is safe to display and log."""
     short = isinstance(error, str) and error.isascii() and error.isprintable() and len(error) <= 64
     return str(error) if short else "no reason"

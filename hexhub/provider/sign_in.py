@@ -1,7 +1,7 @@
-"""The OpenID provider that people sign in with: sends them there, and learns who came back.
+"""The OpenID Connect authorization code flow with PKCE (RFC 7636).
 
-The authorization code flow with PKCE (RFC 7636). What a token says is believed once
-`openid.Issuer` has checked its signature, issuer, audience and times.
+Claims are trusted only after `openid.Issuer` has verified the token's signature, issuer, audience
+and validity period.
 """
 
 from __future__ import annotations
@@ -43,13 +43,13 @@ from hexhub.provider.values import (
 SUBJECT_LENGTH_MAX = 255
 """OpenID Connect Core §2."""
 MAX_AGE_S = 365 * 86400
-"""Whoever asks for a greatest age is told when the person signed in (`auth_time`); nobody is this old."""
+"""Sending `max_age` makes the provider return `auth_time`. A year avoids forcing a new sign-in."""
 ID_TOKEN_LENGTH_MAX = 120_000
-"""Room for the names of some thousand groups. It comes from the provider itself."""
+"""Allows for thousands of group names. The token comes directly from the provider."""
 
 
 class Provider:
-    """The provider of the settings; None: people sign in at this hub only."""
+    """The SSO identity provider. `settings` is None if SSO is not configured."""
 
     def __init__(self, issuers: Issuers, client: Client, settings: ProviderSettings | None) -> None:
         self.settings = settings
@@ -61,11 +61,11 @@ class Provider:
         await self._endpoints.close()
 
     async def address(self, attempt: Attempt, *, again: bool) -> str:
-        """Where the browser goes to sign in; `again`: also whoever is signed in there. Raises IssuerAway."""
+        """Build the authorization URL. `again` forces reauthentication. Raises IssuerAway."""
         settings = self._settings()
         found = await self._issuers.get(settings.issuer).discovery()
         if found.authorization_endpoint is None:
-            raise IssuerAway(f"{settings.issuer} names no authorization_endpoint")
+            raise IssuerAway(f"{settings.issuer} advertises no authorization_endpoint")
         digest = hashlib.sha256(attempt.verifier.encode()).digest()
         asked = {
             "response_type": "code",
@@ -85,18 +85,19 @@ class Provider:
         except ValueError:
             address = URL()
         if address.scheme not in ("http", "https"):
-            raise IssuerAway(f"{settings.issuer} names no address as authorization_endpoint")
+            raise IssuerAway(f"{settings.issuer} advertises an invalid authorization_endpoint")
         return str(address)
 
     async def person(self, attempt: Attempt, code: str, *, ask_groups: bool = False) -> Person:
-        """Who came back with this code. Raises NotSignedIn, BadToken, IssuerAway.
-
-        `ask_groups`: also where the token does not name them.
-        """
+        """Exchange the authorization code and return only the user's identity."""
         return (await self.told(attempt, code, ask_groups=ask_groups)).person
 
     async def told(self, attempt: Attempt, code: str, *, ask_groups: bool) -> Told:
-        """The same, with the claims as they came."""
+        """Exchange the authorization code for the user's identity and raw claims.
+
+        With `ask_groups`, queries userinfo if the ID token has no groups claim.
+        Raises NotSignedIn, BadToken, IssuerAway.
+        """
         settings = self._settings()
         issuer = self._issuers.get(settings.issuer)
         found = await issuer.discovery()
@@ -112,7 +113,7 @@ class Provider:
         )
         token = answer.get("id_token")
         if not isinstance(token, str):
-            raise BadToken("the provider sent no id_token: ask for the scope openid")
+            raise BadToken("the provider sent no id_token: request the openid scope")
         try:
             claims = await issuer.verify(token, settings.client_id, ID_TOKEN_LENGTH_MAX)
         except WrongTime as error:
@@ -131,9 +132,10 @@ class Provider:
         return Told(person, claims, more)
 
     async def refresh(self, token: str) -> Renewed:
-        """Ask whether the person of a refresh token is still known.
+        """Redeem a refresh token to check that its user is still active.
 
-        Raises Lapsed for one that is refused, NotSignedIn where this hub is, IssuerAway.
+        Raises Lapsed for a rejected token, NotSignedIn for a rejected client,
+        and IssuerAway.
         """
         settings = self._settings()
         found = await self._issuers.get(settings.issuer).discovery()
@@ -162,36 +164,36 @@ class Provider:
         return _person(settings, {"sub": subject} | (more or {}) | claims, None, groups)
 
     async def _renewed_claims(self, issuer: Issuer, renewed: Renewed, subject: str) -> Claims:
-        """Those of the token that comes with a new refresh token from most providers."""
+        """Verify the ID token of a refresh response and return its claims, if it has one."""
         if not isinstance(renewed.id_token, str):
             return {}
         client_id = self._settings().client_id
         claims = await issuer.verify(renewed.id_token, client_id, ID_TOKEN_LENGTH_MAX)
         if claims.get("sub") != subject:
-            raise BadToken("the provider renewed the sign-in of somebody else (sub)")
+            raise BadToken("the refreshed token belongs to a different user (sub)")
         return claims
 
     def _groups(self, claims: Claims, more: Claims | None) -> Groups:
-        """Those that only the userinfo endpoint tells, or why nobody does."""
+        """Return the groups from userinfo, or the reason that they are unknown."""
         settings = self._settings()
         return groups_claim.read(more or {}, settings.groups_claim) or groups_claim.missing(
             claims,
             settings.groups_claim,
-            # Neither an id_token nor userinfo may come with a renewed token: then nothing was said.
+            # If a refresh yields neither an ID token nor userinfo, the groups are unknown.
             answered=more is not None and bool(claims or more),
             means_none=settings.missing_means_none,
         )
 
     def _clocks_differ(self, error: WrongTime) -> NotSignedIn:
-        """A token that was made just now has another time: no sign-in will do until that is mended."""
+        """Build the error for clock skew, detected when a newly issued token is not valid."""
         ahead, cause = self._endpoints.ahead, str(error)
         if ahead is not None and abs(ahead) > CLOCKS_DIFFER:
             side = "ahead of" if ahead > timedelta() else "behind"
             seconds = int(abs(ahead).total_seconds())
-            cause = f"the clock of the provider is {seconds:,} s {side} that of this node"
+            cause = f"the provider's clock is {seconds:,} s {side} this node's"
         return NotSignedIn(
-            f"The clocks of {self._settings().name} and of this hub differ by more than a minute. "
-            "Please tell an administrator of the hub.",
+            f"The clocks of {self._settings().name} and this hub differ by more than a minute. "
+            "Contact an administrator.",
             cause,
         )
 
@@ -211,23 +213,23 @@ class Provider:
 
 
 def _check(claims: Claims, nonce: str, client_id: str) -> None:
-    """Raise BadToken unless the token was made for this sign-in, and for this hub alone."""
+    """Validate the `nonce`, `azp` and `sub` claims. Raises BadToken."""
     given = claims.get("nonce")
     if not isinstance(given, str) or not hmac.compare_digest(given.encode(), nonce.encode()):
-        raise BadToken("the token is of another sign-in (nonce)")
+        raise BadToken("the token belongs to another sign-in (nonce)")
     if claims.get("azp", client_id) != client_id:
-        raise BadToken("the token was made for another client (azp)")
+        raise BadToken("the token was issued to another client (azp)")
     subject = claims.get("sub")
     if not isinstance(subject, str) or not 0 < len(subject) <= SUBJECT_LENGTH_MAX:
-        raise BadToken("the token names nobody (sub)")
+        raise BadToken("the token has no valid subject (sub)")
     if "\0" in subject:
-        raise BadToken("the token names somebody with a NUL (sub)")
+        raise BadToken("the token's subject contains a NUL (sub)")
 
 
 def _person(
     settings: ProviderSettings, claims: Claims, refresh_token: object, groups: Groups | None
 ) -> Person:
-    """Texts that are none, or too long, count as missing."""
+    """Build an identity from claims, ignoring values that are not short, printable strings."""
 
     def text(name: str) -> str:
         value = claims.get(name)
@@ -258,6 +260,6 @@ def _refresh_token(value: object) -> str | None:
 
 
 def _scopes(settings: ProviderSettings, found: Discovery) -> tuple[str, ...]:
-    """Those of the settings, and a refresh token where it is needed and offered."""
+    """Return the configured scopes, plus `offline_access` if it is needed and supported."""
     wanted = settings.recheck and settings.offline_access and "offline_access" in found.scopes
     return tuple(dict.fromkeys((*settings.scopes, *(("offline_access",) if wanted else ()))))

@@ -1,4 +1,4 @@
-"""What is known of the provider, of those who sign in there, and what can go wrong with it."""
+"""Settings, value types and errors for single sign-on."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from hexhub.openid import Claims
 
 
 class NotSignedIn(HubError):
-    """The provider let nobody in: a sentence for the person, and the cause for the administrator."""
+    """A failed sign-in, with a message for the user and a cause for administrators."""
 
     def __init__(self, message: str, cause: str) -> None:
         super().__init__(message)
@@ -20,16 +20,16 @@ class NotSignedIn(HubError):
 
 
 class Lapsed(NotSignedIn):
-    """The provider refuses what it once gave (`invalid_grant`)."""
+    """The provider rejected an authorization code or refresh token (`invalid_grant`)."""
 
 
 class Unexplained(NotSignedIn):
-    """The provider refuses one request, for a reason that says nothing about the person."""
+    """The provider rejected a request without indicating whether the user is still active."""
 
 
 @dataclass(frozen=True, slots=True)
 class ProviderSettings:
-    """How this hub is known to the provider."""
+    """This hub's OpenID Connect client configuration."""
 
     issuer: str
     client_id: str
@@ -37,37 +37,37 @@ class ProviderSettings:
     name: str
     scopes: tuple[str, ...]
     recheck: timedelta = timedelta(hours=1)
-    """How often it is asked whether it still knows somebody; zero: never."""
+    """The interval for checking that a user is still active. Zero disables the check."""
     grace: timedelta = timedelta(days=3)
-    """How long somebody may take to sign in again."""
+    """The grace period for a user to sign in again."""
     offline_access: bool = True
     groups_claim: str = "groups"
     required_group: str | None = None
-    """Nobody gets in without this group."""
+    """The group that users must belong to in order to sign in."""
     scim_claim: str = "sub"
-    """The claim by which the company's directory knows people, too."""
+    """The claim that matches a user to their SCIM record."""
     missing_means_none: bool = False
-    """Whether the provider leaves the groups claim out for people who are in no group."""
+    """Whether the provider omits the groups claim for users without groups."""
 
     def lets_in(self, groups: Groups, known: Collection[str] = ()) -> bool:
-        """Whether somebody in these groups may use the hub; `known` are those that SCIM tells."""
+        """Whether the groups satisfy `required_group`. `known` are the groups from SCIM."""
         return self.required_group is None or self.required_group in (*(groups.names or ()), *known)
 
 
 @dataclass(frozen=True, slots=True)
 class Attempt:
-    """What a sign-in began with, and its end is compared to."""
+    """The parameters of an authorization request, used to validate its callback."""
 
     state: str
     nonce: str
     verifier: str
     back_to: str
-    """The address of this hub to which the provider sends the browser."""
+    """The redirect URI."""
 
 
 @dataclass(frozen=True, slots=True)
 class Person:
-    """Who signed in, as the provider tells."""
+    """A user's identity as reported by the provider."""
 
     issuer: str
     subject: str
@@ -76,29 +76,29 @@ class Person:
     address_verified: bool
     full_name: str
     signed_in_at: datetime | None
-    """When they last showed the provider who they are; None where it does not say."""
+    """The `auth_time` claim, if present."""
     refresh_token: str | None = field(default=None, repr=False)
-    """What the provider is asked with later, whether it still knows them."""
+    """Used later to check that the user is still active."""
     groups: Groups = UNKNOWN
     session: str = ""
-    """What the provider calls the session that they have there (`sid`)."""
+    """The provider's session ID (`sid`)."""
     directory_id: str = ""
-    """By what the company's directory knows them (HEXHUB_OIDC_SCIM_CLAIM)."""
+    """The user's ID in the SCIM directory (HEXHUB_OIDC_SCIM_CLAIM)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Told:
-    """All that the provider says of who signed in, for the test by an administrator."""
+    """A user's identity with the raw claims, which an administrator's test sign-in displays."""
 
     person: Person
     token: Claims = field(repr=False)
     userinfo: Claims | None = field(repr=False)
-    """None: it was not asked, or did not answer."""
+    """None if userinfo was not requested or the request failed."""
 
 
 @dataclass(frozen=True, slots=True)
 class Renewed:
-    """What the provider gives for a refresh token of somebody whom it still knows."""
+    """The tokens from a successful refresh."""
 
     refresh_token: str = field(repr=False)
     access_token: object = field(default=None, repr=False)

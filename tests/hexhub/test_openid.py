@@ -63,8 +63,8 @@ async def test_one_audience_of_several_is_enough(issuer, verifier):
         ({"iss": "https://elsewhere.example.org"}, "another issuer"),
         ({"exp": 1}, "expired"),
         ({"exp": None}, "never expires"),
-        ({"exp": "tomorrow"}, "no numbers"),
-        ({"exp": True}, "no numbers"),
+        ({"exp": "tomorrow"}, "must be numbers"),
+        ({"exp": True}, "must be numbers"),
         ({"nbf": 4_000_000_000}, "not valid yet"),
     ],
 )
@@ -147,7 +147,7 @@ async def test_an_issuer_that_was_never_heard_is_away_and_comes_back(issuer, ver
 
 async def test_an_issuer_of_another_name_is_not_believed(issuer, clock):
     client = Client(user_agent="test", time_s=5)
-    with pytest.raises(IssuerAway, match="calls itself"):
+    with pytest.raises(IssuerAway, match="identifies as"):
         await Issuer(issuer.url + "/", client, clock).discovery()
     await client.close()
 

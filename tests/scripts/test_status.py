@@ -54,10 +54,10 @@ def test_it_says_what_a_node_waits_for_and_who_refuses_it(
     seen: dict[str, Any], capsys: pytest.CaptureFixture[str]
 ) -> None:
     seen["members"] = [_member("a", reachable=True)]
-    seen["waits_for"] = "2 more nodes; CLUSTER_EXPECT=1 begins alone"
+    seen["waits_for"] = "2 more nodes; set CLUSTER_EXPECT=1 to run a single node"
     seen["refused"] = {"10.0.0.2:5000": "the other end holds another secret"}
     assert nodes.status(as_json=False) == 0
     assert [line.strip() for line in capsys.readouterr().out.splitlines()[1:]] == [
-        "waits for 2 more nodes; CLUSTER_EXPECT=1 begins alone",
+        "waits for 2 more nodes; set CLUSTER_EXPECT=1 to run a single node",
         "no link with the node at 10.0.0.2:5000: the other end holds another secret",
     ]

@@ -1,4 +1,4 @@
-"""Mails with links that verify an address or set a new password."""
+"""Emails one-time links for address verification, password reset and reauthentication."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ CONFIRM_FOR = timedelta(minutes=30)
 
 
 async def verify_address(call: Call, username: str, address: str) -> None:
-    """Send an address the link that verifies it. Raises TooManyRequests."""
+    """Email a verification link. Raises TooManyRequests."""
     hub = call.hub
     if hub.attempts.exhausted(MAIL_OF_USER, username, call.now):
-        raise TooManyRequests("Too many mails. Please try again later.")
+        raise TooManyRequests("Too many emails requested. Try again later.")
     hub.attempts.failed(MAIL_OF_USER, username, call.now)
     token = hub.new_token()
     query = urlencode({"username": username, "email": address, "key": token})
@@ -39,7 +39,7 @@ async def verify_address(call: Call, username: str, address: str) -> None:
 
 
 async def password_link(call: Call, origin: Origin, username: str) -> str:
-    """A link for an operator to hand to a user, who sets a new password with it."""
+    """Create a one-time password link for an operator to give to a user."""
     hub = call.hub
     token = hub.new_token()
     await hub.store.transact(
@@ -60,13 +60,10 @@ def _password_address(hub: Hub, username: str, token: str) -> str:
 
 
 async def confirm_sign_in(call: Call, username: str, back: str) -> None:
-    """Mail a link by which somebody who is signed in proves that it is still them, and goes on to `back`.
-
-    Raises TooManyRequests.
-    """
+    """Email a reauthentication link that returns to `back`. Raises TooManyRequests."""
     hub = call.hub
     if hub.attempts.exhausted(MAIL_OF_USER, username, call.now):
-        raise TooManyRequests("Too many mails. Please try again later.")
+        raise TooManyRequests("Too many emails requested. Try again later.")
     hub.attempts.failed(MAIL_OF_USER, username, call.now)
     token = hub.new_token()
     link = f"{hub.url}/login/confirm/link?{urlencode({'key': token, 'return': back})}"
@@ -82,10 +79,10 @@ async def confirm_sign_in(call: Call, username: str, back: str) -> None:
 
 
 async def reset_password(call: Call, who: str) -> None:
-    """Mail a link to the primary address of a user, by name or verified address.
+    """Email a reset link to the primary address. `who` is a username or verified address.
 
-    An unknown name costs a write too, so that the duration tells nothing. Raises TooManyRequests
-    for a client that asks too often, and Forbidden where passwords do not count.
+    An unknown user also causes a write, so timing does not reveal whether the account exists.
+    Raises TooManyRequests, or Forbidden if password sign-in is disabled.
     """
     hub = call.hub
     if not hub.password_sign_in:

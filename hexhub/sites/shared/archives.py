@@ -1,7 +1,4 @@
-"""Archives of packages and their documentation: ours, or what the mirror has of the upstream's.
-
-The repository serves them at the addresses that clients know, the API at readable ones.
-"""
+"""Serves hosted and mirrored tarballs and docs archives, for the repository and the API."""
 
 from __future__ import annotations
 
@@ -25,17 +22,17 @@ def repository(call: Call) -> str:
 
 
 def scope(call: Call) -> str:
-    """Whether shared caches may keep an answer."""
+    """Return the Cache-Control scope: `public` if shared caches may store the response."""
     return "public" if call.actor.anonymous and repository(call) == PUBLIC else "private"
 
 
 def mirror_of(call: Call) -> Mirror | None:
-    """The mirror, where the upstream has a part in what is served."""
+    """Return the mirror if the request is for the public repository."""
     return call.hub.mirror if repository(call) == PUBLIC else None
 
 
 def sees_ours(call: Call) -> bool:
-    """Whether public packages of ours are for this caller (ANONYMOUS_READ)."""
+    """Whether ANONYMOUS_READ lets the caller read public packages hosted on this hub."""
     return call.hub.anonymous_read == "true" or not call.actor.anonymous
 
 
@@ -71,7 +68,7 @@ def allow_caching(
 
 
 async def tarball(call: Call, file: str) -> StreamResponse:
-    """A package tarball, byte for byte as published. Counted as a download."""
+    """Serve a package tarball exactly as published, and count the download."""
     hub = call.hub
     path = f"tarballs/{file}"
     mirror = mirror_of(call)
@@ -80,7 +77,7 @@ async def tarball(call: Call, file: str) -> StreamResponse:
     release = _release(call, path)
     with repo_mirror.telling(call):
         hub.filtered.require_free(release)
-    # A release may be replaced while its package is young; after that it never changes.
+    # A release can be replaced only within the package window; after that it is immutable.
     settled = call.now - release.created_at > PACKAGE_WINDOW and release.repository == PUBLIC
     age = "max-age=604800" if settled else REVALIDATE
     left = (release.created_at + PACKAGE_WINDOW - call.now).total_seconds()
@@ -104,7 +101,7 @@ async def tarball(call: Call, file: str) -> StreamResponse:
 
 
 async def docs_archive(call: Call, file: str) -> StreamResponse:
-    """The docs archive of a release."""
+    """Serve a release's docs archive."""
     path = f"docs/{file}"
     mirror = mirror_of(call)
     if mirror is not None and not is_ours(call, mirror, file.partition("-")[0]):

@@ -1,4 +1,4 @@
-"""The signed statement about how a release was built."""
+"""Serves signed provenance attestations."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from hexhub.schema import Release
 
 
 async def signed(hub: Hub, release: Release) -> Response:
-    """The statement in its envelope. Raises NotFound for a release that no CI job made."""
+    """Return a release's signed attestation. Raises NotFound unless a CI job published it."""
     statement = provenance.statement(release, hub.url)
     if statement is None:
         raise NotFound(f"{release.package} {release.version} was not published by a CI job")

@@ -35,7 +35,7 @@ UPSTREAM = "https://repo.hex.pm"
 
 
 async def answer(call: Call, lock: ProjectLock) -> Response:
-    """The bill in the format of the query. Raises Invalid."""
+    """Serve the SBOM in the format selected by the query string. Raises Invalid."""
     format = call.query.get("format") or FORMATS[0]
     version = call.query.get("version") or CYCLONEDX_VERSIONS[0]
     if format not in FORMATS:

@@ -1,4 +1,4 @@
-"""The state of the cluster as JSON, and changes of its members, for every site that shows them."""
+"""Cluster status and membership operations, shared by the API, CLI and web UI."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from hexhub.hub import Hub
 
 
 def state(node: Node, behind: int, *, insider: bool) -> dict[str, object]:
-    """The members as this node sees them; addresses, versions and disk only for administrators."""
+    """Return this node's view of the cluster. `insider` adds addresses, versions and disk use."""
     seen = node.status()
     value: dict[str, object] = {
         "node": seen.node,
@@ -51,16 +51,16 @@ def out_of_service(hub: Hub) -> str | None:
 
 
 def waits_for(seen: Status) -> str:
-    """What a node that is not part of a cluster waits for, and how to start it alone."""
+    """Describe what an unclustered node is waiting for, and how to start it standalone."""
     if not seen.lacks:
         return seen.waits_for
     more = f"{seen.lacks} more node{'s' if seen.lacks > 1 else ''}"
-    return f"{more}; CLUSTER_EXPECT=1 begins alone"
+    return f"{more}; set CLUSTER_EXPECT=1 to run a single node"
 
 
 def refusals(seen: Status) -> str:
-    """How many nodes refuse a link; where and why only an insider reads."""
-    return f"no link with nodes: {len(seen.refused)}; see hexhub cluster status"
+    """Summarize rejected peer connections without revealing addresses or reasons."""
+    return f"rejected peer connections: {len(seen.refused)}; see hexhub cluster status"
 
 
 def _member(member: Member, *, insider: bool) -> dict[str, object]:
@@ -77,10 +77,9 @@ def _member(member: Member, *, insider: bool) -> dict[str, object]:
 
 
 async def join(hub: Hub, target: object, discard: object) -> dict[str, object]:
-    """Make this node join the cluster of `name@host[:port]`, and give up its own.
+    """Discard this node's state and join the cluster at `name@host[:port]`.
 
-    Raises StateConflict when that would delete data that people made here, unless `discard` names this
-    node.
+    Raises StateConflict if that would delete user data, unless `discard` is this node's name.
     """
     me = hub.node.settings.name
     if not isinstance(target, str):
@@ -92,15 +91,15 @@ async def join(hub: Hub, target: object, discard: object) -> dict[str, object]:
     if not is_blank and discard != me:
         raise StateConflict(
             f"{me} holds accounts, keys, organizations or packages, and joining deletes them: "
-            f"repeat with --force --discard {me} to do it"
+            f"repeat with --force --discard {me} to confirm"
         )
     peer = await hub.find_peer(target)
     if peer.name == me:
-        raise StateConflict(f"{me} is this node: a cluster has each name once")
+        raise StateConflict(f"{me} is this node: node names must be unique within a cluster")
     try:
         await hub.node.join(peer)
     except (OSError, TimeoutError) as error:
-        raise Unavailable(f"{peer} does not answer: {error or 'timed out'}") from error
+        raise Unavailable(f"{peer} is unreachable: {error or 'timed out'}") from error
     except ClusterError as error:
         raise StateConflict(str(error)) from error
     if not hub.node.removed:  # a removed node's cluster continues without it
@@ -151,9 +150,9 @@ async def set_drained(hub: Hub, *, drained: bool) -> dict[str, object]:
 async def remove(hub: Hub, name: str) -> dict[str, object]:
     """Remove another member. Raises NotFound, StateConflict."""
     if name not in [member.name for member in hub.node.status().members]:
-        raise NotFound(f"no member is called {name}")
+        raise NotFound(f"no cluster member named {name}")
     if name == hub.node.settings.name:
-        raise StateConflict(f"{name} is this node: hexhub cluster leave takes it out")
+        raise StateConflict(f"{name} is this node: use hexhub cluster leave to remove it")
     await hub.node.remove(name)
     structlog.get_logger().warning("removed a member", member=name)
     return {"removed": name}
@@ -162,6 +161,6 @@ async def remove(hub: Hub, name: str) -> dict[str, object]:
 async def transfer(hub: Hub, to: str | None) -> dict[str, object]:
     """Transfer leadership to another member. Raises NotFound."""
     if to is not None and to not in [member.name for member in hub.node.status().members]:
-        raise NotFound(f"no member is called {to}")
+        raise NotFound(f"no cluster member named {to}")
     await hub.node.transfer(to)
     return {"leader": hub.node.status().leader}

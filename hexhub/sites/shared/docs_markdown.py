@@ -1,4 +1,4 @@
-"""Pages of documentation as Markdown: as ExDoc wrote them, or made from the page."""
+"""Documentation pages as Markdown: ExDoc's own if present, or else converted from HTML."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from hexhub.schema import Release
 from hexhub.unpacked import Pack
 
 READ_MAX = 8_000_000
-"""Bytes of the largest page that is read."""
+"""The maximum page size in bytes."""
 PATIENCE_S = 20.0
 
 
@@ -49,9 +49,9 @@ async def _read(pack: Pack, release: Release, path: str) -> str:
 
 
 async def of_html(call: Call, release: Release, page: str, enough: int | None = None) -> str:
-    """A text of a package in HTML as Markdown. Raises NotFound, Unavailable.
+    """Convert HTML documentation to Markdown. Raises NotFound, Unavailable.
 
-    Pieces of a large page that are done are kept, so that asking again goes on from there.
+    Converted chunks are cached, so a retry resumes where the last attempt stopped.
     """
     until = asyncio.get_running_loop().time() + PATIENCE_S
     done: list[str] = []
@@ -74,7 +74,7 @@ async def _piece(call: Call, release: Release, page: str, until: float) -> str:
             page=page,
         )
     except NotYet:
-        raise Unavailable("this page is still being read: ask again") from None
+        raise Unavailable("this page is still being converted; retry shortly") from None
     except TooMuch:
-        raise NotFound("this page takes too long to read here") from None
+        raise NotFound("this page is too complex to convert to Markdown") from None
     return str(text or "")

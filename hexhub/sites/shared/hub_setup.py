@@ -1,4 +1,4 @@
-"""Applies files of a hub's set-up, wherever they come from."""
+"""Applies and exports the declarative hub configuration (hub.yaml)."""
 
 from __future__ import annotations
 
@@ -35,9 +35,9 @@ async def apply(
     plan: bool = False,
     first: First = lambda tx: None,
 ) -> tuple[list[Change], str]:
-    """Apply the files, or with `plan` only say what would change. Returns the version of the set-up, too.
+    """Apply the files (a dry run with `plan`). Returns the changes and configuration version.
 
-    `first` is called in the same transaction, and may refuse it. Raises Invalid, StateConflict.
+    `first` runs in the same transaction and can abort it. Raises Invalid, StateConflict.
     """
     wanted, box = await asyncio.to_thread(hub_setup.parts, files, now, prune=prune), Box(hub)
 
@@ -63,7 +63,7 @@ async def apply(
 
 
 async def exported(hub: Hub) -> HubFile:
-    """The set-up as a file has it, which takes long to read where there is much."""
+    """Export the current configuration, off the event loop because it can be large."""
 
     def read() -> HubFile:
         with hub.store.view() as view:
@@ -75,7 +75,7 @@ async def exported(hub: Hub) -> HubFile:
 async def _rehearsed(
     hub: Hub, origin: Origin, wanted: dict[str, Parts], now: datetime, *, prune: bool
 ) -> list[Change]:
-    """What many changes would be; all of them are tried, so that none is refused half-way."""
+    """Dry-run a large configuration in full, so that it does not fail validation halfway."""
     most = large_set_ups.CHANGES_MAX
     try:
         return await hub.store.transact_in_thread(
@@ -119,7 +119,7 @@ async def _apply_large(
 
 
 async def _make(hub: Hub, row: SetUpChange, origin: Origin, wanted: dict[str, Parts]) -> None:
-    """Make what is switched on. Raises Invalid when something has come between; what is made stays."""
+    """Apply an activated change in batches. On Invalid, completed batches stay applied."""
     node, box = hub.node.settings.name, Box(hub)
     with hub.store.view() as view:  # Bookkeeping takes steps too.
         writes = view.count(AppliedPart) + sum(map(len, wanted.values()))
@@ -137,7 +137,7 @@ async def _make(hub: Hub, row: SetUpChange, origin: Origin, wanted: dict[str, Pa
             if len(made) < large_set_ups.STEP:
                 break
     except Invalid as error:
-        structlog.get_logger().error("a set-up was applied in part", reason=str(error))
+        structlog.get_logger().error("configuration partially applied", reason=str(error))
         await hub.store.transact(large_set_ups.forget, row.id)
         raise
     await hub.store.revoke(large_set_ups.forget, row.id)
@@ -145,7 +145,7 @@ async def _make(hub: Hub, row: SetUpChange, origin: Origin, wanted: dict[str, Pa
 
 
 async def finish(hub: Hub, *, at_start: bool = False) -> None:
-    """Go on with a large set-up whose node has ended."""
+    """Resume a large configuration change after the node applying it has stopped."""
     with hub.store.view() as view:
         row = large_set_ups.under_way(view)
         if row is None:
@@ -160,7 +160,7 @@ async def finish(hub: Hub, *, at_start: bool = False) -> None:
     except (HubError, ClusterError) as error:
         if not at_start:
             raise
-        structlog.get_logger().warning("a set-up is not whole", reason=str(error))
+        structlog.get_logger().warning("failed to resume configuration change", reason=str(error))
 
 
 def task(hub: Hub) -> Task:

@@ -1,4 +1,4 @@
-"""Invitations as the API, the pages and the operator's commands make and show them."""
+"""Creates and serializes invitations for the API, CLI and web UI."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from hexhub.schema import Invitation
 async def invite(
     call: Call, origin: Origin, organization: str, address: object, role: object
 ) -> tuple[Invitation, str | None]:
-    """Invite somebody, or again. Returns the link too where no mail can be sent.
+    """Send or resend an invitation. Also returns the link if it could not be emailed.
 
-    Raises Invalid, NotFound, and TooManyRequests for an address that gets too many mails.
+    Raises Invalid, NotFound, or TooManyRequests if the address is rate-limited.
     """
     hub, token = call.hub, call.hub.new_token()
     who = str(address).strip().lower()
     if hub.sender.enabled and hub.attempts.exhausted(MAIL_OF_USER, who, call.now):
-        raise TooManyRequests("Too many mails to this address. Please try again later.")
+        raise TooManyRequests("Too many emails sent to this address. Try again later.")
     link = f"{hub.url}/invitation?{urlencode({'key': token})}"
     row = await hub.store.transact(
         invitations.invite,
@@ -41,7 +41,7 @@ async def invite(
 
 
 def shown(row: Invitation, link: str | None = None) -> dict[str, object]:
-    """An invitation; the link only to whoever has to hand it over."""
+    """Serialize an invitation. Pass `link` only if the inviter must deliver it."""
     value: dict[str, object] = {
         "email": row.address,
         "role": row.role,

@@ -28,7 +28,7 @@ from hexhub.schema import PUBLIC, Organization, ProjectLock, ProjectRelease
 from hexhub.sites.shared.lock_reports import Report
 
 WHOLE_HUB = "hub"
-"""How clients call this hub as a whole (docs/clients.md), unless an organization has the name."""
+"""The repository name that clients use for this hub, unless an organization has that name."""
 SIZE_MAX = 4 * 1024 * 1024
 INLINE_SIZE_MAX = 4 * 1024
 SMALL_SIZE_MAX = 256 * 1024
@@ -229,7 +229,7 @@ async def upload(
 
 
 async def releases_of(hub: Hub, lock: ProjectLock) -> list[Locked]:
-    """What is in a lock file, of which there may be thousands. Raises Unavailable when it is replaced."""
+    """Load a stored lock file's releases. Raises Unavailable if it is replaced meanwhile."""
     place = (lock.organization, lock.project)
     rows = await table_scans.listed(hub.store, ProjectRelease, *place, lock.upload)
     with hub.store.view() as view:
@@ -274,7 +274,7 @@ async def recheck(call: Call, lock: ProjectLock) -> Report:
 
 
 def download(lock: ProjectLock, data: bytes) -> Response:
-    """The lock file as it was sent, which no browser shows as a page."""
+    """Serve the original lock file as an attachment, so that browsers never render it."""
     return Response(
         body=data,
         content_type="application/octet-stream",

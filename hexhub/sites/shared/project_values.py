@@ -1,4 +1,4 @@
-"""Projects as the API and the pages show them."""
+"""Serializes projects for the API and web UI."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from hexhub.sites.shared.lock_reports import Report
 
 LEVELS = ("critical", "high", "medium", "low")
 TURN = 200
-"""Projects that are looked at before other requests have their turn."""
+"""The number of projects to process before yielding to the event loop."""
 
 
 def page(lock: ProjectLock) -> str:
@@ -25,7 +25,7 @@ def page(lock: ProjectLock) -> str:
 
 
 def named(hub: Hub, lock: ProjectLock) -> dict[str, Any]:
-    """Which lock file this is."""
+    """Serialize a branch's identity, timestamps and URLs."""
     path = f"/orgs/{lock.organization}/projects/{lock.project}"
     ref = f"ref={quote(lock.ref, safe='')}"
     return {
@@ -40,17 +40,17 @@ def named(hub: Hub, lock: ProjectLock) -> dict[str, Any]:
 
 
 def severities(days: Sequence[DayFindings]) -> dict[str, int]:
-    """How many releases have findings of each severity, by the latest check."""
+    """Count releases by finding severity, as of the latest check."""
     return {level: getattr(days[-1], level) if days else 0 for level in LEVELS}
 
 
 def worst(counts: dict[str, int]) -> str | None:
-    """The highest severity that is there."""
+    """Return the highest severity with a nonzero count."""
     return next((level for level in LEVELS if counts[level]), None)
 
 
 async def overview(hub: Hub, organization: str) -> list[dict[str, Any]]:
-    """Every project with what was last found in its main branch, the worst first."""
+    """List projects with the latest findings of their main branch, most severe first."""
     with hub.store.view() as view:
         found = projects.of_organization(view, organization)
         rows = {(row.project, row.ref): row for row in view.scan(ProjectFindings, organization)}
@@ -82,7 +82,7 @@ async def using(
     package: str,
     requirement: Requirement | None = None,
 ) -> list[dict[str, Any]]:
-    """The branches of these organizations that use a package."""
+    """List the project branches in these organizations that use a package."""
     found = []
     with hub.store.view() as view:
         for n, (lock, row) in enumerate(
@@ -96,7 +96,7 @@ async def using(
 
 
 async def detailed(hub: Hub, lock: ProjectLock, report: Report) -> dict[str, Any]:
-    """A branch with its findings, and what changed in its lock file."""
+    """Serialize a branch with its findings, lock file changes and history."""
     with hub.store.view() as view:
         row = view.get(ProjectFindings, lock.organization, lock.project, lock.ref)
         refs = [each.ref for each in projects.branches(view, lock.organization, lock.project)]

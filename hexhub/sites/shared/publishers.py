@@ -1,4 +1,4 @@
-"""Trusted publishers as the API and the operator's commands show them."""
+"""Serializes trusted publishers for the API and CLI."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from hexhub.schema import Publisher
 
 
 def shown(row: Publisher) -> dict[str, object]:
-    """A publisher, without what its site adds."""
+    """Serialize the publisher fields common to the API and CLI."""
     return {
         "id": row.id,
         "repository": row.repository,

@@ -1,4 +1,4 @@
-"""Why a release may pass, or not: what explains the rules, to the operator and on their page."""
+"""Explains why rules allow or block a release, for the CLI and the rules page."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ REMOVED = "the upstream removed it, and only its tarball is kept for lock files"
 async def verdict(
     hub: Hub, repository: str, name: str, version: str, extra: Iterable[Rule] = ()
 ) -> Verdict:
-    """What the rules of a repository, and some that are not switched on, say of a release.
+    """Evaluate a release against a repository's rules, plus inactive `extra` rules.
 
-    Raises NotFound for no repository.
+    Raises NotFound for an unknown repository.
     """
     return (await judge(hub, repository, name, extra))(version)
 
@@ -28,7 +28,7 @@ async def verdict(
 async def judge(
     hub: Hub, repository: str, name: str, extra: Iterable[Rule] = ()
 ) -> Callable[[str], Verdict]:
-    """`verdict` for the versions of one package."""
+    """Load a package's metadata once and return a function that evaluates its versions."""
     with hub.store.view() as view:
         if repository != PUBLIC and view.get(Organization, repository) is None:
             raise NotFound(f"no repository {repository[:100]}")
@@ -58,13 +58,13 @@ async def judge(
 
 
 def removed_upstream(hub: Hub, repository: str, name: str, version: str) -> bool:
-    """Whether a release is only here any more, because the upstream removed it."""
+    """Whether the upstream removed a release whose tarball is still cached."""
     kept = hub.mirror.copies.removed if hub.mirror is not None and repository == PUBLIC else ()
     return f"tarballs/{name}-{version}.tar" in kept
 
 
 async def _facts(hub: Hub, repository: str, name: str) -> wire.RegistryPackage | None:
-    """What the registry says of a package; None when nothing is known: rules fail closed."""
+    """Return a package's registry entry, or None, in which case rules fail closed."""
     if repository != PUBLIC:
         with hub.store.view() as view:
             return registry.facts(view, repository, name)

@@ -1,4 +1,4 @@
-"""Searches a tarball for credentials while it is published."""
+"""Scans a tarball for secrets during publishing."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ PIECE = 256 << 10
 
 
 class Publishing:
-    """Stores a tarball while it is searched, or (`block`) once nothing was found in it."""
+    """Scans and stores a tarball concurrently. In `block` mode, the scan must pass first."""
 
     def __init__(
         self,
@@ -33,7 +33,7 @@ class Publishing:
         account: str,
         scanned: Scanned | None = None,
     ) -> None:
-        """`scanned`: what was found in it already."""
+        """`scanned` is the result of an earlier scan of this tarball, if any."""
         self._hub, self._spooled, self._account = hub, spooled, account
         with hub.store.view() as view:
             self._mode = publishing_rules.secret_scan(
@@ -44,7 +44,7 @@ class Publishing:
             scanned = None  # That scan ran before the package and its exemptions were known.
         self._scanned = scanned
         self._known = scanned is not None and not scanned.candidates
-        # As if nothing will be found: where that comes true, the rows are prepared once.
+        # Assume a clean scan, so that the rows are usually prepared only once.
         row = SecretScan(
             repository=repository,
             package=candidate.name,
@@ -57,7 +57,7 @@ class Publishing:
         self.search = Search(row) if self._mode != "off" else None
 
     async def store(self) -> bool:
-        """Store it. Returns whether `search` says something else than before. Raises Invalid."""
+        """Store the tarball. Returns whether the scan changed `search`. Raises Invalid."""
         put = self._hub.storage.put
         if self.search is None or self._known:
             self._refuse_secrets()
@@ -94,18 +94,18 @@ class Publishing:
         search.row = with_result(search.row, said, search.row.scanned_at)
 
     def message(self) -> str | None:
-        """What the publisher should read now, if anything."""
+        """Return a warning for the publisher, if any."""
         row = self.search.row if self.search is not None else None
         if row is None or not (row.found or row.why_not):
             return None
         if not row.found:
-            return f"the files were not searched for secrets: {row.why_not}"
-        return f"looks like secrets: {secret_scans.sentence(row.found)}"
+            return f"the files were not scanned for secrets: {row.why_not}"
+        return f"possible secrets found: {secret_scans.sentence(row.found)}"
 
 
 @contextmanager
 def _readable(spooled: Spooled) -> Iterator[Pieces]:
-    """The bytes of an upload. Its file is opened first, since storing moves it."""
+    """Provide a reader for an upload. The file is opened first, because storing moves it."""
     if spooled.data is not None:
         yield partial(_of_bytes, spooled.data)
         return
@@ -121,11 +121,11 @@ async def _of_bytes(data: bytes) -> AsyncIterator[bytes]:
 
 
 async def _of_file(descriptor: int, size: int) -> AsyncIterator[bytes]:
-    """Its bytes from the beginning, read on threads."""
+    """Read a file from the start, off the event loop."""
     loop, at = asyncio.get_running_loop(), 0
     while at < size:
         piece = await loop.run_in_executor(None, os.pread, descriptor, PIECE, at)
         if not piece:
-            raise OSError("the file became shorter")
+            raise OSError("the file was truncated")
         at += len(piece)
         yield piece

@@ -1,4 +1,4 @@
-"""Webhooks as the API, the pages and the operator's commands make and show them."""
+"""Creates and serializes webhooks for the API, CLI and web UI."""
 
 from __future__ import annotations
 
@@ -14,29 +14,29 @@ from hexhub.schema import Delivery, Hook
 
 
 class Box:
-    """Encrypts the secrets of webhooks with the hub's own."""
+    """Encrypts webhook URLs and secrets with the hub's key."""
 
     def __init__(self, hub: Hub) -> None:
         self._hub = hub
 
     def seal(self, value: bytes) -> bytes:
-        """Encrypt an address or a secret."""
+        """Encrypt a URL or secret."""
         nonce, hub = secrets.token_bytes(sealed.NONCE_SIZE), self._hub
         return sealed.wrap(hub.sealing_key, hooks.PURPOSE, value, nonce, hub.store.schema_number)
 
     def open(self, wrapped: bytes) -> bytes:
-        """Raises Malformed."""
+        """Decrypt a URL or secret. Raises Malformed."""
         return sealed.unwrap(self._hub.sealing_key, hooks.PURPOSE, wrapped)
 
     def make(self) -> bytes:
-        """A new secret to sign events with."""
+        """Generate a signing secret."""
         return secrets.token_bytes(webhook.SECRET_SIZE)
 
 
 async def add(
     call: Call, origin: Origin, organization: str, url: object, format: object, events: object
 ) -> tuple[Hook, str]:
-    """Make a hook. Returns it with its secret, which nobody can read again. Raises Invalid."""
+    """Create a webhook. Also returns its secret, which is never shown again. Raises Invalid."""
     if problem := hooks.url_problem(url):
         raise Invalid({"url": problem})
     box = Box(call.hub)
@@ -56,7 +56,7 @@ async def add(
 
 
 async def new_secret(call: Call, origin: Origin, organization: str, id: str) -> tuple[Hook, str]:
-    """Replace the secret; for a day the former one signs too."""
+    """Rotate the secret. For one day, deliveries are also signed with the previous secret."""
     box = Box(call.hub)
     secret = box.make()
     kept = box.seal(secret)
@@ -72,7 +72,7 @@ async def new_secret(call: Call, origin: Origin, organization: str, id: str) -> 
 
 
 def shown(row: Hook) -> dict[str, object]:
-    """A hook, without its secrets."""
+    """Serialize a webhook without its secrets."""
     return {
         "id": row.id,
         "address": row.address,
@@ -87,7 +87,7 @@ def shown(row: Hook) -> dict[str, object]:
 
 
 def shown_delivery(row: Delivery) -> dict[str, object]:
-    """An event on its way, and what the receiver said last."""
+    """Serialize a delivery with the receiver's last response."""
     return {
         "id": row.id,
         "event": row.event,
@@ -104,7 +104,7 @@ def shown_delivery(row: Delivery) -> dict[str, object]:
 
 
 def state(row: Delivery) -> str:
-    """`waiting`, `delivered`, `failed` (it is tried again) or `given up`."""
+    """Return a delivery's state: `waiting`, `delivered`, `failed` (will retry) or `given up`."""
     if row.due is not None:
         return "failed" if row.attempts else "waiting"
     return "delivered" if row.status is not None and 200 <= row.status < 300 else "given up"

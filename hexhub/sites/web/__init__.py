@@ -1,4 +1,4 @@
-"""Pages for people: packages, docs search, set-up, help, and the forms of one-time links."""
+"""The web UI: package pages, search, accounts, organizations, setup and administration."""
 
 from __future__ import annotations
 
@@ -94,7 +94,7 @@ PAGES = (
 
 
 def routes(metrics: Metrics) -> Iterator[Route]:
-    """Every page. Those whose path means something else to a client answer only browsers."""
+    """Yield the web routes. Paths shared with the registry or API match only for browsers."""
     for each in (catalogue, package, profiles, organization):
         yield from each.contested.under("", when=pages.wants_page)
     for page in PAGES:

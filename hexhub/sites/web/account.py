@@ -1,4 +1,4 @@
-"""The pipelines of pages with forms: they require a sign-in, and check where a form came from."""
+"""The request pipeline for pages with forms: authentication and CSRF protection."""
 
 from __future__ import annotations
 
@@ -26,14 +26,15 @@ PAGES_OF_FORMS = (
     (re.compile(r"/oauth/device/authorize"), "/oauth/device"),
     (re.compile(r"(/dashboard/[a-z]+)/.*"), r"\1"),
 )
-"""Paths that only receive forms, with the pages that contain these forms."""
+"""Maps form action paths to the pages that contain the forms."""
 
 
 async def forms(
     call: Call, handler: Handler, *, page_of: Callable[[Call], str] | None = None
 ) -> StreamResponse:
-    """Redirect to the sign-in, ask for the password again when it was given too long ago, and check forms.
-    `page_of` gives the page to return to when the form's own path has none.
+    """Check the CSRF token and require sign-in or reauthentication, then run the handler.
+
+    `page_of` returns the page to go back to when the form's action path has no page.
     """
 
     async def checked(call: Call) -> StreamResponse:
@@ -62,7 +63,7 @@ async def forms(
 
 
 def _to(page: str, call: Call, page_of: Callable[[Call], str] | None, sent: bool) -> StreamResponse:
-    """Go to a page that leads back here, where the form holds what was typed."""
+    """Redirect to `page` with a return path, preserving any submitted form values."""
     here = call.request.raw_path
     if sent:
         here = page_of(call) if page_of else _page_of_form(here.partition("?")[0])
@@ -80,19 +81,19 @@ def _page_of_form(path: str) -> str:
 
 
 def signed_in(call: Call) -> tuple[User, Session]:
-    """The user who is signed in. Raises NotFound when nobody is."""
+    """Return the signed-in user and session. Raises NotFound for anonymous requests."""
     if call.actor.user is None or call.session is None:
         raise NotFound
     return call.actor.user, call.session
 
 
 def text(call: Call, name: str) -> str:
-    """A field of a form, without blanks around it."""
+    """Return a form field without surrounding whitespace."""
     value = call.body.get(name)
     return value.strip() if isinstance(value, str) else ""
 
 
 def secret(call: Call, name: str) -> str:
-    """A password field of a form, exactly as it was typed."""
+    """Return a password or token field, preserving whitespace."""
     value = call.body.get(name)
     return value if isinstance(value, str) else ""

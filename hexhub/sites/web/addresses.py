@@ -1,4 +1,4 @@
-"""The e-mail addresses of the signed-in user, and the link that verifies one."""
+"""Pages for managing and verifying the signed-in user's email addresses."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ routes = Routes(forms)
 
 @routes.get("/dashboard/emails", allow=PERSON)
 async def index(call: Call) -> StreamResponse:
-    """The addresses."""
+    """List the user's email addresses."""
     return _page(call, {})
 
 
@@ -37,7 +37,7 @@ def _page(call: Call, errors: Errors, status: int = 200) -> Response:
 
 @routes.post("/dashboard/emails", allow=CONFIRMED)
 async def add(call: Call) -> StreamResponse:
-    """Add an address, and send it a link when mail can be sent."""
+    """Add an email address, and send a verification link if verification is required."""
     hub, user = call.hub, signed_in(call)[0]
     address = text(call, "email").lower()
     try:
@@ -90,7 +90,7 @@ async def change(call: Call) -> StreamResponse:
 
 @routes.get("/email/verify", allow=pages.LINK_HOLDER)
 async def ask(call: Call) -> StreamResponse:
-    """Show a button that verifies it. The link alone does not: programs that scan mails follow links too."""
+    """Show the verification form. A GET must not verify, because email scanners follow links."""
     with call.hub.store.view() as view:
         link = users.find_link(view, _token_hash(call), emails.PURPOSE, call.now)
     return pages.page("email_verify.html", link=link, key=call.parameter("key"), done=False)

@@ -19,12 +19,12 @@ from hexhub.sites.web.paging import paged
 routes = Routes(forms)
 
 LIFETIMES = {"": None, "30": 30, "90": 90, "365": 365}
-"""Days after which a key ends, as the form offers them."""
+"""The form's expiry options, in days."""
 
 
 @routes.get("/dashboard/keys", allow=PERSON)
 async def index(call: Call) -> StreamResponse:
-    """The valid keys."""
+    """List the user's active API keys."""
     return await _page(call, {})
 
 
@@ -86,7 +86,7 @@ async def create(call: Call) -> StreamResponse:
 
 
 def _permissions(call: Call) -> list[dict[str, str | None]]:
-    """The ticked permissions. Raises Invalid when there are none."""
+    """Return the selected permissions. Raises Invalid if there are none."""
     found: list[dict[str, str | None]] = []
     api = text(call, "api")
     if api == "all":
@@ -113,7 +113,7 @@ def _permissions(call: Call) -> list[dict[str, str | None]]:
 
 @routes.post("/dashboard/keys/revoke", allow=PERSON)
 async def revoke(call: Call) -> StreamResponse:
-    """Revoke the key of this name."""
+    """Revoke an API key by name."""
     await call.hub.store.revoke(
         keys.revoke,
         call.origin,
@@ -135,7 +135,7 @@ async def revoke_all(call: Call) -> StreamResponse:
 
 @routes.post("/dashboard/keys/tokens/{token}/revoke", allow=PERSON)
 async def revoke_token(call: Call) -> StreamResponse:
-    """Revoke one token that a key was exchanged for."""
+    """Revoke an access token that was issued in exchange for an API key."""
     await call.hub.store.revoke(
         tokens.revoke_of_key,
         call.origin,

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from hexhub.domain import events
-from hexhub.schema import PUBLIC, AuditRecord
+import msgspec
+
+from hexhub.domain import events, provenance
+from hexhub.schema import PUBLIC, AuditRecord, Provenance
 from hexhub.sites.web.formatting import bound, counted
 
 TARGET_FIELDS = (
@@ -62,6 +64,15 @@ def details(record: AuditRecord) -> str:
     )
 
 
+def describe_provenance(record: AuditRecord) -> str:
+    """Describe a CI release: `Built from acme/core at 3f2c1a9 by publish.yml`. May be empty."""
+    release = record.params.get("release")
+    made = release.get("provenance") if isinstance(release, dict) else None
+    if made is None or record.action != "release.publish":
+        return ""
+    return provenance.sentence(msgspec.convert(made, Provenance))
+
+
 def _format(value: Any) -> str:
     if isinstance(value, bool):
         return "yes" if value else "no"
@@ -87,4 +98,9 @@ def _duration(seconds: int) -> str:
     return counted(seconds, "second")
 
 
-FILTERS = {"audit_actor": actor, "audit_target": target, "audit_details": details}
+FILTERS = {
+    "audit_actor": actor,
+    "audit_target": target,
+    "audit_details": details,
+    "built": describe_provenance,
+}

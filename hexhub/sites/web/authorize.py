@@ -1,4 +1,4 @@
-"""Authorizes web applications by an authorization code with PKCE."""
+"""The OAuth authorization endpoint (authorization code flow with PKCE)."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ _CSP_HOST = re.compile(r"[A-Za-z0-9.-]+(:[0-9]+)?")
 
 
 class _Wrong(Exception):
-    """An invalid request, answered by a redirect to the application with an error."""
+    """An invalid request, reported by redirecting to the application with an error."""
 
 
 def _parameter(call: Call, name: str) -> str:
@@ -50,15 +50,15 @@ async def _client(call: Call) -> tuple[OauthClient, str]:
         with call.hub.store.view() as view:
             found = clients.known(view, client_id)
         if found is None or clients.CODE not in found.grants:
-            raise BadRequest("This application is not known here")
+            raise BadRequest("This application is not registered. Contact an administrator.")
         client = found
     if not clients.has_redirect(client, redirect_uri):
-        raise BadRequest("The application asked to be answered at an address that is not its own")
+        raise BadRequest("The redirect URI is not registered for this application.")
     return client, redirect_uri
 
 
 def _wanted(call: Call, client: OauthClient) -> tuple[str, ...]:
-    """The requested scopes, once the request is complete. Raises _Wrong."""
+    """Validate the request and return its scopes. Raises _InvalidRequest."""
     state, challenge = _parameter(call, "state"), _parameter(call, "code_challenge")
     # `state` is optional: PKCE is required, and protects against CSRF (RFC 9700, section 2.1).
     if len(state) > STATE_LENGTH_MAX or not state.isprintable():
@@ -77,7 +77,7 @@ def _wanted(call: Call, client: OauthClient) -> tuple[str, ...]:
     resource = _parameter(call, "resource")
     resources = [call.hub.url + path for path in ("", "/mcp", clients.MCP_OAUTH_PATH)]
     if resource and resource.rstrip("/") not in resources:
-        raise _Wrong("resource is not of this hub")
+        raise _Wrong("resource does not belong to this hub")
     return wanted
 
 
@@ -91,7 +91,7 @@ def _back(redirect_uri: str, state: str, **fields: str) -> Response:
 
 
 def _origin(redirect_uri: str) -> str:
-    """The application's origin, as a content security policy names it."""
+    """Return the application's origin as a Content-Security-Policy source."""
     parts = urlsplit(redirect_uri)
     web = parts.scheme in ("http", "https") and _CSP_HOST.fullmatch(parts.netloc)
     return f"{parts.scheme}://{parts.netloc}" if web else f"{parts.scheme}:"
@@ -99,7 +99,7 @@ def _origin(redirect_uri: str) -> str:
 
 @routes.get("/oauth/authorize", allow=CONFIRMED)
 async def ask(call: Call) -> StreamResponse:
-    """Show which application asks, and for which scopes."""
+    """Show the consent form with the application and its requested scopes."""
     client, redirect_uri = await _client(call)
     try:
         wanted = _wanted(call, client)
@@ -131,7 +131,7 @@ async def ask(call: Call) -> StreamResponse:
 
 @routes.post("/oauth/authorize", allow=CONFIRMED)
 async def decide(call: Call) -> StreamResponse:
-    """Redirect to the application with a code, or with the refusal."""
+    """Redirect to the application with an authorization code or `access_denied`."""
     hub, state, user = call.hub, _parameter(call, "state"), signed_in(call)[0]
     client, redirect_uri = await _client(call)
     try:

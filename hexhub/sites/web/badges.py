@@ -1,4 +1,4 @@
-"""Badges: a package's version, licence or downloads as a small picture for other pages."""
+"""SVG badges for a package's version, license and download count."""
 
 from __future__ import annotations
 
@@ -25,19 +25,19 @@ KINDS = ("version", "license", "downloads")
 
 @routes.get("/badges/{file}", allow=pages.FOLLOWER)
 async def version(call: Call) -> StreamResponse:
-    """The version of a public package."""
+    """Serve the version badge of a public package."""
     return await _badge(call, PUBLIC, call.path["file"], "version")
 
 
 @routes.get("/packages/{name}/badge.svg", allow=pages.FOLLOWER)
 async def of_public(call: Call) -> StreamResponse:
-    """The badge of a public package; `?show=` names another than the version."""
+    """Serve a public package's badge. `?show=` selects the kind; the default is the version."""
     return await _below_package(call, PUBLIC)
 
 
 @routes.get("/packages/{repository}/{name}/badge.svg", allow=pages.FOLLOWER)
 async def of_private(call: Call) -> StreamResponse:
-    """The same of an organization's package."""
+    """Serve the badge of an organization's package."""
     return await _below_package(call, call.path["repository"])
 
 
@@ -50,7 +50,7 @@ async def _below_package(call: Call, repository: str) -> StreamResponse:
 
 @routes.get("/badges/{name}/{file}", allow=pages.FOLLOWER)
 async def other(call: Call) -> StreamResponse:
-    """The other badges: `license.svg`, `downloads.svg`."""
+    """Serve a badge by file name, such as `license.svg` or `downloads.svg`."""
     kind = call.path["file"].removesuffix(".svg")
     if kind not in KINDS:
         raise NotFound
@@ -89,7 +89,7 @@ def _words(listed: Listed, kind: str) -> tuple[str, str]:
 
 
 def svg(label: str, value: str) -> Markup:
-    """The picture of a badge with two texts side by side, which are escaped."""
+    """Render a badge, escaping its label and value."""
     left, right = _width(label), _width(value)
     return Markup(
         '<svg xmlns="http://www.w3.org/2000/svg" width="{w}" height="20" role="img" '

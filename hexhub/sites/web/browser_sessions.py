@@ -1,7 +1,7 @@
-"""Sessions in the browser's cookie, and tokens that prove that a form came from our pages.
+"""Session cookies and CSRF tokens.
 
-A form's token is a keyed hash of the cookie that came with the page, so that another site, which
-can make a browser send the cookie but cannot read it, cannot make the token.
+A CSRF token is a keyed hash of the browser's cookie. Another site can make the browser send that
+cookie but cannot read it, so it cannot obtain the token.
 """
 
 from __future__ import annotations
@@ -26,17 +26,17 @@ FILES = frozenset({"/assets/{file}", "/favicon.ico"})
 SECRET_LENGTH_MAX = 128
 RETURN_LENGTH_MAX = 2048
 FOREIGN_FORM = (
-    "This form is too old, or from another site. Go back, reload the page and send it again."
+    "This form has expired or came from another site. Go back, reload the page and try again."
 )
 
 
 def session_cookie(hub: Hub) -> str:
-    """The cookie of a session; behind TLS with a prefix that binds it to this host and to TLS."""
+    """Return the session cookie's name. Over HTTPS, its prefix binds it to this host and TLS."""
     return "__Host-hexhub" if _secure(hub) else "hexhub"
 
 
 def visitor_cookie(hub: Hub) -> str:
-    """The cookie that binds forms to a browser that is not signed in."""
+    """Return the name of the cookie that binds CSRF tokens to an anonymous browser."""
     return "__Host-hexhub-visitor" if _secure(hub) else "hexhub-visitor"
 
 
@@ -50,7 +50,7 @@ def _secret(call: Call, cookie: str) -> str | None:
 
 
 async def recognise(call: Call) -> None:
-    """Find the session of the cookie, and act as its user."""
+    """Authenticate the request by its session cookie, setting `call.session` and `call.actor`."""
     secret = _secret(call, session_cookie(call.hub))
     call.visitor = _secret(call, visitor_cookie(call.hub))
     if secret is None or _needs_nobody(call):
@@ -60,7 +60,7 @@ async def recognise(call: Call) -> None:
         found = sessions.by_cookie(view, call.hub.secret_hash(secret), call.now)
     if found is None:
         if call.unconfirmed:
-            raise NoLeader("a session that is not known here")
+            raise NoLeader("this node cannot verify the session")
         return
     call.session, user = found
     call.visitor, call.actor = secret, Actor(user=user)
@@ -68,7 +68,7 @@ async def recognise(call: Call) -> None:
 
 
 def _needs_nobody(call: Call) -> bool:
-    """Whether this page is the same for everybody, so that no session has to be found."""
+    """Whether to skip the session lookup: for static files, and public pages without a lease."""
     route = call.route
     if route.method != "GET" or route.allow != ANYONE:
         return False
@@ -76,7 +76,7 @@ def _needs_nobody(call: Call) -> bool:
 
 
 def new_session(call: Call, username: str) -> tuple[Session, str]:
-    """A new session to store, and the secret for its cookie."""
+    """Return a new, unsaved session and its cookie secret."""
     secret = call.hub.new_token()
     row = sessions.of_browser(
         f"user:{username}", call.hub.secret_hash(secret), call.ip, call.user_agent, call.now
@@ -107,7 +107,7 @@ def _set(hub: Hub, response: StreamResponse, name: str, value: str, seconds: flo
 
 
 def greet(call: Call) -> None:
-    """Set a cookie for a browser that is not signed in, so that its forms can be bound to it."""
+    """Give an anonymous browser a cookie to bind CSRF tokens to."""
     if call.visitor is not None:
         return
     call.visitor = secrets.token_urlsafe(24)
@@ -118,15 +118,15 @@ def greet(call: Call) -> None:
 
 
 def form_token(call: Call) -> str:
-    """The token for a form on this page; empty when the browser has no cookie to bind it to."""
+    """Return the CSRF token, or an empty string if the browser has no cookie to bind it to."""
     return call.hub.secret_hash(f"form {call.visitor}") if call.visitor else ""
 
 
 def outdated(call: Call) -> bool:
-    """Whether a form is of a page of ours whose session has ended since.
+    """Whether the form came from one of this hub's pages, but its session has since ended.
 
-    Its proof was made from the cookie that the browser still sends; without cookies the browser
-    itself says where a form comes from, and no page can have it say otherwise.
+    The CSRF token still matches if the browser sends the old cookie. Otherwise, the origin is
+    taken from `Sec-Fetch-Site`, which pages cannot forge.
     """
     if call.session is not None or not call.route.allow.credentials:
         return False
@@ -139,7 +139,7 @@ def outdated(call: Call) -> bool:
 
 
 def check_form(call: Call) -> None:
-    """Raise Forbidden unless the form came from our page in this browser."""
+    """Raise Forbidden unless the CSRF token is valid for this browser."""
     given, wanted = call.body.get("csrf"), form_token(call)
     if not wanted or not isinstance(given, str):
         raise Forbidden(FOREIGN_FORM)
@@ -148,7 +148,10 @@ def check_form(call: Call) -> None:
 
 
 def local_path(address: object, otherwise: str = "/dashboard") -> str:
-    """An address to go on to, if it is a path of this hub; browsers take `//h` and `/\\h` for hosts."""
+    """Return `address` if it is a local path, or else `otherwise`. Prevents open redirects.
+
+    Browsers treat `//h` and `/\\h` as hosts.
+    """
     if not isinstance(address, str) or len(address) > RETURN_LENGTH_MAX:
         return otherwise
     if not address.startswith("/") or address.startswith(("//", "/\\")):

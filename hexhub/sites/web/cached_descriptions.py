@@ -1,4 +1,4 @@
-"""What cached packages of the upstream are, in their own words, for lists. Nothing is fetched for it."""
+"""Reads upstream package descriptions from cached tarballs, without contacting the upstream."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ if TYPE_CHECKING:
     from hexhub.schema import CachedFile
 
 PATIENCE_S = 0.3
-"""A list does not wait longer for slow storage; what was read by then is there the next time."""
+"""How long a page waits for storage. Descriptions read in that time are cached."""
 HEAD_SIZE = 16_384
-"""Bytes at the front of a tarball in which clients write its metadata."""
+"""Clients write the metadata within this many bytes of the start of a tarball."""
 REMEMBERED_MAX = 5_000
 
 _known: WeakKeyDictionary[Store, LRUCache[bytes, str]] = WeakKeyDictionary()
 
 
 async def of(hub: Hub, names: Iterable[str]) -> dict[str, str]:
-    """The descriptions of those packages that have a cached tarball, by name."""
+    """Return descriptions by package name, for the packages that have a cached tarball."""
     if hub.mirror is None:
         return {}
     fetched = {each.name: each.version for each in await cached_packages.newest(hub)}

@@ -1,4 +1,4 @@
-"""Packages of the upstream for home and search: those that were fetched lately, and its names."""
+"""Lists and searches upstream packages for the home and search pages."""
 
 from __future__ import annotations
 
@@ -23,12 +23,12 @@ if TYPE_CHECKING:
 GOOD_FOR_S = 30.0
 FOUND_MAX = 20
 KINDS = {"tarballs": ".tar", "docs": ".tar.gz"}
-"""The folders of cached files that are shown, and how their names end."""
+"""The cache directories to list, with their file extensions."""
 
 
 @dataclass(frozen=True, slots=True)
 class Fetched:
-    """A package of the upstream, and the release of it that was fetched last."""
+    """An upstream package and its most recently fetched release."""
 
     name: str
     version: str
@@ -46,7 +46,7 @@ _cached: WeakKeyDictionary[Store, _Cached] = WeakKeyDictionary()
 
 
 async def newest(hub: Hub, kind: str = "tarballs") -> list[Fetched]:
-    """The cached packages, or those with cached `docs`, fetched last first; up to half a minute old."""
+    """List packages with cached `tarballs` or `docs`, latest fetch first. Cached for 30 s."""
     if hub.mirror is None:
         return []
     cached = _cached.setdefault(hub.store, _Cached())
@@ -76,10 +76,10 @@ async def _read(hub: Hub) -> dict[str, list[Fetched]]:
 
 
 async def matching(hub: Hub, query: Query) -> tuple[list[Fetched], list[str]]:
-    """Cached packages whose name holds a text, and other names of the upstream; exact ones first."""
+    """Search by name. Returns cached packages and other upstream names, exact matches first."""
     text = query.text or (query.name or "").strip("*")
     wanted = "_".join(text.lower().split())
-    # Only the names of these packages are known, so every other filter leaves none.
+    # Only names are known for these packages, so no other filter can match.
     narrowed = replace(query, text="", name=None) != Query()
     if hub.mirror is None or not wanted or narrowed:
         return [], []
@@ -95,7 +95,7 @@ async def matching(hub: Hub, query: Query) -> tuple[list[Fetched], list[str]]:
 
 
 async def names(hub: Hub) -> Collection[str]:
-    """Every name of the upstream; none while it is away and its list is not cached."""
+    """Return all upstream package names; empty if the list is unavailable and not cached."""
     if hub.mirror is None:
         return ()
     try:

@@ -1,4 +1,4 @@
-"""The list of packages: search with operators, sorting, pages; and search as you type."""
+"""The package list, package search, docs search and search suggestions."""
 
 from __future__ import annotations
 
@@ -31,10 +31,10 @@ SORTS = (
 )
 OPERATORS = (
     ("name:phoenix*", "by name, with * at either end"),
-    ("depends:ecto", "what requires a package"),
-    ("owner:mara", "what a person or an organization owns"),
+    ("depends:ecto", "by dependency"),
+    ("owner:mara", "by owner (user or organization)"),
     ("license:Apache", "by license"),
-    ("repository:acme", "of one organization"),
+    ("repository:acme", "by organization"),
     ("build_tool:rebar3", "by build tool"),
     ("description:json", "by description only"),
     ("updated_after:2026-01-01", "by last change"),
@@ -44,7 +44,7 @@ TYPED_PACKAGES, TYPED_UPSTREAM, TYPED_DOCS = 6, 2, 6
 
 @contested.get("/packages", allow=pages.READER)
 async def index(call: Call) -> StreamResponse:
-    """The packages that match a search."""
+    """List the packages that match a search."""
     hub, text = call.hub, str(call.query.get("search", "")).strip()
     chosen = str(call.query.get("sort", ""))
     known = {name for name, _ in SORTS} - (set() if text else {"relevance"})
@@ -93,7 +93,7 @@ async def index(call: Call) -> StreamResponse:
 
 
 def _name(text: str) -> str:
-    """The name of a package that was typed as words."""
+    """Convert space-separated words to a package name."""
     return "_".join(text.lower().split())
 
 
@@ -102,7 +102,7 @@ def _names(cached: list[cached_packages.Fetched], others: list[str]) -> list[str
 
 
 async def _meant(call: Call, repositories: list[str], query: Query) -> list[dict[str, str]]:
-    """Packages whose names are almost what was typed, when nothing has that name."""
+    """Suggest similarly spelled packages for a search without results."""
     if replace(query, text="") != Query():
         return []
     hub = call.hub
@@ -117,7 +117,7 @@ async def _meant(call: Call, repositories: list[str], query: Query) -> list[dict
 
 @routes.get("/search.json", allow=pages.READER)
 async def typed(call: Call) -> StreamResponse:
-    """Results while a search is being typed: a few packages, then documentation."""
+    """Return search-as-you-type results as JSON: packages first, then documentation."""
     text = str(call.query.get("q", ""))[:200]
     with call.hub.store.view() as view:
         repositories = visibility.repositories(view, call)
@@ -171,13 +171,13 @@ def _upstream_hit(hub: Hub, name: str, text: str = "") -> dict[str, str]:
 
 
 def docs_address(hit: Hit) -> str:
-    """The URL of a search result in documentation."""
+    """Return the path of a docs search result."""
     return visibility.docs_path(hit.repository, hit.package, hit.version) + hit.ref
 
 
 @routes.get("/search", allow=pages.READER)
 async def docs(call: Call) -> StreamResponse:
-    """Full-text search over all documentation that this reader may read."""
+    """Search the full text of all documentation that the caller may read."""
     text = str(call.query.get("q", "")).strip()[:200]
     package = str(call.query.get("package", "")) or None
     page = min(pages.number(call), 50)

@@ -1,4 +1,4 @@
-"""The changelog that a release brings along, and its part that is new since another one."""
+"""Renders a release's changelog, in full or since an earlier version."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ from hexhub.unpacked import Pack
 
 SIZE_MAX = 2_000_000
 STEMS = ("changelog", "changes", "history", "release_notes", "releases", "news")
-"""The names that changelogs have, in the order in which they are looked for."""
+"""Changelog file names, in order of preference."""
 SUFFIXES = frozenset(("", ".md", ".markdown", ".livemd", ".txt", ".rst", ".adoc", ".org"))
 
 
 class Changelog(NamedTuple):
-    """A changelog on a page; `whole`: nothing was left out. `address` leads to the file."""
+    """A rendered changelog. `whole` is false if it was truncated; `address` links to the file."""
 
     html: Markup
     whole: bool
@@ -30,7 +30,7 @@ class Changelog(NamedTuple):
 
 
 def path(pack: Pack) -> str | None:
-    """The path of the changelog at the top of a package."""
+    """Return the path of the changelog in the package's root directory, if any."""
     found: dict[str, str] = {}
     for name in pack.top:
         parts = PurePosixPath(name.lower())
@@ -40,7 +40,7 @@ def path(pack: Pack) -> str | None:
 
 
 async def drawn(call: Call, found: visibility.Shown, release: Release) -> Changelog | None:
-    """The changelog of a release, as much as one page shows; None without one."""
+    """Render a release's changelog, truncated to one page. Returns None if there is none."""
     try:
         pack = await visibility.contents(call, found, release, patience_s=readmes.UNPACKING_S)
     except (HubError, TimeoutError):
@@ -51,7 +51,7 @@ async def drawn(call: Call, found: visibility.Shown, release: Release) -> Change
 async def news(
     call: Call, release: Release, after: Pack, before: Pack, since: str
 ) -> Changelog | None:
-    """What a changelog says about the releases after `since` up to this one; None where it says nothing."""
+    """Render the entries after `since`, up to this release. Returns None if there are none."""
     earlier = readmes.source(before, path(before), SIZE_MAX)
     found = await _draw(call, release, after, since, earlier[1] if earlier else "")
     return found if found and found.html else None

@@ -1,4 +1,4 @@
-"""Bar charts in SVG, with the numbers as text: downloads by week, findings by day."""
+"""SVG bar charts with text alternatives: weekly downloads and daily findings."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from hexhub.schema import DayFindings
 WEEKS = 26
 WIDTH, HEIGHT, GAP = 320, 64, 2
 WIDE = 960
-"""Across a whole page."""
+"""The width of a full-page chart."""
 DAYS_MIN = 30
-"""Fewer days leave room at the left, or they would look like much."""
+"""Shorter histories are padded on the left so that their bars are not misleadingly wide."""
 
 
 def weekly(days: Mapping[str, int], today: date) -> Markup | None:
-    """A bar for each week of the last half year; None when there were no downloads."""
+    """Chart weekly downloads for the last six months. Returns None if there were none."""
     sums = [0] * WEEKS
     for day, count in days.items():
         age = (today - date.fromisoformat(day)).days
@@ -27,9 +27,7 @@ def weekly(days: Mapping[str, int], today: date) -> Markup | None:
     highest = max(sums)
     if not highest:
         return None
-    label = (
-        f"Downloads by week over half a year: {sums[-1]:,} in the last week, at most {highest:,}"
-    )
+    label = f"Weekly downloads over six months: {sums[-1]:,} in the last week, peak {highest:,}"
     bars = [
         (count, f"{count:,} in the week from {today - timedelta(days=(WEEKS - at) * 7)}")
         for at, count in enumerate(sums)
@@ -38,7 +36,7 @@ def weekly(days: Mapping[str, int], today: date) -> Markup | None:
 
 
 def findings(days: Sequence[DayFindings]) -> Markup | None:
-    """A bar for each day on which a lock file was checked; None when there is no course to see."""
+    """Chart daily findings. Returns None without findings or with under two days of data."""
     sums = [(day, day.critical + day.high + day.medium + day.low) for day in days]
     if len(sums) < 2 or not any(count for _, count in sums):
         return None
@@ -46,12 +44,12 @@ def findings(days: Sequence[DayFindings]) -> Markup | None:
         (count, f"{count} on {day.day}: {day.critical} critical, {day.high} high")
         for day, count in sums
     ]
-    label = f"Releases with findings by day; the last is {bars[-1][1]}"
+    label = f"Releases with findings by day; latest: {bars[-1][1]}"
     return _bars([(0, "")] * (DAYS_MIN - len(bars)) + bars, label, width=WIDE)
 
 
 def _bars(bars: Sequence[tuple[int, str]], label: str, *, width: int = WIDTH) -> Markup:
-    """Bars of these heights, each with its title."""
+    """Render a chart from (value, tooltip) pairs."""
     highest, step = max(count for count, _ in bars), width / len(bars)
     drawn = Markup("").join(
         Markup(

@@ -1,6 +1,6 @@
-"""Applications that are known by an address: the document there says how they are called.
+"""OAuth client ID metadata documents, for applications whose client ID is a URL.
 
-Anybody may write such an address, so it is asked as a stranger's: public addresses only, little data.
+The URL is untrusted, so only public IP addresses are contacted and the response size is limited.
 """
 
 from __future__ import annotations
@@ -23,16 +23,20 @@ ASK_S = 5.0
 
 
 async def find(call: Call, address: str, redirect_uri: str) -> OauthClient:
-    """The application, if the document names this redirect URI. Raises BadRequest."""
+    """Fetch the client's metadata and check that it lists the redirect URI. Raises BadRequest."""
     if not call.hub.access_settings.client_documents:
-        raise BadRequest("This hub asks no other servers: an administrator can add the application")
+        raise BadRequest(
+            "Client metadata documents are disabled. Ask an administrator to add the application."
+        )
     document = await _document(address, call.hub.access_settings.ca_file)
     uris = document.get("redirect_uris")
     listed = [each for each in uris if isinstance(each, str)] if isinstance(uris, list) else []
     if document.get("client_id") != address or not any(
         clients.same_redirect(each, redirect_uri) for each in listed
     ):
-        raise BadRequest("The document at the application's address is about something else")
+        raise BadRequest(
+            "The client metadata document does not match the client ID or redirect URI."
+        )
     name = document.get("client_name")
     named = name if isinstance(name, str) and name.strip() and not has_controls(name) else ""
     return clients.by_address(address, named[:100], [redirect_uri])
@@ -58,5 +62,5 @@ async def _document(address: str, ca_file: Path | None = None) -> dict[str, Any]
     finally:
         await client.close()
     if not isinstance(value, dict):
-        raise BadRequest("The application's address does not describe it")
+        raise BadRequest("The client ID URL did not return a valid client metadata document.")
     return value

@@ -19,7 +19,7 @@ routes = Routes(forms)
 
 @routes.get("/dashboard", allow=PERSON)
 async def profile(call: Call) -> StreamResponse:
-    """The public profile."""
+    """Show the profile form."""
     return _profile(call, {})
 
 
@@ -58,7 +58,7 @@ async def save_profile(call: Call) -> StreamResponse:
 
 @routes.get("/dashboard/password", allow=PERSON)
 async def password(call: Call) -> StreamResponse:
-    """The form."""
+    """Show the change password form."""
     if not call.hub.password_sign_in:
         raise NotFound
     return pages.page("dashboard_password.html", errors={})
@@ -66,7 +66,7 @@ async def password(call: Call) -> StreamResponse:
 
 @routes.post("/dashboard/password", allow=PERSON)
 async def change_password(call: Call) -> StreamResponse:
-    """Change the password, which needs the current one; ends every other session."""
+    """Verify the current password, set the new one and revoke all other sessions."""
     hub, new = call.hub, secret(call, "password")
     if not hub.password_sign_in:
         raise NotFound
@@ -94,7 +94,7 @@ async def change_password(call: Call) -> StreamResponse:
 
 @routes.get("/dashboard/sessions", allow=PERSON)
 async def show_sessions(call: Call) -> StreamResponse:
-    """Every signed-in browser and every authorized client."""
+    """List the user's browser sessions and authorized clients."""
     user, session = signed_in(call)
     with call.hub.store.view() as view:
         rows = [
@@ -115,7 +115,7 @@ def _client_name(client: OauthClient | None) -> str | None:
 
 @routes.post("/dashboard/sessions/{session}/revoke", allow=PERSON)
 async def revoke_session(call: Call) -> StreamResponse:
-    """End one session with all of its tokens."""
+    """Revoke a session and all of its tokens."""
     user, own = signed_in(call)
     await call.hub.store.revoke(
         sessions.revoke, call.origin, f"user:{user.username}", call.path["session"], call.now
@@ -128,7 +128,7 @@ async def revoke_session(call: Call) -> StreamResponse:
 
 @routes.post("/dashboard/sessions/revoke", allow=PERSON)
 async def revoke_others(call: Call) -> StreamResponse:
-    """End every session but this one."""
+    """Revoke every session except the current one."""
     user, own = signed_in(call)
     await call.hub.store.revoke(sessions.sign_out, call.origin, user.username, call.now, but=own.id)
     return pages.redirect("/dashboard/sessions")
@@ -139,7 +139,7 @@ async def revoke_others(call: Call) -> StreamResponse:
 
 @routes.get("/dashboard/audit", allow=PERSON)
 async def show_audit(call: Call) -> StreamResponse:
-    """The changes made by this account, newest first."""
+    """Show or export the user's audit log, newest first."""
     username = signed_in(call)[0].username
     if "export" in call.query:
         return await audit_log.export(call, ("user", username))
@@ -152,7 +152,7 @@ async def show_audit(call: Call) -> StreamResponse:
 
 @routes.get("/dashboard/delete", allow=CONFIRMED)
 async def ask_to_delete(call: Call) -> StreamResponse:
-    """Show what will be deleted and what stays."""
+    """Show the account deletion form."""
     return _delete_form(call, {})
 
 
@@ -168,11 +168,11 @@ def _delete_form(call: Call, errors: Errors, status: int = 200) -> Response:
 
 @routes.post("/dashboard/delete", allow=CONFIRMED)
 async def delete(call: Call) -> StreamResponse:
-    """Delete the account, after its name and its password, if it has one, were typed."""
+    """Delete the account after checking the entered username and password, if it has one."""
     user = signed_in(call)[0]
     try:
         if text(call, "username") != user.username:
-            raise Invalid({"username": "type your user name to confirm"})
+            raise Invalid({"username": "enter your username to confirm"})
         if has_password(call) and (
             await auth.password_user(call, user.username, secret(call, "password")) is None
         ):

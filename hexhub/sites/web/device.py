@@ -1,4 +1,4 @@
-"""Authorizes clients that show a code (device authorization, RFC 8628)."""
+"""The browser side of the OAuth device authorization flow (RFC 8628)."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from hexhub.sites.web.account import CONFIRMED, forms, signed_in, text
 
 routes = Routes(forms)
 
-TOO_MANY = "Too many wrong codes. Please try again later."
+TOO_MANY = "Too many invalid codes. Try again later."
 
 
 @routes.get("/oauth/device", allow=CONFIRMED)
 async def show(call: Call) -> StreamResponse:
-    """The form for the code, or to compare the code in the URL."""
+    """Show the user code form, prefilled from the URL."""
     return _form(call, device_codes.normal(call.query.get("user_code")))
 
 
@@ -38,7 +38,7 @@ def _dashed(code: str) -> str:
 
 @routes.post("/oauth/device", allow=CONFIRMED)
 async def find(call: Call) -> StreamResponse:
-    """Continue with the client of this code."""
+    """Validate the user code and redirect to the consent form."""
     code = device_codes.normal(text(call, "user_code"))
     try:
         row = _waiting(call, code)
@@ -48,7 +48,7 @@ async def find(call: Call) -> StreamResponse:
 
 
 def _waiting(call: Call, code: object) -> DeviceCode:
-    """The client that waits with a code. Wrong codes are limited. Raises NotFound, TooManyRequests."""
+    """Find a pending request, rate-limiting invalid codes. Raises NotFound, TooManyRequests."""
     attempts = call.hub.attempts
     guessers = ((DEVICE_OF_USER, signed_in(call)[0].username), (DEVICE_OF_IP, call.ip))
     if any(attempts.exhausted(limit, who, call.now) for limit, who in guessers):
@@ -64,7 +64,7 @@ def _waiting(call: Call, code: object) -> DeviceCode:
 
 @routes.get("/oauth/device/authorize", allow=CONFIRMED)
 async def ask(call: Call) -> StreamResponse:
-    """Show which client asks, and for which scopes."""
+    """Show the consent form with the client and its requested scopes."""
     return _consent(call, _waiting(call, call.query.get("user_code")))
 
 
@@ -92,7 +92,7 @@ def _consent(call: Call, row: DeviceCode, wrong: str | None = None, status: int 
 
 @routes.post("/oauth/device/authorize", allow=CONFIRMED)
 async def decide(call: Call) -> StreamResponse:
-    """Authorize the client with the chosen scopes, or refuse it."""
+    """Authorize the client with the selected scopes, or deny the request."""
     store, user = call.hub.store, signed_in(call)[0]
     row = _waiting(call, text(call, "user_code"))
     if text(call, "decision") != "approve":
@@ -105,7 +105,7 @@ async def decide(call: Call) -> StreamResponse:
         row.client,
         row.name,
         call.ip,
-        "",  # the client's own name for itself comes with its first use
+        "",  # the user agent is recorded on first use
         call.now,
     )
     with store.view() as view:

@@ -1,4 +1,4 @@
-"""What changed between two versions of a package, file by file."""
+"""The page that compares two versions of a package."""
 
 from __future__ import annotations
 
@@ -18,24 +18,24 @@ from hexhub.unpacked import Pack
 routes = Routes(pages.web)
 
 FILES_MAX = 200
-"""Files whose lines are compared on one page; the names of all others are listed."""
+"""The number of files diffed on one page. The rest are listed by name."""
 
 
 @routes.get("/diff/{name}/{range}", allow=pages.READER)
 async def public(call: Call) -> StreamResponse:
-    """Two versions of a public package."""
+    """Compare two versions of a public package."""
     return await _diff(call, PUBLIC, call.path["name"], call.path["range"])
 
 
 @routes.get("/diff/{repository}/{name}/{range}", allow=pages.READER)
 async def private(call: Call) -> StreamResponse:
-    """Two versions of an organization's package."""
+    """Compare two versions of an organization's package."""
     return await _diff(call, call.path["repository"], call.path["name"], call.path["range"])
 
 
 @routes.get("/diff/{name}", allow=pages.READER)
 async def choose(call: Call) -> StreamResponse:
-    """Redirect from the form with `from` and `to`, as browsers without scripts send it."""
+    """Redirect the version picker's `from` and `to` to the diff, for use without JavaScript."""
     repository, name = str(call.query.get("repository", PUBLIC)), call.path["name"]
     old, new = str(call.query.get("from", "")), str(call.query.get("to", ""))
     if not visibility.is_version(old) or not visibility.is_version(new):
@@ -47,7 +47,7 @@ async def _diff(call: Call, repository: str, name: str, wanted: str) -> StreamRe
     old, dots, new = wanted.partition("..")
     shown = await visibility.find(call, repository, name)
     if not dots:
-        raise NotFound("Two versions, as in 1.0.0..1.1.0, are compared here.")
+        raise NotFound("Specify two versions to compare, such as 1.0.0..1.1.0.")
     before, after = shown.release(old), shown.release(new)
     versions = [each.version for each in shown.releases]
     packs = (
@@ -72,8 +72,8 @@ async def _diff(call: Call, repository: str, name: str, wanted: str) -> StreamRe
 async def changes(
     call: Call, release: Release, before: Pack, after: Pack, old: str
 ) -> dict[str, Any]:
-    """What `changes.html` shows of a release since an older one: all files, or the one that `file` names."""
-    # With fifty thousand files this takes a while.
+    """Return the context of `changes.html`, for all changed files or the one in `?file=`."""
+    # A release can have 50,000 files, so this runs off the event loop.
     differing, permissions = await asyncio.to_thread(file_diff.differing, before, after)
     account, alone = visibility.publisher(release), str(call.query.get("file", ""))
     if alone and alone not in differing:

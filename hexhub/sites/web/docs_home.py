@@ -1,4 +1,4 @@
-"""`/docs`: the home of all documentation here, with a search in its text."""
+"""The documentation index at `/docs`."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ SORTS = (("recent_downloads", "Most used"), ("updated_at", "Updated"), ("name", 
 
 @routes.get("/docs", allow=pages.READER)
 async def show(call: Call) -> StreamResponse:
-    """The packages whose documentation this reader may read; last, what was read of the upstream's."""
+    """List visible packages that have documentation, followed by cached upstream docs."""
     hub, chosen = call.hub, str(call.query.get("sort", ""))
     sort = chosen if chosen in dict(SORTS) else SORTS[0][0]
     with hub.store.view() as view:

@@ -1,4 +1,4 @@
-"""Pages for programs: Atom feeds, the OpenSearch description, robots.txt."""
+"""Atom feeds, the OpenSearch description and robots.txt."""
 
 from __future__ import annotations
 
@@ -19,22 +19,21 @@ from hexhub.search import Published
 from hexhub.sites.web import follow, pages, visibility
 
 SHORT_NAME_MAX = 16
-"""Letters that a search engine's name in a browser may have."""
+"""The maximum length of an OpenSearch `ShortName`."""
 
 routes = Routes(pages.web)
 
 ENTRIES = 50
 SUMMARY_MAX = 2_000
-"""Characters of a description that an entry repeats."""
+"""The maximum number of description characters in a feed entry."""
 
 
-def _xml(text: Markup, kind: str, kept: str) -> Response:
-    """`kept` says who may keep it, and for how long."""
+def _xml(text: Markup, kind: str, cache_control: str) -> Response:
     return Response(
         body=(Markup('<?xml version="1.0" encoding="utf-8"?>\n') + text).encode(),
         headers={
             "Content-Type": f"{kind}; charset=utf-8",
-            "Cache-Control": kept,
+            "Cache-Control": cache_control,
             "Referrer-Policy": "no-referrer",
             "Vary": "Cookie",
             "X-Content-Type-Options": "nosniff",
@@ -49,10 +48,9 @@ def _time(when: datetime) -> str:
 def _feed(
     call: Call, title: str, path: str, page: str, entries: Iterable[tuple[Published, str]]
 ) -> Markup:
-    """An Atom feed (RFC 4287); ids are addresses that never change.
+    """Render an Atom feed (RFC 4287), using permanent URLs as IDs.
 
-    One that is read by a key does not name its own address: a reader that went by it would lose
-    the key.
+    A feed requested with a key has no `self` link: a reader that followed it would lose the key.
     """
     url = call.hub.url
     parts, newest = [], None
@@ -93,7 +91,7 @@ def _feed(
 
 @routes.get("/feeds/releases.xml", allow=pages.READER)
 async def releases(call: Call) -> StreamResponse:
-    """The newest releases that this reader may see."""
+    """Serve the feed of the latest releases visible to the caller."""
     with call.hub.store.view() as view:
         visible = visibility.repositories(view, call)
     catalogue = call.hub.catalogue
@@ -115,13 +113,13 @@ async def releases(call: Call) -> StreamResponse:
 
 @routes.get("/feeds/packages/{file}", allow=pages.FOLLOWER)
 async def package(call: Call) -> StreamResponse:
-    """The releases of a public package."""
+    """Serve the release feed of a public package."""
     return await _package(call, PUBLIC, call.path["file"])
 
 
 @routes.get("/feeds/packages/{repository}/{file}", allow=pages.FOLLOWER)
 async def private(call: Call) -> StreamResponse:
-    """The releases of an organization's package."""
+    """Serve the release feed of an organization's package."""
     return await _package(call, call.path["repository"], call.path["file"])
 
 
@@ -150,7 +148,7 @@ async def _package(call: Call, repository: str, file: str) -> Response:
 
 @routes.get("/hexsearch.xml", allow=pages.ANYONE)
 async def opensearch(call: Call) -> StreamResponse:
-    """The description with which browsers search here from the address bar."""
+    """Serve the OpenSearch description, which enables search from the browser's address bar."""
     text = Markup(
         '<OpenSearchDescription xmlns="http://a9.com/-/spec/opensearch/1.1/">'
         "<ShortName>{name}</ShortName><Description>Packages of {url}</Description>"
@@ -165,7 +163,7 @@ async def opensearch(call: Call) -> StreamResponse:
 
 @routes.get("/robots.txt", allow=pages.ANYONE)
 async def robots(call: Call) -> StreamResponse:
-    """The rules for crawlers."""
+    """Serve robots.txt. Crawling is disallowed unless anonymous read access is enabled."""
     lines = ["User-agent: *"]
     if call.hub.anonymous_read == "true":
         lines += [

@@ -1,4 +1,4 @@
-"""Compares the files of two releases: their lines, and differences that lines do not show."""
+"""Compares the files of two releases: content, type, permissions, encoding and line endings."""
 
 from __future__ import annotations
 
@@ -19,23 +19,25 @@ from hexhub.unpacked import Pack, PackedFile
 
 FILE_MAX = 300_000
 TIME_S = 2.5
-"""After this time the remaining files are not compared: each can be opened by itself."""
+"""The time limit for diffing a page. Remaining files can be opened individually."""
 COLOURS_S = 1.0
-"""How long a page waits for its lines to be highlighted; the rest is plain, and ready the next time."""
+"""How long a page waits for highlighting. Unfinished files are plain until the next request."""
 OPEN_LINES = 200
-"""A file with more changed lines than this starts closed."""
+"""A file with more changed lines than this starts collapsed."""
 LINES_MAX = 600
 LENGTH_MAX = 150_000
-"""The most lines and characters of differences on one page."""
+"""The maximum number of diff lines and characters on one page."""
 MADE = (".min.js", ".min.css", ".map", ".lock", "package-lock.json")
-"""How files end that tools make and nobody reads."""
+"""Suffixes of generated files, which are diffed only on request."""
 NOTHING = Text("", "", "")
 
 
 @dataclass(frozen=True, slots=True)
 class FileDiff:
-    """A file that differs. `notes` tell differences that lines do not show, or why there are no lines. `later`: its
-    lines are on a page of their own.
+    """A changed file.
+
+    `notes` describe changes that the hunks do not show, or explain why there are no hunks.
+    `later` means that the diff is on a separate page.
     """
 
     path: str
@@ -54,12 +56,12 @@ class FileDiff:
 
     @property
     def shown(self) -> int:
-        """The number of lines on the page, with those around the changes."""
+        """The number of displayed lines, including context."""
         return sum(len(hunk["lines"]) for hunk in self.hunks)
 
     @property
     def length(self) -> int:
-        """The characters of these lines."""
+        """The number of characters in the displayed lines."""
         return sum(len(line[3]) for hunk in self.hunks for line in hunk["lines"])
 
     def _signs(self, sign: str) -> int:
@@ -67,8 +69,9 @@ class FileDiff:
 
 
 def differing(before: Pack, after: Pack) -> tuple[list[str], list[str]]:
-    """The paths of files that differ, and of those that differ only in permissions. Only the executable bit
-    counts: the other permissions depend on the machine that packed the file.
+    """Return the changed paths, and separately the paths where only the file mode differs.
+
+    Only the executable bit counts as a change: the other bits depend on the build machine.
     """
     found, permissions = [], []
     for path in sorted(before.entries.keys() | after.entries.keys()):
@@ -85,11 +88,11 @@ def _identity(entry: PackedFile) -> tuple[str, bool, bool]:
 
 
 async def compare(
-    call: Call, account: str, before: Pack, after: Pack, paths: Sequence[str], told: str | None
+    call: Call, account: str, before: Pack, after: Pack, paths: Sequence[str], changelog: str | None
 ) -> list[FileDiff]:
-    """Compare these files while time allows, with their lines while the page stays short.
+    """Diff files within the page's time and size limits.
 
-    `told`: the changelog, if the page shows what is new in it anyway.
+    `changelog` is a path to collapse because the page already shows its new entries.
     """
     found, lines, length = [], 0, 0
     clock = asyncio.get_running_loop().time
@@ -100,7 +103,7 @@ async def compare(
             continue
         patience_s = max(0.0, until - clock())
         each = await _compared(call, account, before, after, path, patience_s)
-        large = path == told or each.added + each.removed > OPEN_LINES
+        large = path == changelog or each.added + each.removed > OPEN_LINES
         if large or lines + each.shown > LINES_MAX or length + each.length > LENGTH_MAX:
             each = replace(each, later=True)
         else:
@@ -114,7 +117,7 @@ async def compare(
 
 
 async def compare_one(call: Call, account: str, before: Pack, after: Pack, path: str) -> FileDiff:
-    """Compare a file with all its lines."""
+    """Diff a single file, ignoring the page size limits."""
     found = await _compared(call, account, before, after, path, TIME_S)
     return await _coloured(call, account, before, after, found, COLOURS_S)
 
@@ -122,7 +125,7 @@ async def compare_one(call: Call, account: str, before: Pack, after: Pack, path:
 async def _coloured(
     call: Call, account: str, before: Pack, after: Pack, file: FileDiff, patience_s: float
 ) -> FileDiff:
-    """The same with highlighted lines, as far as that is done in time."""
+    """Add syntax highlighting to a diff, or return it unchanged on timeout."""
     old, new = before.entries.get(file.path), after.entries.get(file.path)
     every = [line for hunk in file.hunks for line in hunk["lines"]]
     if not every:
@@ -156,7 +159,7 @@ async def _coloured(
 
 
 def _text(pack: Pack, entry: PackedFile | None) -> str:
-    """A file as it is compared."""
+    """Return a file's text, normalized for diffing."""
     read = source_text.read(pack.read(entry)) if entry else None
     return for_source(read.lines) if read else ""
 
@@ -180,7 +183,7 @@ async def _compared(
     first = source_text.read(before.read(old)) if old else NOTHING
     second = source_text.read(after.read(new)) if new else NOTHING
     if first is None or second is None:
-        return FileDiff(path, kind, [*notes, "Not a text."])
+        return FileDiff(path, kind, [*notes, "Binary file."])
     if old and new:
         notes += _of_texts(first, second)
     if first.lines == second.lines:
@@ -194,7 +197,7 @@ async def _compared(
     except NotYet:
         return FileDiff(path, kind, notes, later=True)
     except TooMuch:
-        return FileDiff(path, kind, [*notes, "Too different to compare here."])
+        return FileDiff(path, kind, [*notes, "Too many changes to display."])
     return FileDiff(path, kind, notes, hunks)
 
 
@@ -202,14 +205,14 @@ def _of_entries(old: PackedFile | None, new: PackedFile | None) -> Iterator[str]
     """Notes on differences in type and permissions."""
     was_link, is_link = bool(old and old.link), bool(new and new.link)
     if was_link and is_link:
-        yield "A link: its line is where it points."
+        yield "Symbolic link. The diff shows its target."
     elif is_link:
-        yield "A link now." if old else "A link: its line is where it points."
+        yield "Changed to a symbolic link." if old else "Symbolic link. The diff shows its target."
     elif was_link:
-        yield "No longer a link." if new else "It was a link."
+        yield "No longer a symbolic link." if new else "Symbolic link removed."
     elif old and new and old.executable != new.executable:
         change = f"permissions {old.mode & 0o777:o} → {new.mode & 0o777:o}"
-        yield f"{'Executable now' if new.executable else 'No longer executable'}: {change}."
+        yield f"{'Now executable' if new.executable else 'No longer executable'}: {change}."
 
 
 def _of_texts(old: Text, new: Text) -> Iterator[str]:
@@ -217,6 +220,6 @@ def _of_texts(old: Text, new: Text) -> Iterator[str]:
     if old.encoding != new.encoding:
         yield f"Encoding: {old.encoding} → {new.encoding}."
     if old.line_ends != new.line_ends and old.line_ends and new.line_ends:
-        yield f"Line ends: {old.line_ends} → {new.line_ends}."
+        yield f"Line endings: {old.line_ends} → {new.line_ends}."
     if old.text and new.text and old.lines.endswith("\n") != new.lines.endswith("\n"):
-        yield f"The last line {'has a' if new.lines.endswith(chr(10)) else 'has no'} line end now."
+        yield f"Newline at end of file {'added' if new.lines.endswith(chr(10)) else 'removed'}."

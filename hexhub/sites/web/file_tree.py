@@ -1,4 +1,4 @@
-"""The files of a release as a tree that stays short, and the search for one of them."""
+"""Builds a size-limited tree of a release's files, and searches their paths."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from hexhub.unpacked import PackedFile
 
 SHOWN_MAX = 600
-"""Entries of a tree on one page; a folder with more leads to a page of its own."""
+"""The maximum number of entries on a page. A larger folder links to its own page."""
 DEPTH_MAX = 12
 FOUND_MAX = 200
 QUERY_MAX = 200
@@ -17,7 +17,7 @@ QUERY_MAX = 200
 
 @dataclass(slots=True)
 class Folder:
-    """A folder: its `name` may be a path of folders that hold nothing else."""
+    """A tree node. `name` is a path if nested single-child folders were merged."""
 
     path: str
     name: str
@@ -26,13 +26,13 @@ class Folder:
     count: int = 0
     size: int = 0
     closed: bool = False
-    """Too large for this page: it is a link."""
+    """Whether the folder is shown as a link because it is too large or deep to expand."""
 
 
 def tree(entries: Iterable[PackedFile], below: str, page: int = 1) -> tuple[Folder, int]:
-    """The tree of these files, which are sorted by path and lie `below` a folder, and how many pages it has.
+    """Return one page of the file tree, and the page count.
 
-    Pages divide the entries of the folder itself.
+    `entries` must be sorted by path and lie under `below`. Only direct children are paginated.
     """
     top = Folder(below, below)
     known = {below: top}
@@ -50,7 +50,7 @@ def tree(entries: Iterable[PackedFile], below: str, page: int = 1) -> tuple[Fold
 
 
 def _folder(known: dict[str, Folder], path: str) -> Folder:
-    """The folder at a path, made with those above it."""
+    """Return the folder at a path, creating it and its parents if needed."""
     missing = []
     while path not in known:
         missing.append(path)
@@ -64,7 +64,7 @@ def _folder(known: dict[str, Folder], path: str) -> Folder:
 
 
 def _everything(top: Folder) -> Iterator[Folder]:
-    """Each folder before those inside; archives may be nested deeper than calls may be."""
+    """Yield folders, parents first. Iterative, since nesting can exceed the recursion limit."""
     waiting = [top]
     while waiting:
         folder = waiting.pop()
@@ -80,7 +80,7 @@ def _count(top: Folder) -> None:
 
 
 def _joined(top: Folder) -> None:
-    """Show folders that hold one folder and nothing else as one: `lib/phoenix`."""
+    """Merge chains of single-child folders into one node, such as `lib/phoenix`."""
     for folder in _everything(top):
         for at, each in enumerate(folder.folders):
             name, last = each.name, each
@@ -92,12 +92,12 @@ def _joined(top: Folder) -> None:
 
 
 def _close(top: Folder) -> None:
-    """Leave out what is inside of large and of deep folders, so that the page stays short."""
+    """Collapse large and deeply nested folders to keep the page short."""
     left = SHOWN_MAX - len(top.files) - len(top.folders)
     waiting = deque([(top, 1)])
     while waiting:
         above, depth = waiting.popleft()
-        # Small ones first: a folder of a thousand icons takes no place from the sources beside it.
+        # Smallest first, so that a folder of a thousand icons cannot crowd out the sources.
         for folder in sorted(above.folders, key=lambda each: each.count):
             entries = len(folder.files) + len(folder.folders)
             folder.closed = entries > left or depth > DEPTH_MAX
@@ -107,7 +107,7 @@ def _close(top: Folder) -> None:
 
 
 def matching(entries: Iterable[PackedFile], text: str) -> tuple[Sequence[PackedFile], int]:
-    """The files whose paths contain every word of a text, best first, and how many there are."""
+    """Return the best matches whose paths contain every word of `text`, and the total count."""
     words = text[:QUERY_MAX].lower().split()
     found = [each for each in entries if _contains(each.path.lower(), words)]
     found.sort(key=lambda each: _rank(each.path.lower(), words))
@@ -119,6 +119,6 @@ def _contains(path: str, words: Sequence[str]) -> bool:
 
 
 def _rank(path: str, words: Sequence[str]) -> tuple[bool, int, str]:
-    """Matches in the file's own name before those in its folders, short paths before long ones."""
+    """Rank file name matches above folder matches, then short paths above long ones."""
     name = path.rpartition("/")[2]
     return not _contains(name, words), len(path), path

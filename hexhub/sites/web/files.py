@@ -21,7 +21,7 @@ from hexhub.unpacked import Pack
 
 SHOWN_MAX = 500_000
 TRIED_MAX = 100_000
-"""How many first bytes decide whether a file is text."""
+"""The number of leading bytes used to detect whether a file is text."""
 PICTURES = {
     "png": "image/png",
     "jpg": "image/jpeg",
@@ -36,12 +36,12 @@ WALLS = {
     "Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'; sandbox",
     "Cross-Origin-Resource-Policy": "same-origin",
 }
-"""Headers that isolate files of strangers on the hub's own host."""
+"""Headers that sandbox untrusted files served from the hub's origin."""
 NO_PICTURE = (
     b'<svg xmlns="http://www.w3.org/2000/svg" width="132" height="20" role="img">'
     b'<rect width="132" height="20" rx="4" fill="#8884"/>'
     b'<text x="66" y="14" font-size="11" font-family="sans-serif" text-anchor="middle" '
-    b'fill="#777">picture not found</text></svg>'
+    b'fill="#777">image not found</text></svg>'
 )
 READMES = (
     "readme.md",
@@ -54,11 +54,11 @@ READMES = (
     "readme.asciidoc",
     "readme.org",
 )
-"""The first existing one is used; those that are not Markdown are shown as plain text."""
+"""README names in order of preference. Formats other than Markdown are shown as plain text."""
 
 
 def readme(pack: Pack) -> str | None:
-    """The path of the README at the top of a package."""
+    """Return the path of the README in the package's root directory, if any."""
     by_name = {path.lower(): path for path in pack.top if pack.find(path) is not None}
     return next((by_name[name] for name in READMES if name in by_name), None)
 
@@ -72,13 +72,13 @@ async def _pack(call: Call, repository: str, name: str, version: str) -> tuple[R
 async def listed(
     call: Call, shown: visibility.Shown, release: Release, folder: str
 ) -> dict[str, Any]:
-    """The tree of files below a folder, or those that a search finds."""
+    """Return the template context for a folder's file tree, or for the `?find=` results."""
     pack = await visibility.contents(call, shown, release)
     entries, count, size = pack.below(folder, 0, len(pack.entries))
     page, text = pages.number(call), str(call.query.get("find", "")).strip()
     if folder and not entries:
         raise NotFound(f"{release.package} {release.version} has no file {folder[:200]}.")
-    # With fifty thousand files this takes a while.
+    # A release can have 50,000 files, so this runs off the event loop.
     if text:
         found, many = await asyncio.to_thread(file_tree.matching, entries, text)
         return {"find": text, "found": found, "many": many, "count": count, "total": size}
@@ -98,7 +98,7 @@ async def listed(
 async def file(
     call: Call, repository: str, name: str, version: str, path: str
 ) -> StreamResponse | None:
-    """One file; None when there is a folder at this path, or nothing."""
+    """Show a file. Returns None if the path is a folder or does not exist."""
     release, pack = await _pack(call, repository, name, version)
     entry = pack.find(path)
     if entry is None:
@@ -126,7 +126,7 @@ async def file(
 
 
 async def _lines(call: Call, release: Release, path: str, text: str) -> tuple[list[Markup], bool]:
-    """The highlighted lines; plain ones while highlighting takes longer, or when it fails."""
+    """Return highlighted lines (plain as a fallback) and whether highlighting is pending."""
     try:
         key = ("code", release.outer_checksum.hex(), path)
         lines = await call.hub.rendering.work(
@@ -138,13 +138,13 @@ async def _lines(call: Call, release: Release, path: str, text: str) -> tuple[li
 
 
 def no_picture() -> Response:
-    """The placeholder for a picture of a README that cannot be fetched."""
+    """Return the placeholder for a README image that cannot be fetched."""
     headers = {"Cache-Control": "no-store", "Content-Type": "image/svg+xml"}
     return Response(status=404, body=NO_PICTURE, headers=headers | WALLS)
 
 
 async def raw(call: Call, repository: str, name: str, version: str, path: str) -> StreamResponse:
-    """The bytes of a file: pictures with their type, everything else as text, so that no script can run."""
+    """Serve a raw file. Only images get their real content type, so that no script can run."""
     _, pack = await _pack(call, repository, name, version)
     entry = pack.find(path)
     suffix = PurePosixPath(path).suffix.lower().lstrip(".")

@@ -1,4 +1,4 @@
-"""Creates the first administrator, with a link that is printed at the start while there is none."""
+"""Creates the first administrator through a one-time link printed at startup."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ routes = Routes(pages.web)
 
 
 def _check_token(call: Call) -> str:
-    """The token, if it is the one of this start and has not expired. Raises NotFound."""
+    """Validate and return the first-run token issued by this process. Raises NotFound."""
     hub, given = call.hub, str(call.parameter("token") or "")
     good = hub.first_run_token is not None and hmac.compare_digest(
         given.encode(), hub.first_run_token.encode()
@@ -26,7 +26,7 @@ def _check_token(call: Call) -> str:
     late = hub.first_run_until is None or call.now >= hub.first_run_until
     if not good or taken or late:
         raise NotFound(
-            "This hub has an administrator already. Sign in, or ask them for an account."
+            "This hub already has an administrator. Sign in, or ask them for an account."
             if taken
             else "This link is no longer valid. Restart the node for a new one."
         )
@@ -35,13 +35,13 @@ def _check_token(call: Call) -> str:
 
 @routes.get("/first-run", allow=pages.LINK_HOLDER)
 async def show(call: Call) -> StreamResponse:
-    """The form."""
+    """Show the form for creating the first administrator."""
     return pages.page("first_run.html", token=_check_token(call), errors={}, username="", email="")
 
 
 @routes.post("/first-run", allow=pages.LINK_HOLDER)
 async def create(call: Call) -> StreamResponse:
-    """Make the account and sign it in; the link is void from then on."""
+    """Create the administrator and sign them in, which invalidates the link."""
     token = _check_token(call)
     hub, password = call.hub, call.body.get("password")
     username, email = call.body.get("username"), call.body.get("email")

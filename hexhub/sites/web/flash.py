@@ -36,7 +36,7 @@ MESSAGES = {
     "/dashboard/keys/revoke": "API key revoked.",
     "/dashboard/keys/revoke-all": "API keys revoked.",
     "/dashboard/keys/tokens/{token}/revoke": "Access token revoked.",
-    "/dashboard/password": "Your password is changed. Every other session has ended.",
+    "/dashboard/password": "Password changed. All other sessions were revoked.",
     "/dashboard/security/off": "Two-factor authentication is disabled.",
     "/dashboard/sessions/revoke": "Other sessions revoked.",
     "/dashboard/sessions/{session}/revoke": "Session revoked.",

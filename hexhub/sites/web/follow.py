@@ -1,4 +1,4 @@
-"""Addresses with a key, by which feed readers and READMEs follow what only members may read."""
+"""Feed and badge URLs that embed a key, for packages that require authentication."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ PATH = "/follow/{repository}/{name}"
 
 
 async def readable(call: Call, repository: str, name: str, kind: str) -> Package:
-    """The package whose feed or badge (`kind`) is asked for, by a key in the address or without.
+    """Authorize a feed or badge request (`kind`) and return the package.
 
-    Raises NotFound, whatever is wrong with a key.
+    Uses the key in the URL if there is one. Raises NotFound for any invalid key.
     """
     secret = call.query.get("key")
     if secret is None:
@@ -32,13 +32,13 @@ async def readable(call: Call, repository: str, name: str, kind: str) -> Package
     try:
         actor = auth.address_actor(call, secret, kind, f"{repository}/{name}")
     except Unauthenticated:
-        raise NotFound("The key in this address is not valid, or was revoked.") from None
+        raise NotFound("The key in this URL is invalid or was revoked.") from None
     with call.hub.store.view() as view:
         return packages.find(view, actor, repository, name)
 
 
 def kept(call: Call, repository: str) -> str:
-    """Who may keep an answer, and for how long; one by a key is asked for again, since keys end."""
+    """Return the Cache-Control value. Keys can be revoked, so keyed responses are revalidated."""
     if "key" in call.query:
         return "private, no-cache"
     everybody = repository == PUBLIC and call.hub.anonymous_read == "true"
@@ -47,13 +47,13 @@ def kept(call: Call, repository: str) -> str:
 
 @routes.get(PATH, allow=CONFIRMED)
 async def back(call: Call) -> StreamResponse:
-    """The page to return to after the password was given again."""
+    """Redirect to the package after reauthentication."""
     return pages.redirect(visibility.package_path(call.path["repository"], call.path["name"]))
 
 
 @routes.post(PATH, allow=CONFIRMED)
 async def create(call: Call) -> StreamResponse:
-    """Make an address for a feed reader or a README; only this page shows it."""
+    """Create a feed or badge URL with a key, and display it once."""
     hub, kind = call.hub, text(call, "kind")
     repository, name = call.path["repository"], call.path["name"]
     secret, key = key_facts.secret_of_form(call)

@@ -1,6 +1,6 @@
-"""What is wrong with the fields of a form, in sentences.
+"""Converts validation errors to messages for web forms.
 
-The API answers with hexpm's texts, which are ends of sentences; people read these instead.
+The API returns hexpm's messages, which are sentence fragments. Forms show full sentences.
 """
 
 from __future__ import annotations
@@ -12,12 +12,11 @@ from types import MappingProxyType
 from hexhub.errors import Errors
 
 NONE: Mapping[str, str] = MappingProxyType({})
-"""Of a form that is right."""
 
 FORMATS = {
-    "email": "Type an address such as name@example.com.",
-    "name": "Use lower-case letters, digits and _.",
-    "username": "Use lower-case letters, digits, _, - and dots.",
+    "email": "Enter an email address such as name@example.com.",
+    "name": "Use lowercase letters, digits and underscores.",
+    "username": "Use lowercase letters, digits, underscores, hyphens and periods.",
 }
 SENTENCES = tuple(
     (re.compile(pattern), sentence)
@@ -27,55 +26,55 @@ SENTENCES = tuple(
         (r"should be at most (\d+) character\(s\)", r"Use at most \1 characters."),
         (r"should be at most (\d+) byte\(s\)", r"Use at most \1 bytes."),
         (r"has already been taken", "This name is taken."),
-        (r"is wrong", "This is not right. Type it again."),
-        (r"is invalid", "This is not valid."),
+        (r"is wrong", "Incorrect value. Try again."),
+        (r"is invalid", "Enter a valid value."),
         (r"is reserved", "This name is reserved. Choose another."),
-        (r"already in use", "Another account has this address."),
-        (r"unknown[ _]user", "There is no user of this name or address."),
-        (r"is already member", "This person is a member already."),
+        (r"already in use", "Another account uses this email address."),
+        (r"unknown[ _]user", "No user has this username or email address."),
+        (r"is already member", "This user is already a member."),
         (r"cannot demote last admin member", "An organization needs an administrator. "
-         "Make another member administrator first."),
+         "Promote another member first."),
         (r"cannot remove last( admin)? member", "An organization needs an administrator. "
-         "Make another member administrator first."),
-        (r"not enough seats to add member", "Every seat of this organization is taken."),
+         "Promote another member first."),
+        (r"not enough seats to add member", "This organization has no seats available."),
         (r"cannot add an organization as member to an organization",
-         "This is an organization. Only people can be members."),
+         "This is an organization. Only users can be members."),
         (r"cannot add owner to private package when the user is not a member of the organization",
-         "This person is not a member of the organization. Add them there first."),
+         "This user is not a member of the organization. Add them as a member first."),
         (r"cannot remove (the )?last (full )?owner of (a )?package",
          "A package needs an owner. Add another one first."),
         (r"cannot demote the last full owner of a package",
-         "A package needs an owner who manages it. Add another one first."),
-        (r"user is not an owner of package", "This person is not an owner."),
+         "A package needs a full owner. Add another one first."),
+        (r"user is not an owner of package", "This user is not an owner."),
     )
 )  # fmt: skip
 
 
 def sentences(errors: Errors, **fields: str) -> dict[str, str]:
-    """Each field that is wrong, and what to do about it.
+    """Return an error message for each invalid form field.
 
-    `fields`: the names that a form has for those of the domain.
+    `fields` maps domain field names to form field names.
     """
     found: dict[str, str] = {}
-    for name, said in errors.items():
-        if isinstance(said, Mapping):
-            found.update(sentences(said, **fields))
+    for name, message in errors.items():
+        if isinstance(message, Mapping):
+            found.update(sentences(message, **fields))
         else:
-            found[fields.get(name, name)] = sentence(said, name)
+            found[fields.get(name, name)] = sentence(message, name)
     return found
 
 
-def sentence(said: str | Errors, field: str = "") -> str:
-    """One of the API's texts as a sentence."""
-    if isinstance(said, Mapping):
-        return " ".join(sentences(said).values())
-    if said == "has invalid format":
-        return FORMATS.get(field, "This is not in the right form.")
+def sentence(message: str | Errors, field: str = "") -> str:
+    """Convert an API validation error to a full sentence."""
+    if isinstance(message, Mapping):
+        return " ".join(sentences(message).values())
+    if message == "has invalid format":
+        return FORMATS.get(field, "The format is invalid.")
     for pattern, text in SENTENCES:
-        if match := pattern.fullmatch(said):
+        if match := pattern.fullmatch(message):
             return match.expand(text)
-    said = f"{said[:1].upper()}{said[1:]}"
-    return said if said.endswith((".", "!", "?")) else f"{said}."
+    message = f"{message[:1].upper()}{message[1:]}"
+    return message if message.endswith((".", "!", "?")) else f"{message}."
 
 
 FILTERS = {"sentence": sentence}

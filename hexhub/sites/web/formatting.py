@@ -1,4 +1,4 @@
-"""How pages show times, sizes and numbers."""
+"""Template filters that format times, sizes, numbers and names."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ STEPS = (
 
 
 def ago(then: datetime, now: datetime) -> str:
-    """`just now`, `5 minutes ago`, `3 years ago`."""
+    """Format a relative time, such as `just now` or `5 minutes ago`."""
     seconds = max(0, int((now - then).total_seconds()))
     if seconds < 10:
         return "just now"
@@ -32,7 +32,7 @@ def ago(then: datetime, now: datetime) -> str:
 
 
 def when(then: datetime, now: datetime) -> Markup:
-    """A relative time with the exact one beside it, for people and machines."""
+    """Render a `<time>` element with the relative time, and the exact time as its tooltip."""
     exact = then.astimezone(UTC)
     return Markup('<time datetime="{}" title="{}">{}</time>').format(
         exact.strftime("%Y-%m-%dT%H:%M:%SZ"), exact.strftime("%-d %B %Y, %H:%M UTC"), ago(then, now)
@@ -40,12 +40,12 @@ def when(then: datetime, now: datetime) -> Markup:
 
 
 def moment(text: str, now: datetime) -> Markup:
-    """A stored time in ISO 8601, as `when` shows it."""
+    """Render an ISO 8601 string as a relative `<time>` element."""
     return when(datetime.fromisoformat(text), now)
 
 
 def date(then: datetime) -> Markup:
-    """A day, such as `3 May 2026`."""
+    """Render a `<time>` element with a date, such as `3 May 2026`."""
     exact = then.astimezone(UTC)
     return Markup('<time datetime="{}" title="{}">{}</time>').format(
         exact.strftime("%Y-%m-%dT%H:%M:%SZ"),
@@ -55,12 +55,12 @@ def date(then: datetime) -> Markup:
 
 
 def counted(number: int, noun: str, plural: str | None = None) -> str:
-    """`1 release`, `12,000 releases`."""
+    """Format a count with its noun, such as `1 release` or `12,000 releases`."""
     return f"{number:,} {noun if number == 1 else plural or noun + 's'}"
 
 
 def size(octets: int) -> str:
-    """A size in kB, MB, GB or TB of a thousand."""
+    """Format a size in decimal units (kB, MB, GB or TB)."""
     if octets < 1000:
         return counted(octets, "byte")
     value, unit = octets / 1000, "kB"
@@ -72,7 +72,7 @@ def size(octets: int) -> str:
 
 
 def bound(octets: int) -> str:
-    """A limit as it was set: `10 GiB`; `size` where it is no round number of those."""
+    """Format a size limit in binary units if it is exact (`10 GiB`), or else in decimal units."""
     for unit, name in ((1 << 40, "TiB"), (1 << 30, "GiB"), (1 << 20, "MiB")):
         if octets >= unit and octets % unit == 0:
             return f"{octets // unit:,} {name}"
@@ -80,7 +80,7 @@ def bound(octets: int) -> str:
 
 
 def short(number: int) -> str:
-    """`950`, `12.3k`, `4.1M`."""
+    """Abbreviate a number, such as `950`, `12.3k` or `4.1M`."""
     if number < 1000:
         return str(number)
     for below, unit, name in ((1_000_000, 1000, "k"), (1_000_000_000, 1_000_000, "M")):
@@ -90,17 +90,17 @@ def short(number: int) -> str:
 
 
 def segment(text: str) -> str:
-    """A text as one segment of a path."""
+    """Percent-encode a URL path segment."""
     return quote(text, safe="@:+!$&'()*,;=-._~")
 
 
 def path(text: str) -> str:
-    """A relative path with its slashes kept."""
+    """Percent-encode a relative path, preserving slashes."""
     return quote(text, safe="/@:+!$&'()*,;=-._~")
 
 
 def unbroken(text: object) -> Markup:
-    """The text of a command, which is wrapped between words, and not after a hyphen."""
+    """Mark up a command so that lines wrap between words but not after hyphens."""
     parts = re.split(r"(\s+)", str(text))
     whole = Markup('<span class="whole">{}</span>')
     return Markup("").join(whole.format(part) if "-" in part else part for part in parts)
@@ -124,7 +124,7 @@ SYSTEMS = (
 
 
 def device(user_agent: str) -> str:
-    """`Firefox on Windows`; other clients by their own name."""
+    """Summarize a browser's user agent as `Firefox on Windows`. Others are only truncated."""
     if not user_agent.startswith("Mozilla/"):
         return user_agent[:60]
     browser = next((name for mark, name in BROWSERS if mark in user_agent), "Browser")
@@ -133,18 +133,18 @@ def device(user_agent: str) -> str:
 
 
 def ident(text: str) -> str:
-    """The id of an element that belongs to this text: addresses and names may hold anything."""
+    """Derive a valid HTML element ID from arbitrary text."""
     return "i" + hashlib.blake2s(text.encode(), digest_size=6).hexdigest()
 
 
 def initials(name: str) -> str:
-    """`AU` of `acme_ui`, `MA` of `mara`."""
+    """Return avatar initials: `AU` for `acme_ui`, `MA` for `mara`."""
     words = re.findall(r"[^\W_]+", name)
     return ("".join(word[0] for word in words[:2]) if len(words) > 1 else name[:2]).upper()
 
 
 def tone(name: str) -> int:
-    """One of five colours, always the same for a name."""
+    """Map a name to one of five avatar colors, deterministically."""
     return hashlib.blake2s(name.encode(), digest_size=1).digest()[0] % 5
 
 

@@ -1,4 +1,4 @@
-"""Paths of hex.pm that people and clients use: they redirect to the same thing here."""
+"""Redirects hex.pm-style paths to the equivalent pages on this hub."""
 
 from __future__ import annotations
 
@@ -39,19 +39,19 @@ class Diff:
 
     @property
     def path(self) -> str:
-        """The path of the comparison here."""
+        """The path of the diff page."""
         return visibility.diff_path(self.repository, self.name, self.old, self.new)
 
 
 def below_package(name: str, word: str) -> str | None:
-    """The path here for a page below a package at hex.pm; None for an unknown one."""
+    """Translate a hex.pm package subpage to the path of its tab. Returns None if unknown."""
     if word not in TABS:
         return None
     return visibility.package_path(PUBLIC, name) + TABS[word]
 
 
 def read_diffs(query: str) -> list[Diff]:
-    """The pairs of versions in a query; invalid ones are left out."""
+    """Parse the version pairs in a query string, skipping invalid ones."""
     try:
         given = parse_qsl(query, max_num_fields=DIFFS_MAX)
     except ValueError:
@@ -73,8 +73,9 @@ def _read(text: str) -> Diff | None:
 
 
 def of_short_url(call: Call, url: str) -> str | None:
-    """Where a short URL leads instead, when it lists differences and one of the packages is published here.
-    Readers who must sign in to see these packages do that first.
+    """Return the local path for a hex.pm diff URL that includes a package published here.
+
+    Also applies to anonymous callers on a hub that requires sign-in, so that they sign in first.
     """
     if not url.startswith(f"{HEXPM}/diffs?"):
         return None
@@ -86,7 +87,7 @@ def of_short_url(call: Call, url: str) -> str | None:
 
 
 def _is_ours(call: Call, diff: Diff) -> bool:
-    """Whether the package is published here and this reader may see it."""
+    """Whether the package is published on this hub and visible to the caller."""
     try:
         with call.hub.store.view() as view:
             visibility.package(view, call, diff.repository, diff.name)
@@ -97,10 +98,10 @@ def _is_ours(call: Call, diff: Diff) -> bool:
 
 @routes.get("/diffs", allow=pages.READER)
 async def diffs(call: Call) -> StreamResponse:
-    """The page that `mix hex.outdated` links to: one difference, or a list of them."""
+    """List the diffs that `mix hex.outdated` links to, or redirect if there is only one."""
     found = read_diffs(call.request.query_string)
     if not found:
-        raise NotFound("Nothing to compare: ?diffs[]=NAME:OLD:NEW names two versions of a package.")
+        raise NotFound("Nothing to compare. Specify versions as ?diffs[]=NAME:OLD:NEW.")
     links = [(each, _address(call, each)) for each in found]
     if len(links) == 1:
         return pages.redirect(links[0][1], status=302)
@@ -108,7 +109,7 @@ async def diffs(call: Call) -> StreamResponse:
 
 
 def _address(call: Call, diff: Diff) -> str:
-    """The comparison here if this hub has the files or can fetch them, else at hex.pm."""
+    """Link to the local diff if this hub has or can fetch the files, or else to hex.pm."""
     if _is_ours(call, diff) or (call.hub.mirror is not None and diff.repository == PUBLIC):
         return diff.path
     name = diff.name if diff.repository == PUBLIC else f"{diff.repository}/{diff.name}"
@@ -117,20 +118,20 @@ def _address(call: Call, diff: Diff) -> str:
 
 @routes.get("/preview/{name}", allow=pages.READER)
 async def newest_files(call: Call) -> StreamResponse:
-    """The files of the newest release."""
+    """Redirect to the files of the latest release."""
     shown = await visibility.find(call, PUBLIC, call.path["name"])
     return _files(call.path["name"], shown.release(None).version, "")
 
 
 @routes.get("/preview/{name}/{version}", allow=pages.READER)
 async def files(call: Call) -> StreamResponse:
-    """The files of a release."""
+    """Redirect to the files of a release."""
     return _files(call.path["name"], call.path["version"], "")
 
 
 @routes.get("/preview/{name}/{version}/show/{path*}", allow=pages.READER)
 async def file(call: Call) -> StreamResponse:
-    """One of them."""
+    """Redirect to one file of a release."""
     return _files(call.path["name"], call.path["version"], "/" + quote(call.path["path"]))
 
 
@@ -142,5 +143,5 @@ def _files(name: str, version: str, path: str) -> StreamResponse:
 @routes.get("/dev/dashboard", allow=pages.ANYONE)
 @routes.get("/dev/dashboard/{rest*}", allow=pages.ANYONE)
 async def dashboard(call: Call) -> StreamResponse:
-    """The live dashboard of a Phoenix application: redirects to the administration overview."""
+    """Redirect the Phoenix LiveDashboard path to the administration overview."""
     return pages.redirect("/admin", status=302)

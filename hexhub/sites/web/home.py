@@ -1,4 +1,4 @@
-"""The home page: what this hub is, and what was published and fetched lately."""
+"""The home page, with recently published and cached packages."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ routes = Routes(pages.web)
 RECENT = 12
 FETCHED = 8
 LOOKED_AT = 60
-"""How many recent publishes are read; those of one package are shown together."""
+"""The number of recent releases to read before grouping them by package."""
 BESIDE = 8
 
 
 @routes.get("/", allow=pages.READER)
 async def front(call: Call) -> StreamResponse:
-    """Recent publishes, new and popular packages, and how to set a client up."""
+    """Show recent releases, new and popular packages, and client setup instructions."""
     hub, today = call.hub, call.now.date()
     with hub.store.view() as view:
         repositories = visibility.repositories(view, call)
@@ -48,7 +48,7 @@ async def front(call: Call) -> StreamResponse:
     newest = await hub.catalogue.find(repositories, Query(), "inserted_at", today)
     packages, releases, downloads = hub.catalogue.totals(repositories)
     with hub.store.view() as view:
-        # Asked only where the page says it: the accounts are many.
+        # This scans the users, so check only when the page would display the result.
         needs_administrator = not packages and not users.has_administrator(view)
     organization = setup.default_organization(call)
     return pages.page(
@@ -76,7 +76,7 @@ async def front(call: Call) -> StreamResponse:
 
 @routes.get("/recent.json", allow=pages.READER)
 async def newest(call: Call) -> StreamResponse:
-    """A value that the open home page polls: it reloads when the value changes."""
+    """Return a marker of the latest release. The home page polls it and reloads on change."""
     with call.hub.store.view() as view:
         repositories = visibility.repositories(view, call)
     recent = await call.hub.catalogue.recent(repositories, 1, call.now.date())
@@ -97,7 +97,7 @@ def _mark(recent: list[list[Published]]) -> str:
 
 
 def _by_package(found: list[Published]) -> list[list[Published]]:
-    """Groups publishes by package, ordered by the newest of each."""
+    """Group releases by package, most recently published package first."""
     rows: dict[tuple[str, str], list[Published]] = {}
     for each in found:
         rows.setdefault((each.repository, each.package), []).append(each)

@@ -1,4 +1,4 @@
-"""Invitations on pages: an administrator invites, and whoever has the link joins."""
+"""Pages for sending and accepting organization invitations."""
 
 from __future__ import annotations
 
@@ -48,13 +48,13 @@ async def _page(
 
 @routes.get("/orgs/{name}/invitations", allow=PERSON)
 async def index(call: Call) -> StreamResponse:
-    """Who is invited, and a form for one more."""
+    """List pending invitations, with the form to send one."""
     return await _page(call, administered(call))
 
 
 @routes.post("/orgs/{name}/invitations", allow=CONFIRMED)
 async def change(call: Call) -> StreamResponse:
-    """Invite somebody, send the link again, or withdraw it (`act` is `withdraw`)."""
+    """Send or resend an invitation, or withdraw it if `act` is `withdraw`."""
     found, address = administered(call), text(call, "email")
     if text(call, "act") == "withdraw":
         withdraw = invitations.withdraw
@@ -93,13 +93,13 @@ def _offer(call: Call, errors: Errors, status: int = 200) -> Response:
 
 @routes.get("/invitation", allow=pages.LINK_HOLDER)
 async def show(call: Call) -> StreamResponse:
-    """What somebody is invited to, with a button: programs that look at mails follow links too."""
+    """Show the invitation. A GET must not accept it, because email scanners follow links."""
     return _offer(call, {})
 
 
 @routes.post("/invitation", allow=pages.LINK_HOLDER)
 async def join(call: Call) -> StreamResponse:
-    """Join as who is signed in, else with a new account; also where registration is closed."""
+    """Accept as the signed-in user, or create an account even if registration is closed."""
     store, token_hash = call.hub.store, _token_hash(call)
     with store.view() as view:
         organization = invitations.find(view, token_hash, call.now).organization

@@ -1,4 +1,4 @@
-"""What people are told of keys before they end, and keys that a form makes once."""
+"""Helpers for API key forms: usage summaries and idempotent key creation."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ if TYPE_CHECKING:
 
 
 def in_use(view: View, owner: str, now: datetime) -> str:
-    """`5 keys, last used 4 minutes ago by ci`; empty without keys."""
+    """Summarize an owner's key usage: `5 keys, last used 4 minutes ago by ci`. May be empty."""
     live = keys.live(view, owner, now)
     return in_words(live, [view.get(KeyUse, key.lookup) for key in live], now)
 
 
 def in_words(live: Sequence[Key], uses: Sequence[KeyUse | None], now: datetime) -> str:
-    """The same for keys that were read, each with its last use."""
+    """Format the usage summary from loaded keys and their last uses."""
     if not live:
         return ""
     used = [(use.used_at, key.name) for key, use in zip(live, uses, strict=True) if use]
@@ -36,11 +36,11 @@ def in_words(live: Sequence[Key], uses: Sequence[KeyUse | None], now: datetime) 
 
 
 def secret_of_form(call: Call) -> tuple[str, Key | None]:
-    """The secret for the key that a form makes, and the key if this very form has made it.
+    """Return the secret for a new key, and the key if this submission already created it.
 
-    A form that is sent again, as browsers do when its answer is reloaded, gets the same secret, and
-    so the same key. Nobody else can make it: it depends on the cookie of the session. Raises Invalid
-    for a key that has ended since.
+    Resubmitting the form, as on a page reload, yields the same secret and no duplicate key. The
+    secret depends on the session cookie, so other users cannot derive it. Raises Invalid if the
+    key has since been revoked.
     """
     hub, once = call.hub, call.body.get("once")
     if not isinstance(once, str) or not once:
@@ -51,7 +51,7 @@ def secret_of_form(call: Call) -> tuple[str, Key | None]:
     with hub.store.view() as view:
         key = view.get(Key, hub.secret_hash(secret)[:32])
     if key is not None and key.revoked(call.now):
-        raise Invalid({"name": "this form made a key that was revoked: reload the page"})
+        raise Invalid({"name": "the key created by this form was revoked; reload the page"})
     return secret, key
 
 

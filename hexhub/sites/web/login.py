@@ -22,12 +22,12 @@ routes = Routes(forms)
 
 HOME = "/dashboard"
 NEW_FOR = timedelta(days=7)
-"""How long somebody without a key is shown how to set up the tools after signing in."""
+"""How long new users without an API key land on the setup page after signing in."""
 HALF_DONE_FOR = timedelta(minutes=10)
-"""How long after the password the second factor is accepted."""
-WRONG = "Wrong name or password"
-WRONG_CODE = "That code is not right. Codes change every half minute."
-USED_CODE = "Somebody has signed in with that code already. Wait for the next one."
+"""The time allowed for entering the second factor after the first."""
+WRONG = "Invalid username or password"
+WRONG_CODE = "Invalid code. Codes change every 30 seconds."
+USED_CODE = "This code has already been used. Wait for the next one."
 
 
 def _return(call: Call) -> str:
@@ -35,7 +35,7 @@ def _return(call: Call) -> str:
 
 
 def _landing(call: Call, username: str) -> str:
-    """Where somebody arrives who wanted nothing in particular: new colleagues at the set-up page."""
+    """Return the default page after sign-in: setup for new users, or else the dashboard."""
     with call.hub.store.view() as view:
         is_new = call.now - users.find(view, username).created_at < NEW_FOR
         has_key = bool(keys.live(view, f"user:{username}", call.now))
@@ -44,7 +44,7 @@ def _landing(call: Call, username: str) -> str:
 
 @routes.get("/login", allow=ANYONE)
 async def show(call: Call) -> StreamResponse:
-    """The form; redirects when the browser is signed in already."""
+    """Show the sign-in form, or redirect if already signed in."""
     if call.session is not None:
         return pages.redirect(_return(call))
     return _form(call)
@@ -55,7 +55,7 @@ def _form(call: Call, wrong: str | None = None, status: int = 200) -> Response:
 
 
 def form(call: Call, back: str, wrong: str | None = None, status: int = 200) -> Response:
-    """The page to sign in on, from which one goes on to `back`; `wrong` is what went wrong."""
+    """Render the sign-in form. `back` is the return path and `wrong` is an error message."""
     provider = call.hub.provider.settings
     template = "login_sso.html" if provider else "login.html"
     return pages.page(
@@ -71,7 +71,7 @@ def form(call: Call, back: str, wrong: str | None = None, status: int = 200) -> 
 
 @routes.post("/login", allow=ANYONE)
 async def sign_in(call: Call) -> StreamResponse:
-    """Check the password; takes the same time for an unknown name."""
+    """Sign in with a password. Timing does not reveal whether the username exists."""
     try:
         user = await auth.password_user(call, text(call, "username"), secret(call, "password"))
     except TooManyRequests as error:
@@ -88,9 +88,9 @@ async def after_proof(
     confirmed_at: datetime,
     provider_session: str | None = None,
 ) -> StreamResponse:
-    """Sign in somebody who proved to be this user at `confirmed_at`; a second factor is asked for.
+    """Sign in a user authenticated at `confirmed_at`, or prompt for their second factor.
 
-    `provider_session` is what the provider calls the session that they have there.
+    `provider_session` is the identity provider's session ID (`sid`).
     """
     with call.hub.store.view() as view:
         factor = two_factor.enabled(view, username)
@@ -118,7 +118,7 @@ async def after_proof(
 
 @routes.post("/login/code", allow=ANYONE)
 async def second_factor(call: Call) -> StreamResponse:
-    """The second half: a code of the authenticator, or a recovery code."""
+    """Complete the sign-in with an authenticator code or a recovery code."""
     hub, ticket, typed = call.hub, secret(call, "ticket"), text(call, "code")
     ticket_hash = hub.secret_hash(ticket)
     with hub.store.view() as view:
@@ -141,7 +141,7 @@ def _code_form(call: Call, ticket: str, wrong: str, status: int) -> Response:
 
 
 async def _wrong_code(call: Call, username: str, typed: str) -> str | None:
-    """The error of a wrong code; None for a correct one, which cannot be used again."""
+    """Verify and consume a one-time code. Returns an error message, or None if it is valid."""
     with call.hub.store.view() as view:
         factor = two_factor.enabled(view, username)
     if factor is None:
@@ -164,7 +164,7 @@ async def signed_in_as(
     confirmed_at: datetime | None = None,
     provider_session: str | None = None,
 ) -> Response:
-    """Start a new session; the browser's old one may have been planted by somebody else."""
+    """Start a new session and redirect. Revoking the old one prevents session fixation."""
     session, cookie = browser_sessions.new_session(call, username)
     session = msgspec.structs.replace(
         session, confirmed_at=confirmed_at or call.now, provider_session=provider_session
@@ -173,11 +173,11 @@ async def signed_in_as(
     def begin(tx: Transaction) -> None:
         link = tx.get(Link, ticket_hash) if ticket_hash else None
         if ticket_hash and link is None:
-            raise NotFound("This sign-in is over. Start again.")
+            raise NotFound("This sign-in attempt has expired. Sign in again.")
         if link is not None:
             tx.delete(link)
         if users.find(tx, username).disabled:
-            raise NotFound("This sign-in is over. Start again.")
+            raise NotFound("This sign-in attempt has expired. Sign in again.")
         if call.session is not None:
             sessions.end(tx, call.session, call.now)
         sessions.create(tx, call.origin, session, call.now)
@@ -191,12 +191,12 @@ async def signed_in_as(
 
 @routes.get("/login/confirm", allow=PERSON)
 async def ask_again(call: Call) -> StreamResponse:
-    """Ask whoever is signed in already to prove it once more."""
+    """Prompt the signed-in user to reauthenticate."""
     return confirm_form(call, _return(call))
 
 
 def confirm_form(call: Call, back: str, wrong: str | None = None, status: int = 200) -> Response:
-    """By the password; without one, or with an account of the provider, in other ways too."""
+    """Render the reauthentication form. SSO and passwordless accounts get additional methods."""
     hub, user, password = call.hub, signed_in(call)[0], has_password(call)
     with hub.store.view() as view:
         linked = identities.of_user(view, user.username) is not None
@@ -215,32 +215,32 @@ def confirm_form(call: Call, back: str, wrong: str | None = None, status: int = 
 
 
 def has_password(call: Call) -> bool:
-    """Whether who is signed in has a password that counts."""
+    """Whether the signed-in user has a password and password sign-in is enabled."""
     return signed_in(call)[0].password_hash is not None and call.hub.password_sign_in
 
 
 def _may_mail(call: Call) -> bool:
-    """Whether a link by mail may stand in for the password of who is signed in."""
+    """Whether the signed-in user may reauthenticate with an emailed link."""
     return not has_password(call) and call.hub.sender.enabled and signed_in(call)[0].verified
 
 
 @routes.post("/login/confirm", allow=PERSON)
 async def confirm(call: Call) -> StreamResponse:
-    """Check the password and record the time."""
+    """Reauthenticate with a password."""
     user, session = signed_in(call)
     try:
         found = await auth.password_user(call, user.username, secret(call, "password"))
     except TooManyRequests as error:
         return confirm_form(call, _return(call), str(error), 429)
     if found is None:
-        return confirm_form(call, _return(call), "Wrong password", 401)
+        return confirm_form(call, _return(call), "Incorrect password", 401)
     await call.hub.store.transact(sessions.confirm, session.id, call.now)
     return pages.redirect(_return(call))
 
 
 @routes.post("/login/confirm/code", allow=PERSON)
 async def confirm_by_code(call: Call) -> StreamResponse:
-    """The same by a second factor, for accounts of a provider that cannot ask again."""
+    """Reauthenticate with a second factor, for providers that cannot force a new sign-in."""
     user, session = signed_in(call)
     with call.hub.store.view() as view:
         linked = identities.of_user(view, user.username) is not None
@@ -258,7 +258,7 @@ async def confirm_by_code(call: Call) -> StreamResponse:
 
 @routes.post("/login/confirm/mail", allow=PERSON)
 async def mail_link(call: Call) -> StreamResponse:
-    """Mail a link that does the same, to who has neither password nor second factor."""
+    """Email a reauthentication link to a user who has no usable password."""
     if not _may_mail(call):
         raise NotFound
     try:
@@ -270,7 +270,7 @@ async def mail_link(call: Call) -> StreamResponse:
 
 @routes.get("/login/confirm/link", allow=PERSON)
 async def show_link(call: Call) -> StreamResponse:
-    """What the mail leads to, with a button: programs that look at mails follow links too."""
+    """Show the emailed link's form. A GET must not confirm, as email scanners follow links."""
     key = str(call.query.get("key", ""))
     with call.hub.store.view() as view:
         users.find_link(view, call.hub.secret_hash(key), users.CONFIRM, call.now)
@@ -279,7 +279,7 @@ async def show_link(call: Call) -> StreamResponse:
 
 @routes.post("/login/confirm/link", allow=PERSON)
 async def confirm_by_link(call: Call) -> StreamResponse:
-    """Record the time for the session that opened the link, which need not be the one that asked."""
+    """Reauthenticate the session that opened the link, even if another one requested it."""
     user, session = signed_in(call)
     token_hash = call.hub.secret_hash(secret(call, "key"))
     await call.hub.store.transact(
@@ -290,7 +290,7 @@ async def confirm_by_link(call: Call) -> StreamResponse:
 
 @routes.post("/logout", allow=ANYONE)
 async def sign_out(call: Call) -> StreamResponse:
-    """End the session of this browser."""
+    """Revoke the current browser session."""
     if call.session is not None:
         await call.hub.store.revoke(
             sessions.revoke, call.origin, call.session.owner, call.session.id, call.now

@@ -1,4 +1,4 @@
-"""Which mails people get: the page to choose them, and the link in each that ends its kind."""
+"""Email notification preferences and unsubscribe links."""
 
 from __future__ import annotations
 
@@ -16,24 +16,24 @@ from hexhub.sites.web.account import PERSON, forms, signed_in
 
 routes = Routes(forms)
 link_routes = Routes(pages.web)
-"""The key of these links is a secret, so they need no session: mail programs follow them, too."""
+"""Unsubscribe links carry a secret key and need no session, so email clients can use them."""
 
 MAILS = {
-    "release_published": "A package of mine was published",
-    "advisory": "A security advisory affects a package of mine",
-    "project_affected": "A project of mine has a new finding: an advisory, a retirement or a rule",
-    "key_expiring": "An API key expires within a week: mine, or of an organization that I administer",
-    "hook_off": "A webhook failed for days and was switched off",
-    "owner_added": "A package of mine got another owner",
-    "owner_removed": "A package of mine lost an owner",
-    "member_added": "I was added to an organization",
+    "release_published": "One of my packages is published",
+    "advisory": "A security advisory affects one of my packages",
+    "project_affected": "One of my projects has a new finding (advisory, retirement or rule)",
+    "key_expiring": "An API key that I own or administer expires within a week",
+    "hook_off": "A webhook is disabled after repeated failures",
+    "owner_added": "An owner is added to one of my packages",
+    "owner_removed": "An owner is removed from one of my packages",
+    "member_added": "I am added to an organization",
 }
-"""What people may choose to be told of, by the template of the mail."""
+"""Labels of the optional notifications, by email template."""
 
 
 @routes.get("/dashboard/mails", allow=PERSON)
 async def show(call: Call) -> StreamResponse:
-    """What to be told of."""
+    """Show the notification preferences."""
     user = signed_in(call)[0]
     return pages.page(
         "dashboard_mails.html",
@@ -45,7 +45,7 @@ async def show(call: Call) -> StreamResponse:
 
 @routes.post("/dashboard/mails", allow=PERSON)
 async def save(call: Call) -> StreamResponse:
-    """Choose which mails to receive."""
+    """Save the notification preferences."""
     wanted = frozenset(name for name in mails.OPTIONAL if f"mail:{name}" in call.body)
     await call.hub.store.transact(
         accounts.choose_mails, call.origin, signed_in(call)[0].username, wanted, call.now
@@ -54,12 +54,12 @@ async def save(call: Call) -> StreamResponse:
 
 
 def _of_link(call: Call) -> tuple[User, str]:
-    """Whose mails of which kind a link ends. Raises NotFound."""
+    """Verify an unsubscribe link and return its user and email template. Raises NotFound."""
     to, template = str(call.query.get("to", "")), str(call.query.get("mail", ""))
     wanted = mails.off_key(call.hub.hashing_key, to, template)
     given = str(call.query.get("key", ""))
     if template not in MAILS or not hmac.compare_digest(given.encode(), wanted.encode()):
-        raise NotFound("This link is not complete. Choose your mails on the page of your account.")
+        raise NotFound("This link is invalid. Manage notifications in your account settings.")
     with call.hub.store.view() as view:
         return users.find(view, to), template
 
@@ -70,14 +70,14 @@ def _page(user: User, template: str, *, done: bool) -> Response:
 
 @link_routes.get("/mails/off", allow=pages.LINK_HOLDER)
 async def ask(call: Call) -> StreamResponse:
-    """Show a button. The link alone ends nothing: programs that scan mails follow links too."""
+    """Show the unsubscribe form. A GET changes nothing, because email scanners follow links."""
     user, template = _of_link(call)
     return _page(user, template, done=template in user.muted)
 
 
 @link_routes.post("/mails/off", allow=pages.LINK_HOLDER)
 async def end(call: Call) -> StreamResponse:
-    """Send no more mails of this kind: by the button, or by a mail program (RFC 8058)."""
+    """Unsubscribe from one notification, through the form or by one-click POST (RFC 8058)."""
     user, template = _of_link(call)
     await call.hub.store.transact(
         accounts.mute_mail, call.origin, user.username, template, call.now

@@ -1,4 +1,4 @@
-"""What owners do with a package in the browser: retire releases, change owners and publishers."""
+"""Package settings forms: retirement, owners, trusted publishers, approvals and retention."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ def _changes(*fields: str) -> Callable[[Callable[[Call], Awaitable[str | None]]]
 
 
 def _to_package(call: Call) -> str:
-    """The tab of the package's page for owners, or the page for somebody who is none any more."""
+    """Return the path of the manage tab, or of the package if the owner removed themselves."""
     path = visibility.package_path(*_named(call))
     left = call.route.pattern.endswith("/disown") and text(call, "who") == call.actor.name
     return path if left else f"{path}?show=manage"
@@ -60,7 +60,7 @@ def _to_package(call: Call) -> str:
 
 @routes.get(PATH + "/{act}", allow=CONFIRMED)
 async def back(call: Call) -> StreamResponse:
-    """The page to return to after the password was given again."""
+    """Redirect to the package after reauthentication."""
     return pages.redirect(_to_package(call))
 
 
@@ -108,7 +108,7 @@ async def remove_owner(call: Call) -> None:
 @routes.post(PATH + "/publisher", allow=CONFIRMED)
 @_changes(*publisher_form.FIELDS)
 async def add_publisher(call: Call) -> None:
-    """Let CI jobs of a source repository publish."""
+    """Add a trusted publisher."""
     await publisher_form.add(call, *_named(call))
 
 
@@ -125,7 +125,7 @@ async def remove_publisher(call: Call) -> None:
 @routes.post(PATH + "/approvals", allow=CONFIRMED)
 @_changes("approvals")
 async def approvals(call: Call) -> str:
-    """Ask for approval of each release, or for fewer people."""
+    """Set the number of required approvals, or vote to lower it."""
     given = {"approvals": publishing_rules.number(text(call, "approvals"))}
     lockouts.check_approvals(call, *_named(call), given["approvals"])
     rules = await call.hub.store.transact(
@@ -146,7 +146,7 @@ async def secret_scan_exemptions(call: Call) -> None:
 
 @routes.post(PATH + "/retention", allow=CONFIRMED)
 async def retain(call: Call) -> StreamResponse:
-    """Say which old releases go, or look at what would."""
+    """Save, preview or remove the package's retention policy."""
     more = await retention_form.send(call, *_named(call))
     if more is None:
         return pages.redirect(_to_package(call))
@@ -159,20 +159,20 @@ async def retain(call: Call) -> StreamResponse:
 @routes.post(PATH + "/restore", allow=CONFIRMED)
 @_changes()
 async def restore(call: Call) -> None:
-    """Bring a release back."""
+    """Restore a release that a retention policy removed."""
     await retention_form.restore(call, *_named(call))
 
 
 @routes.post(PATH + "/trusted-only", allow=CONFIRMED)
 @_changes()
 async def restrict(call: Call) -> None:
-    """Take releases from trusted publishers only, or from owners too."""
+    """Set whether only trusted publishers may publish the package."""
     only = text(call, "only") == "yes"
     await call.hub.store.transact(publishers.restrict, call.origin, *_named(call), only, call.now)
 
 
 def _require_somebody(call: Call, who: str) -> None:
-    """Raise Invalid for a name or an address that nobody has."""
+    """Raise Invalid unless the name or email address belongs to a user or organization."""
     with call.hub.store.view() as view:
         if view.get(Organization, who) is None:
             try:
@@ -182,7 +182,7 @@ def _require_somebody(call: Call, who: str) -> None:
 
 
 async def _wrong(call: Call, error: Invalid, *fields: str) -> StreamResponse:
-    """The page again, with the errors at these fields of the form, or above it."""
+    """Redisplay the form, with errors next to `fields` and any others above it."""
     found = form_errors.sentences(error.errors, username="who", **publisher_form.NAMES)
     response = await package.shown(
         call,

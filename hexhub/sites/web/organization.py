@@ -1,13 +1,13 @@
 """The pages of an organization: its packages, members, keys, policies and audit log.
 
-Only members see them; what changes something needs its role `admin`, and the domain asks for it.
+Only members can view these pages. Changes require the `admin` role, which the domain enforces.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from aiohttp.web import Response, StreamResponse
 
@@ -38,9 +38,6 @@ from hexhub.sites.web import (
 from hexhub.sites.web.account import CONFIRMED, PERSON, forms, text
 from hexhub.sites.web.paging import paged
 
-if TYPE_CHECKING:
-    pass
-
 contested = Routes(forms)
 routes = Routes(forms)
 
@@ -48,12 +45,12 @@ TABS = ("packages", "members", "keys", "policies", "audit")
 ROLES = ("read", "write", "admin")
 LIFETIMES = ("", "30", "90", "365")
 ADMINISTRATION = {"domain": ADMINISTERS}
-"""The permission to administer, as a request for a key; the organization is that of the key."""
+"""The key permission to administer the organization that owns the key."""
 
 
 @contested.get("/orgs", allow=PERSON)
 async def mine(call: Call) -> StreamResponse:
-    """The reader's organizations."""
+    """List the user's organizations."""
     return await _mine(call)
 
 
@@ -94,7 +91,7 @@ async def create(call: Call) -> StreamResponse:
 
 @contested.get("/orgs/{name}", allow=PERSON)
 async def show(call: Call) -> StreamResponse:
-    """The packages, or what `show` names."""
+    """Show the tab selected by `?show=`; the default lists packages."""
     if call.query.get("show") == "audit" and "export" in call.query:
         return await audit_log.export(call, ("organization", _found(call).name))
     return await _page(call)
@@ -102,12 +99,12 @@ async def show(call: Call) -> StreamResponse:
 
 @routes.get("/orgs/{name}/manage", allow=CONFIRMED)
 async def back(call: Call) -> StreamResponse:
-    """The page to return to after the password was given again."""
+    """Redirect to the organization after reauthentication."""
     return pages.redirect(f"/orgs/{_found(call).name}?show=members")
 
 
 def _found(call: Call) -> Organization:
-    """The organization of the path. Raises NotFound unless the reader is a member."""
+    """Return the organization in the path. Raises NotFound unless the caller is a member."""
     name = call.path["name"].lower()
     with call.hub.store.view() as view:
         if not permissions.has_role(view, call.actor, name, "read"):
@@ -116,7 +113,7 @@ def _found(call: Call) -> Organization:
 
 
 def _administered(call: Call) -> Organization:
-    """The same, for administrators only. Raises NotFound, Forbidden."""
+    """Return the organization if the caller administers it. Raises NotFound, Forbidden."""
     found = _found(call)
     with call.hub.store.view() as view:
         if not permissions.has_role(view, call.actor, found.name, "admin"):
@@ -182,7 +179,7 @@ async def _page(
 
 
 async def _rows(call: Call, found: Organization, tab: str) -> Sequence[Any]:
-    """What a tab lists, page by page."""
+    """Return a tab's rows, before pagination."""
     hub = call.hub
     if tab == "packages":
         return await hub.catalogue.find([found.name], Query(), "name", call.now.date())
@@ -197,13 +194,13 @@ async def _rows(call: Call, found: Organization, tab: str) -> Sequence[Any]:
 
 
 def _form(call: Call, found: Organization, known: list[Policy]) -> policy_form.Form:
-    """The form of a policy: filled with the one to change, or empty."""
+    """Return the policy form, prefilled if `?policy=` selects an existing policy."""
     wanted = str(call.query.get("policy", ""))
     return policy_form.of(next((one for one in known if one.name == wanted), None), found.name)
 
 
 def _keys(held: Sequence[Key], members: Mapping[str, str]) -> list[dict[str, Any]]:
-    """The keys with their creators; first those whose creator has left, which should be reviewed."""
+    """List keys with their creators. Keys created by former members come first, for review."""
     rows: list[dict[str, Any]] = []
     for key in held:
         kind, _, maker = (key.made_by or "").partition(":")
@@ -246,9 +243,9 @@ async def add_member(call: Call) -> StreamResponse:
 
 @routes.post("/orgs/{name}/members/{who}", allow=CONFIRMED)
 async def change_member(call: Call) -> StreamResponse:
-    """Change a role, or remove a member (`role` is empty) and show the keys that they made.
+    """Change a role, or remove a member (empty `role`) and show the keys they created.
 
-    Everybody may leave.
+    Members can remove themselves without the `admin` role.
     """
     who, role = call.path["who"], text(call, "role")
     found = _found(call) if who == call.actor.name and not role else _administered(call)
@@ -322,7 +319,7 @@ async def revoke_key(call: Call) -> StreamResponse:
 
 @routes.post("/orgs/{name}/keys/administration", allow=CONFIRMED)
 async def change_administration(call: Call) -> StreamResponse:
-    """Allow a key to administer the organization, or take that permission back."""
+    """Grant or revoke a key's permission to administer the organization."""
     found = _administered(call)
     change = keys.grant if text(call, "may") else keys.withdraw
     owner, name = f"org:{found.name}", text(call, "key")
@@ -351,7 +348,7 @@ async def put_policy(call: Call) -> StreamResponse:
 
 @routes.post("/orgs/{name}/policies/delete", allow=CONFIRMED)
 async def delete_policy(call: Call) -> StreamResponse:
-    """Take a policy away."""
+    """Delete a dependency policy."""
     found = _administered(call)
     await call.hub.store.transact(
         policies.delete, call.origin, found.name, text(call, "policy"), call.now

@@ -1,4 +1,4 @@
-"""What stands at the top of every page of an organization: who it is, and its tabs."""
+"""The header and tabs shared by all organization pages."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hexhub.schema import Key, Membership, Organization, Policy, Quota, StagedRe
 
 
 async def values(call: Call, found: Organization) -> dict[str, Any]:
-    """The organization, the reader's role in it, and how much is behind each tab."""
+    """Return the header's template context: organization, caller's role and tab counts."""
     hub = call.hub
     with hub.store.view() as view:
         role = organizations.role_of(view, found.name, call.actor.name or "")

@@ -18,13 +18,13 @@ routes = Routes(forms)
 
 
 def administered(call: Call) -> Organization:
-    """The organization of the path. Raises NotFound for strangers, Forbidden for other members."""
+    """Return the organization. Raises NotFound for non-members and Forbidden for non-admins."""
     name = call.path["name"].lower()
     with call.hub.store.view() as view:
         if not permissions.has_role(view, call.actor, name, "read"):
             raise NotFound
         if not permissions.has_role(view, call.actor, name, "admin"):
-            raise Forbidden("Only administrators of the organization see this page.")
+            raise Forbidden("Only administrators of the organization can view this page.")
         return organizations.find(view, name)
 
 
@@ -35,27 +35,27 @@ async def _page(call: Call, found: Organization) -> webhooks.Page:
 
 @routes.get("/orgs/{name}/hooks", allow=PERSON)
 async def index(call: Call) -> StreamResponse:
-    """The webhooks, and a form for one more."""
+    """List the webhooks, with the form to add one."""
     found = administered(call)
     return webhooks.overview(call, found.name, await _page(call, found))
 
 
 @routes.post("/orgs/{name}/hooks", allow=CONFIRMED)
 async def add(call: Call) -> StreamResponse:
-    """Make a webhook."""
+    """Create a webhook."""
     found = administered(call)
     return await webhooks.add(call, found.name, await _page(call, found))
 
 
 @routes.get("/orgs/{name}/hooks/{id}", allow=PERSON)
 async def show(call: Call) -> StreamResponse:
-    """A webhook with its last deliveries."""
+    """Show a webhook and its recent deliveries."""
     found = administered(call)
     return webhooks.detail(call, found.name, await _page(call, found))
 
 
 @routes.post("/orgs/{name}/hooks/{id}", allow=CONFIRMED)
 async def act(call: Call) -> StreamResponse:
-    """Test, switch, renew or remove it, or send an event again."""
+    """Test, enable, disable or remove a webhook, rotate its secret, or redeliver an event."""
     found = administered(call)
     return await webhooks.act(call, found.name, await _page(call, found))

@@ -1,4 +1,4 @@
-"""The CI jobs that may publish packages of an organization which do not exist yet, for its administrators."""
+"""An organization's pending trusted publishers, for packages that do not exist yet."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ async def _page(
 
 @routes.get("/orgs/{name}/publishers", allow=PERSON)
 async def index(call: Call) -> StreamResponse:
-    """The publishers of packages to come, and a form for one more."""
+    """List the pending publishers, with the form to add one."""
     return await _page(call, administered(call))
 
 

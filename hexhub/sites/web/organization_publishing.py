@@ -1,4 +1,4 @@
-"""What an organization asks of each publish, for its administrators."""
+"""An organization's publishing settings: secret scanning, approvals and retention."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ from hexhub.sites.web.organization_hooks import administered
 routes = Routes(forms)
 
 SECRET_SCANS = (
-    ("warn", "Warn: publish the release and tell its owners"),
-    ("block", "Block: refuse the release"),
+    ("warn", "Warn: publish the release and notify its owners"),
+    ("block", "Block: reject the release"),
     ("off", "Off"),
 )
 APPROVALS = (
-    ("0", "None: releases are available at once"),
-    ("1", "1 other person"),
-    ("2", "2 other people"),
+    ("0", "None: releases are available immediately"),
+    ("1", "1 approval"),
+    ("2", "2 approvals"),
 )
 NO_ERRORS: Mapping[str, str] = {}
 
@@ -58,7 +58,7 @@ async def _page(
         **await organization_head.values(call, found),
         rules=rules,
         secret_scans=(
-            ("", f"Default of this hub ({usual.partition(':')[0].lower()})"),
+            ("", f"Hub default ({usual.partition(':')[0].lower()})"),
             *SECRET_SCANS,
         ),
         approvals=APPROVALS,
@@ -71,13 +71,13 @@ async def _page(
 
 @routes.get("/orgs/{name}/publishing", allow=PERSON)
 async def show(call: Call) -> StreamResponse:
-    """The rules, and releases in which something was found."""
+    """Show the publishing rules and the releases with secret scan findings."""
     return await _page(call, administered(call))
 
 
 @routes.post("/orgs/{name}/publishing", allow=CONFIRMED)
 async def change(call: Call) -> StreamResponse:
-    """Change the rules."""
+    """Save the publishing rules."""
     found = administered(call)
     given = {
         "secret_scan": text(call, "secret_scan") or None,
@@ -99,7 +99,7 @@ async def change(call: Call) -> StreamResponse:
 
 @routes.post("/orgs/{name}/publishing/retention", allow=CONFIRMED)
 async def retain(call: Call) -> StreamResponse:
-    """Say which old releases go, or look at what would."""
+    """Save, preview or remove the organization's retention policy."""
     found = administered(call)
     more = await retention_form.send(call, found.name)
     if more is not None:
@@ -109,7 +109,7 @@ async def retain(call: Call) -> StreamResponse:
 
 @routes.post("/orgs/{name}/publishing/restore", allow=CONFIRMED)
 async def restore(call: Call) -> StreamResponse:
-    """Bring a release back."""
+    """Restore a release that a retention policy removed."""
     found = administered(call)
     await retention_form.restore(call, found.name, text(call, "package"))
     return pages.redirect(f"/orgs/{found.name}/publishing")

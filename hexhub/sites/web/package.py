@@ -1,4 +1,4 @@
-"""The page of a package, and of each of its releases: its routes, and what every tab shows."""
+"""Package and release pages: their routes and the context shared by all tabs."""
 
 from __future__ import annotations
 
@@ -36,13 +36,13 @@ VERSIONS_IN_MENU = 40
 
 @contested.get("/packages/{name}", allow=pages.READER)
 async def show(call: Call) -> StreamResponse:
-    """A public package, by its newest stable release."""
+    """Show the latest stable release of a public package."""
     return await _show(call, PUBLIC, call.path["name"], None)
 
 
 @routes.get("/packages/{name}/{rest*}", allow=pages.READER)
 async def below(call: Call) -> StreamResponse:
-    """`N/V…` of a public package, else `R/N` or `R/N/V…` of an organization's."""
+    """Dispatch `NAME/VERSION/...` and `ORGANIZATION/NAME[/VERSION/...]` paths."""
     first, rest = call.path["name"], call.path["rest"].split("/")
     if visibility.is_version(rest[0]):
         return await _release(call, PUBLIC, first, rest)
@@ -54,7 +54,7 @@ async def below(call: Call) -> StreamResponse:
 
 
 async def _private(call: Call, organization: str, name: str) -> StreamResponse:
-    """The package of an organization; where there is none, hex.pm may have a page of this name."""
+    """Show an organization's package, falling back to a hex.pm-style subpage redirect."""
     try:
         return await _show(call, organization, name, None)
     except NotFound:
@@ -98,9 +98,10 @@ async def shown(
     folder: str = "",
     more: Mapping[str, Any] | None = None,
 ) -> StreamResponse:
-    """The page of a package; `wrong` and `errors`, by field, are of a form on it, `folder` is among its files.
+    """Render a tab of the package page.
 
-    `more` takes the place of what the tab shows otherwise.
+    `wrong` is a form error and `errors` are field errors. `folder` applies to the files tab.
+    `more` overrides values in the template context.
     """
     found = await visibility.find(call, repository, name)
     release = found.release(version)
@@ -116,7 +117,7 @@ async def shown(
 
 
 def _frame(view: View, call: Call, found: visibility.Shown, release: Release) -> dict[str, Any]:
-    """What every tab shows."""
+    """Return the template context shared by all tabs."""
     package, releases = found.package, found.releases
     repository, name = package.repository, package.name
     newer = packages.latest(releases)

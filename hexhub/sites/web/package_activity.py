@@ -1,7 +1,7 @@
-"""What happened to a package, in sentences.
+"""Describes audit records for a package's activity tab.
 
-Everybody who may see the package reads about its releases, which its versions tell anyway. The rest, with keys and
-addresses, is for those who manage it.
+Release events are visible to anyone who can see the package, since the version list reveals them
+anyway. Other events, key names and IP addresses are visible only to its owners.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import Any
 
 from hexhub.domain import events
 from hexhub.schema import AuditRecord, Package
-from hexhub.sites.web import history
+from hexhub.sites.web import audit_values
 
 FOR_READERS = frozenset(
     (
@@ -27,7 +27,7 @@ FOR_READERS = frozenset(
 
 @dataclass(frozen=True, slots=True)
 class Act:
-    """One sentence: `who` did `what`. `why`, `key` and `ip` may be empty."""
+    """An activity entry: `who` did `what`. `why`, `key` and `ip` may be empty."""
 
     who: str
     person: bool
@@ -39,17 +39,17 @@ class Act:
 
 
 def is_for_readers(record: AuditRecord, package: Package) -> bool:
-    """Whether everybody who sees the package may read this: not what happened while it was private."""
+    """Whether non-owners may see the record. Events from a previous repository stay hidden."""
     of = record.params.get("package")
     there = of.get("repository") if isinstance(of, dict) else None
     return record.action in FOR_READERS and there == package.repository
 
 
 def told(record: AuditRecord, *, to_managers: bool) -> Act:
-    """A record as a sentence."""
+    """Convert an audit record to an activity entry."""
     kind, _, name = record.by.partition(":")
     return Act(
-        who=name or record.user or ("An operator" if kind == "operator" else "Somebody"),
+        who=name or record.user or ("An operator" if kind == "operator" else "Unknown user"),
         person=kind == "user" or bool(kind == "nobody" and record.user),
         what=events.sentence("", record.action, record.params),
         why=_why(record),
@@ -60,8 +60,8 @@ def told(record: AuditRecord, *, to_managers: bool) -> Act:
 
 
 def _why(record: AuditRecord) -> str:
-    """From what CI built a release; the reason of a retirement, and its message."""
-    if built := history.built(record):
+    """Return a release's provenance, or the reason and message of a retirement."""
+    if built := audit_values.describe_provenance(record):
         return built
     release: Any = record.params.get("release")
     given = release.get("retirement") if isinstance(release, dict) else None

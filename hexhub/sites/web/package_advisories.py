@@ -1,4 +1,4 @@
-"""Every security advisory about a package, with the versions that it affects and those that fix it."""
+"""Lists a package's security advisories with their affected and fixed versions."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ UNRATED = len(RATINGS)
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """An advisory on a page. `versions` are the affected releases, newest first."""
+    """An advisory prepared for display. `versions` are the affected releases."""
 
     id: str
     summary: str
@@ -37,7 +37,7 @@ class Known:
 
     @property
     def order(self) -> tuple[int, str]:
-        """The worst first, and of these the newest: ids hold the year."""
+        """The sort key: most severe first, then by ID."""
         return RATINGS.index(self.rating) if self.rating in RATINGS else UNRATED, self.id
 
 
@@ -48,7 +48,7 @@ def of_package(
     releases: Sequence[Release],
     upstream: wire.RegistryPackage | None,
 ) -> list[Known]:
-    """What was imported here, and what the upstream signed about its own package."""
+    """Merge imported advisories with those in the upstream's signed registry."""
     rows = advisories.of_package(view, repository, name)
     found = [_imported(row, repository, name, releases) for row in rows]
     said = {id_ for row in rows for id_ in (row.id, *row.aliases)}
@@ -115,7 +115,7 @@ def _signed(
 
 
 def _runs(affected: set[str], releases: Sequence[Release]) -> Iterable[str]:
-    """Affected releases that follow one another, as `1.0.0 to 1.4.2`, newest first."""
+    """Group consecutive affected releases into ranges like `1.0.0 to 1.4.2`, newest first."""
     run: list[str] = []
     for version in [*(each.version for each in releases), ""]:
         if version in affected:

@@ -1,4 +1,4 @@
-"""Who uses a package: the packages that the reader may see, most downloaded first, and the reader's own projects."""
+"""Finds the packages and projects that depend on a package and are visible to the caller."""
 
 from __future__ import annotations
 
@@ -18,19 +18,19 @@ if TYPE_CHECKING:
     from cluster import View
 
 PATIENCE_S = 0.2
-"""How long a page waits for the number alone: after a start the catalogue may still be read."""
+"""How long a page waits for the count, since the catalog may still be loading after startup."""
 
 
 @dataclass(frozen=True, slots=True)
 class Dependant:
-    """A package, and what its newest release asks for; None when only older ones do."""
+    """A dependent package. `requirement` is None if only its older releases depend on this one."""
 
     listed: Listed
     requirement: Requirement | None
 
 
 async def find(call: Call, repository: str, name: str) -> Sequence[Listed]:
-    """The packages of which any release requires this one."""
+    """List packages with any release that depends on this one, most downloaded first."""
     with call.hub.store.view() as view:
         visible = visibility.repositories(view, call)
     wanted = Query(depends=name if repository == PUBLIC else f"{repository}:{name}")
@@ -38,7 +38,7 @@ async def find(call: Call, repository: str, name: str) -> Sequence[Listed]:
 
 
 async def count(call: Call, repository: str, name: str) -> int | None:
-    """How many there are; None while that is not known."""
+    """Count dependent packages. Returns None on timeout."""
     try:
         async with asyncio.timeout(PATIENCE_S):
             return len(await find(call, repository, name))
@@ -47,7 +47,7 @@ async def count(call: Call, repository: str, name: str) -> int | None:
 
 
 async def projects(call: Call, repository: str, name: str) -> list[dict[str, Any]]:
-    """The branches of the reader's organizations whose lock files name the package."""
+    """List the project branches in the user's organizations that lock this package."""
     person = call.actor.user
     if person is None:
         return []
@@ -57,7 +57,7 @@ async def projects(call: Call, repository: str, name: str) -> list[dict[str, Any
 
 
 def described(view: View, found: Sequence[Listed], repository: str, name: str) -> list[Dependant]:
-    """These packages with what they ask for."""
+    """Pair each dependent package with the requirement in its latest release."""
     return [Dependant(each, _requirement(view, each, repository, name)) for each in found]
 
 

@@ -1,4 +1,4 @@
-"""What each tab of a package's page shows beyond what all of them do."""
+"""Builds the template context for each tab of the package page."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ async def _changelog(call: Call, found: visibility.Shown, release: Release, _: V
 
 
 def _facts(call: Call, found: visibility.Shown, release: Release, *, of_version: bool) -> Values:
-    """What stands beside the README; downloads are those of the package, or of one version."""
+    """Return the sidebar context, with downloads for the package or for one version."""
     package, made, today = found.package, release.provenance, call.now.date()
     days: dict[str, int] = {}
     with call.hub.store.view() as view:
@@ -85,7 +85,7 @@ def _before(found: visibility.Shown, release: Release) -> Release | None:
 
 
 def _owners(view: View, package: Package) -> list[tuple[Owner, bool]]:
-    """The owners, and whether each is a person."""
+    """Return the owners, and whether each is a user rather than an organization."""
     found = owners.all_of(view, package)
     return [(each, view.get(User, each.username) is not None) for each in found]
 
@@ -174,10 +174,10 @@ async def _manage(call: Call, found: visibility.Shown, release: Release, values:
 
 
 def _approvals(least: int) -> list[tuple[str, str]]:
-    """What a package may ask for, where its organization asks for `least` already."""
+    """Return a package's approval options, given the organization's minimum."""
     first, *more = APPROVALS
     if least:
-        first = ("0", f"As the organization requires: {APPROVALS[least][1]}")
+        first = ("0", f"Organization default: {APPROVALS[least][1]}")
     return [first, *more[least:]]
 
 
@@ -187,7 +187,7 @@ def _sorted(release: Release) -> list[Requirement]:
 
 
 def _known(view: View, requirement: Requirement, theirs: Collection[str]) -> bool:
-    """Whether the package has a page here; `theirs` are the names of the upstream."""
+    """Whether the dependency has a page on this hub. `theirs` are the upstream package names."""
     repository, name = requirement.repository, requirement.package
     if view.get(Package, repository, name) is not None:
         return True
@@ -195,7 +195,7 @@ def _known(view: View, requirement: Requirement, theirs: Collection[str]) -> boo
 
 
 def _links(package: Package) -> Iterator[tuple[str, str | None]]:
-    """Links with an address that is safe to click; others as text alone."""
+    """Yield (label, URL) pairs. The URL is None unless it uses HTTP or HTTPS."""
     for label, address in package.meta.links.items():
         try:
             safe = urlsplit(address).scheme in ("http", "https")
@@ -217,4 +217,4 @@ TABS: dict[str, Tab] = {
     "audit": _activity,
     "manage": _manage,
 }
-"""What each tab shows beyond the frame, by its word in addresses."""
+"""Context builders by `?show=` value."""

@@ -1,4 +1,4 @@
-"""Builds pages: template, headers and error pages."""
+"""Page rendering, security headers, error pages and the web request pipeline."""
 
 from __future__ import annotations
 
@@ -26,7 +26,17 @@ from hexhub.http.call import Call
 from hexhub.http.link_previews import makes_previews
 from hexhub.http.routes import Access, Handler
 from hexhub.hub import Branding, Hub
-from hexhub.sites.web import browser_sessions, flash, typed
+from hexhub.sites.web import (
+    audit_values,
+    browser_sessions,
+    flash,
+    form_errors,
+    formatting,
+    setup_lines,
+    static_files,
+    typed,
+    visibility,
+)
 
 ANYONE = browser_sessions.ANYONE
 READER = Access("who may read here")
@@ -52,7 +62,7 @@ HEADERS = {
 TITLES = {
     400: "Bad request",
     401: "Sign in",
-    403: "No permission",
+    403: "Permission denied",
     404: "Page not found",
     429: "Too many requests",
     500: "Internal error",
@@ -61,15 +71,15 @@ TITLES = {
 SAID_ANYWAY = frozenset({"Page not found", "Bad request", "Too many requests"})
 """Messages that add nothing to the title."""
 HINTS = {
-    400: "Check the address, or start again from the package list.",
+    400: "Check the URL, or start again from the package list.",
     401: "Sign in and try again.",
-    403: "Your account may not do this. Ask an owner or an administrator.",
-    404: "It may have moved, or it is private and you are not signed in.",
-    409: "Reload the page: somebody may have changed the same thing.",
-    422: "Go back, look at what was typed, and try again.",
+    403: "Ask an owner or an administrator for access.",
+    404: "The page may have moved, or it is private and you are not signed in.",
+    409: "Another user may have made a conflicting change. Reload the page.",
+    422: "Go back, check your input and try again.",
     429: "Wait a minute, then try again.",
-    500: "The error is in the log of this hub. Try again, or tell an administrator.",
-    502: "The upstream sent an invalid answer. Try again later.",
+    500: "The error has been logged. Try again, or contact an administrator.",
+    502: "The upstream returned an invalid response. Try again later.",
     503: "Nothing was changed. Try again in a few seconds.",
 }
 
@@ -78,16 +88,7 @@ _CALL: ContextVar[Call | None] = ContextVar("call", default=None)
 
 @cache
 def templates() -> Environment:
-    """The templates of this folder, with what all of them may use."""
-    from hexhub.sites.web import (
-        assets,
-        audit_values,
-        form_errors,
-        formatting,
-        history,
-        setup_lines,
-        visibility,
-    )
+    """Return the Jinja environment with its filters and globals."""
 
     made = Environment(
         loader=PackageLoader("hexhub.sites.web"),
@@ -97,42 +98,42 @@ def templates() -> Environment:
         trim_blocks=True,
         lstrip_blocks=True,
     )
-    for each in (formatting, visibility, form_errors, history, audit_values):
+    for each in (formatting, visibility, form_errors, audit_values):
         made.filters.update(each.FILTERS)
-    made.globals.update(asset=assets.address, snippet=setup_lines.snippet, version=__version__)
+    made.globals.update(
+        asset=static_files.url_for, snippet=setup_lines.snippet, version=__version__
+    )
     return made
 
 
 def _shown(value: object) -> object:
-    """A value in a template, without control characters; existing markup was made from checked texts."""
+    """Sanitize control characters in a template value. Markup has already been sanitized."""
     return for_markup(value) if isinstance(value, str) and not isinstance(value, Markup) else value
 
 
 def wants_page(request: BaseRequest) -> bool:
-    """Whether the client is a browser or makes previews of links, for paths that mean something else to
-    package managers.
-    """
+    """Whether the client is a browser or link preview bot rather than a package manager."""
     if "text/html" in request.headers.get("Accept", "").lower():
         return True
     return makes_previews(request.headers.get("User-Agent", "").encode("utf-8", "replace"))
 
 
 def page(template: str, *, status: int = 200, forms_to: str = "", **values: object) -> Response:
-    """A page from a template of this folder. `forms_to`: another origin that the page's forms may lead to."""
+    """Render a template. `forms_to` is an additional origin to allow in the CSP `form-action`."""
     nonce = secrets.token_urlsafe(16)
     text = templates().get_template(template).render(_context(nonce, values))
     return _answer(text, nonce, status, forms_to)
 
 
 async def long_page(template: str, *, status: int = 200, **values: object) -> Response:
-    """The same for a page that may list thousands of things: others are answered meanwhile."""
+    """Render a potentially large template, yielding to the event loop as it goes."""
     nonce = secrets.token_urlsafe(16)
     parts = templates().get_template(template).generate(_context(nonce, values))
     return _answer("".join(await turns.gather(parts)), nonce, status)
 
 
 def _context(nonce: str, values: Mapping[str, object]) -> dict[str, object]:
-    """What every template may use, and the values of this page."""
+    """Merge the page's values into the context shared by all templates."""
     call = _CALL.get()
     return {
         "nonce": nonce,
@@ -172,7 +173,7 @@ def _answer(text: str, nonce: str, status: int, forms_to: str = "") -> Response:
 
 
 def upstream_name(hub: Hub) -> str:
-    """What people call the upstream: hex.pm, or the host of another one; empty without any."""
+    """Return the upstream's display name: hex.pm or its host. Empty without an upstream."""
     if hub.mirror is None:
         return ""
     host = urlsplit(hub.mirror.upstream.settings.urls["repo"]).hostname or ""
@@ -180,15 +181,15 @@ def upstream_name(hub: Hub) -> str:
 
 
 def purpose(call: Call | None) -> str:
-    """What this place is, in one sentence."""
+    """Return a one-sentence description of the hub."""
     what = "Your team's packages and documentation"
     if call is not None and call.hub.mirror is not None:
-        what += f", and every package of {upstream_name(call.hub)}"
+        what += f", and every package from {upstream_name(call.hub)}"
     return f"{what}, for mix, rebar3 and Gleam."
 
 
 def _notice(call: Call) -> str | None:
-    """The operator's notice, and what this node cannot do at the moment."""
+    """Return the banner text: any degraded state of this node, then the operator's notice."""
     parts = [cut_off.told(call), cut_off.SAID if call.hub.node.cut_off else None]
     with contextlib.suppress(ClusterError), call.hub.store.view() as view:
         found = notices.current(view)
@@ -197,13 +198,13 @@ def _notice(call: Call) -> str | None:
 
 
 def theme(request: BaseRequest) -> str:
-    """The reader's colour theme, from a cookie that contains nothing else."""
+    """Return the color theme from the theme cookie."""
     chosen = request.cookies.get("theme", "")
     return chosen if chosen in THEMES else "system"
 
 
 def error(status: int, message: str | None = None) -> Response:
-    """An error page, which says what to do."""
+    """Render an error page with a suggested next step."""
     title = TITLES.get(status) or HTTPStatus(status).phrase
     said = bool(message) and message not in SAID_ANYWAY and message != HTTPStatus(status).phrase
     return page(
@@ -217,7 +218,7 @@ def error(status: int, message: str | None = None) -> Response:
 
 
 def redirect(address: str, *, status: int = 303, message: str | None = None) -> Response:
-    """Redirect; after a form, with a GET. `message` replaces the form's default confirmation."""
+    """Return a redirect. `message` replaces the form's default confirmation."""
     response = Response(status=status, headers={"Location": address, "Cache-Control": "no-store"})
     if message is not None and (call := _CALL.get()) is not None:
         flash.attach(call, response, message)
@@ -225,17 +226,16 @@ def redirect(address: str, *, status: int = 303, message: str | None = None) -> 
 
 
 def _must_sign_in(call: Call) -> bool:
-    """Whether this reader has to sign in first."""
     return call.hub.anonymous_read == "false" and call.actor.anonymous
 
 
 def wants_page_anywhere(request: BaseRequest) -> bool:
-    """Whether an unknown path is answered with a page: for browsers, outside the API."""
+    """Whether an unknown path gets an HTML 404 page: for browsers, outside the API."""
     return wants_page(request) and not request.raw_path.startswith("/api")
 
 
 def number(call: Call, name: str = "page") -> int:
-    """The requested page of a list; 1 when it is missing or invalid."""
+    """Return the requested page number, or 1 if it is missing or invalid."""
     text = str(call.query.get(name, ""))
     return max(1, int(text[:9])) if text.isascii() and text.isdigit() else 1
 
@@ -246,7 +246,7 @@ async def nowhere(call: Call) -> StreamResponse:
 
 
 async def web(call: Call, handler: Handler) -> StreamResponse:
-    """The pipeline of pages: errors are pages too."""
+    """Authenticate the session, run a page handler and render errors as HTML."""
     token = _CALL.set(call)
     try:
         await browser_sessions.recognise(call)
@@ -258,7 +258,7 @@ async def web(call: Call, handler: Handler) -> StreamResponse:
         status, message = responses.status_of(problem)
         return error(status, message)
     except Exception:
-        # The dispatcher logs the error; people get a page.
+        # The dispatcher logs the exception and sends this page.
         with contextlib.suppress(Exception):
             call.fault_page = error(500)
         raise

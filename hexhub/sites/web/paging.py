@@ -1,4 +1,4 @@
-"""Long lists in pages: a page of a hundred takes the same time however long the list is."""
+"""Pagination for long lists."""
 
 from __future__ import annotations
 
@@ -15,8 +15,9 @@ T = TypeVar("T")
 
 
 def paged(call: Call, found: Sequence[T], link: str = "") -> tuple[Sequence[T], dict[str, Any]]:
-    """The items of the requested page, and the argument for `pager` in the templates. `link` is the URL to
-    which the page number is added; by default that of the request.
+    """Return the requested page's items and the argument for the `pager` template macro.
+
+    `link` is the URL to append the page number to. It defaults to the request's URL.
     """
     count = max(1, -(-len(found) // PER_PAGE))
     number = min(pages.number(call), count)
@@ -30,6 +31,6 @@ def paged(call: Call, found: Sequence[T], link: str = "") -> tuple[Sequence[T], 
 
 
 def here(call: Call) -> str:
-    """This URL with its search, ready for one more parameter."""
+    """Return the request's path and query string without the `page` parameter."""
     kept = {name: value for name, value in call.query.items() if name != "page"}
     return call.request.raw_path.partition("?")[0] + "?" + urlencode(kept)

@@ -1,6 +1,6 @@
-"""Sets a password by a one-time link, which comes from the operator or, for a forgotten password, by mail.
+"""Sets a password through a one-time link from the operator or a password reset email.
 
-Where passwords do not count, the operator's link signs in once instead.
+If password sign-in is disabled, the operator's link signs the user in once instead.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ def _token_hash(call: Call) -> str:
 
 @routes.get("/password/new", allow=pages.LINK_HOLDER)
 async def show(call: Call) -> StreamResponse:
-    """The form; without a key, the one to ask for a link."""
+    """Show the new password form. Without a key, redirect to the password reset form."""
     if "key" not in call.query:
         return pages.redirect("/password/reset")
     with call.hub.store.view() as view:
@@ -40,7 +40,7 @@ async def show(call: Call) -> StreamResponse:
 
 @routes.post("/password/new", allow=pages.LINK_HOLDER)
 async def change(call: Call) -> StreamResponse:
-    """Set the password and go on signed in; the link and every other session are invalid afterwards."""
+    """Set the password and sign in. Invalidates the link and all other sessions."""
     hub, password, token_hash = call.hub, call.body.get("password"), _token_hash(call)
     if not hub.password_sign_in:
         raise Forbidden(auth.PASSWORDS_OFF)
@@ -64,7 +64,7 @@ async def change(call: Call) -> StreamResponse:
     try:
         browser_sessions.check_form(call)
     except Forbidden:
-        # Nobody may be signed in by a form of another site, as an account that is not theirs.
+        # Prevent login CSRF: another site must not sign this browser in to an attacker's account.
         response = pages.page("password_done.html", username=user.username, url=hub.url)
         browser_sessions.forget(call, response)
         return response
@@ -73,7 +73,7 @@ async def change(call: Call) -> StreamResponse:
 
 @reset_routes.get("/password/reset", allow=ANYONE)
 async def forgotten(call: Call) -> StreamResponse:
-    """The form that asks for a link."""
+    """Show the password reset form."""
     if not call.hub.password_sign_in:
         return pages.redirect("/login")
     return _asked(sent=False)
@@ -85,7 +85,7 @@ def _asked(*, sent: bool, wrong: str | None = None, status: int = 200) -> Respon
 
 @reset_routes.post("/password/reset", allow=ANYONE)
 async def send(call: Call) -> StreamResponse:
-    """Mail a link if the account exists; the response is the same when it does not."""
+    """Email a reset link. The response does not reveal whether the account exists."""
     try:
         await account_mails.reset_password(call, text(call, "username"))
     except TooManyRequests as error:
@@ -95,7 +95,7 @@ async def send(call: Call) -> StreamResponse:
 
 @reset_routes.post("/login/link", allow=ANYONE)
 async def sign_in(call: Call) -> StreamResponse:
-    """Sign in by the operator's link, once, where passwords do not count."""
+    """Sign in with the operator's one-time link when password sign-in is disabled."""
     if call.hub.password_sign_in:
         raise NotFound
     username = await call.hub.store.transact(

@@ -1,4 +1,4 @@
-"""The form of a dependency policy: filled from a policy or from what was typed, and read again."""
+"""Converts between dependency policies and their web form."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Policy, PolicyOverride, PolicyRules
 from hexhub.sites.web.account import text
 
-OVERRIDE = "each line is a word, a package and perhaps a requirement, as in “allow jason ~> 1.4”"
+OVERRIDE = "each line needs an action, a package and optionally a requirement: “allow jason ~> 1.4”"
 COMMENT = " # "
 
 
@@ -27,7 +27,7 @@ class Part:
 
 @dataclass(frozen=True, slots=True)
 class Form:
-    """The fields of the form. `old`: it changes an existing policy."""
+    """The form's fields. `old` is true when editing an existing policy."""
 
     name: str = ""
     description: str = ""
@@ -37,7 +37,7 @@ class Form:
 
 
 def of(policy: Policy | None, organization: str) -> Form:
-    """The form for a policy; an empty one without."""
+    """Build the form for a policy, or an empty form for None."""
     known = {each.repository: each for each in policy.rules} if policy else {}
     parts = tuple(_part(name, known.get(name)) for name in (PUBLIC, organization))
     if policy is None:
@@ -58,14 +58,14 @@ def _part(repository: str, known: PolicyRules | None) -> Part:
 
 
 def _line(each: PolicyOverride) -> str:
-    """An exception as people type it: `advisory jason GHSA-x ~> 1.4 # not reached`."""
+    """Format an override as a line: `advisory jason GHSA-x ~> 1.4 # not reached`."""
     words = (each.action, each.package, each.advisory_id, each.retirement_reason, each.requirement)
     line = " ".join(word for word in words if word)
     return f"{line}{COMMENT}{each.comment}" if each.comment else line
 
 
 def typed(call: Call, organization: str) -> Form:
-    """The fields of a sent form."""
+    """Read the submitted form."""
 
     def part(repository: str) -> Part:
         return Part(
@@ -88,12 +88,12 @@ def typed(call: Call, organization: str) -> Form:
 
 
 def given(form: Form) -> policy_input.Given:
-    """The policy in the form that the API takes. Raises Invalid."""
+    """Convert the form to the API's policy format. Raises Invalid."""
     public = form.visibility == "public"
     return {
         "description": form.description,
         "visibility": form.visibility,
-        # A public policy is about the public repository alone.
+        # A public policy applies only to the public repository.
         "repositories": [
             {
                 "repository": part.repository,
@@ -121,7 +121,7 @@ def _override(line: str) -> policy_input.Given:
 
 
 def words(errors: Errors) -> str:
-    """The errors as one sentence."""
+    """Flatten validation errors into one message."""
     parts = []
     for field, said in errors.items():
         name = {"repositories": "", "overrides": "exceptions"}.get(field, field.replace("_", " "))

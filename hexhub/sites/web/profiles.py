@@ -1,4 +1,4 @@
-"""Public profiles: a person's packages, as far as the reader may see them."""
+"""User profile pages, listing the user's packages that are visible to the caller."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ contested = Routes(pages.web)
 
 @contested.get("/users/{name}", allow=pages.READER)
 async def show(call: Call) -> StreamResponse:
-    """A person's page. Anonymous readers get none when only the upstream's packages are public."""
+    """Show a user's profile. Requires sign-in unless ANONYMOUS_READ is true."""
     name = call.path["name"]
     if call.actor.anonymous and call.hub.anonymous_read != "true":
         return pages.redirect(f"/login?return={quote(call.request.raw_path)}")

@@ -1,4 +1,4 @@
-"""Projects: the applications of an organization, and what is wrong in their lock files."""
+"""Project pages: an organization's applications and the findings in their lock files."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ CONFIRMATIONS = {
 
 
 def _organization(call: Call, role: str = "read") -> str:
-    """The organization of the path. Raises NotFound for strangers."""
+    """Require `role` in the organization and return its name. Non-members get NotFound."""
     name = call.path["name"].lower()
     with call.hub.store.view() as view:
         permissions.require_access(view, call.actor, name, role)
@@ -47,7 +47,7 @@ def _lock(call: Call) -> ProjectLock:
 
 @routes.get("/projects", allow=PERSON)
 async def everything(call: Call) -> StreamResponse:
-    """The projects of all organizations of this person."""
+    """List the projects of all the user's organizations."""
     with call.hub.store.view() as view:
         found = organizations.of_user(view, signed_in(call)[0].username)
     return await _index(call, [each.name for each in found], None)
@@ -55,7 +55,7 @@ async def everything(call: Call) -> StreamResponse:
 
 @routes.get(PATH, allow=PERSON)
 async def of_organization(call: Call) -> StreamResponse:
-    """The projects of one organization."""
+    """List the projects of one organization."""
     name = _organization(call)
     return await _index(call, [name], name)
 
@@ -101,7 +101,7 @@ def _form_values(call: Call, name: str, project: str | None = None) -> dict[str,
 async def _index(
     call: Call, names: list[str], one: str | None, errors: Errors | None = None
 ) -> Response:
-    """With a package in the query, who uses it; else all projects, the worst first."""
+    """List projects by severity, or those that use the package in `?package=`."""
     package, asked = (str(call.query.get(each, "")).strip() for each in ("package", "versions"))
     found, wrong = None, None
     if package:
@@ -139,7 +139,7 @@ async def _index(
 
 @routes.get(ONE, allow=PERSON)
 async def show(call: Call) -> StreamResponse:
-    """A branch of a project: findings, dependencies, SBOM and history."""
+    """Show a project branch: findings, dependencies, SBOM and history."""
     return await _project_page(call, _lock(call), {})
 
 
@@ -176,13 +176,13 @@ async def _project_page(call: Call, lock: ProjectLock, errors: Errors) -> Respon
 
 @routes.get(ONE + "/sbom", allow=PERSON)
 async def sbom(call: Call) -> StreamResponse:
-    """The software bill of materials."""
+    """Download the software bill of materials."""
     return await bills.answer(call, _lock(call))
 
 
 @routes.get(ONE + "/lock", allow=PERSON)
 async def lock_file(call: Call) -> StreamResponse:
-    """The lock file as it was sent."""
+    """Download the lock file as it was uploaded."""
     lock = _lock(call)
     with call.hub.store.view() as view:
         data = projects.content(view, lock)

@@ -1,6 +1,4 @@
-"""The form that names a CI job which may publish a package: on the page of the package, and on that of an
-organization for packages that do not exist yet.
-"""
+"""The trusted publisher form, shared by package and organization pages."""
 
 from __future__ import annotations
 
@@ -17,16 +15,16 @@ if TYPE_CHECKING:
 
 FIELDS = ("issuer", "sources", "workflow", "environment")
 NAMES = {"claims": "sources"}
-"""The names of the form for those of the domain."""
+"""Maps domain field names to form field names."""
 
 
 def offered(view: View) -> list[Issuer]:
-    """The CI systems to choose from: those whose tokens name the source repository."""
+    """List the selectable issuers: those whose tokens identify the source repository."""
     return [each for each in issuers.everyone(view) if each.kind in ci_claims.IDENTITY]
 
 
 async def add(call: Call, repository: str, package: str) -> Publisher:
-    """Let the jobs that the form describes publish the package. Raises Invalid."""
+    """Add the trusted publisher described by the form. Raises Invalid."""
     issuer = text(call, "issuer")
     return await call.hub.store.transact(
         publishers.add,
@@ -43,12 +41,12 @@ async def add(call: Call, repository: str, package: str) -> Publisher:
 
 
 def _identity(call: Call, issuer: str) -> str:
-    """The claim by which a CI system names the source repository. Raises Invalid."""
+    """Return the issuer's claim that identifies the source repository. Raises Invalid."""
     with call.hub.store.view() as view:
         try:
             claim = ci_claims.IDENTITY.get(issuers.find(view, issuer).kind)
         except NotFound:
-            raise Invalid({"issuer": "choose a CI system of this list"}) from None
+            raise Invalid({"issuer": "choose a CI system from the list"}) from None
     if claim is None:
-        raise Invalid({"issuer": "publishers of this system are added with `hexhub publisher add`"})
+        raise Invalid({"issuer": "use `hexhub publisher add` for this CI system"})
     return claim

@@ -1,4 +1,4 @@
-"""READMEs on pages, and their pictures from other hosts."""
+"""Renders READMEs and proxies their external images."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ from hexhub.unpacked import Pack, PackedFile
 
 README_MAX = 500_000
 SHOWN_MAX = 20_000
-"""Characters of a README that is shown as it was written."""
+"""The maximum number of characters shown of an unrendered README."""
 UNPACKING_S = 1.0
 DRAWING_S = 15.0
-"""How long a picture waits for the README that it stands in."""
+"""How long an image request waits for its README to render."""
 _PLAIN = Markup('<p class="soft">{}</p><pre tabindex="0">{}</pre>')
 _FOLLOWS = Markup('<div data-follows="article.prose">{}</div>').format(_PLAIN)
 
 
 class Readme(NamedTuple):
-    """A README on a page, and where its pictures on other hosts are."""
+    """A rendered README and the URLs of its external images."""
 
     html: Markup
     pictures: list[str]
@@ -42,8 +42,9 @@ async def drawn(
     *,
     patience_s: float | None = None,
 ) -> Readme | None:
-    """The README of a release; None without one. If rendering takes too long, the page shows the source text,
-    and its script replaces that later.
+    """Render a release's README. Returns None if there is none.
+
+    If rendering is slow, returns the source text, which the page's script replaces later.
     """
     try:
         pack = await visibility.contents(call, found, release, patience_s=UNPACKING_S)
@@ -64,7 +65,7 @@ async def drawn(
             account=visibility.publisher(release),
             patience_s=patience_s,
             text=text,
-            # Links are relative to the file itself, also when a symbolic link leads to it.
+            # Resolve links relative to the actual file, even if the README is a symbolic link.
             path=entry.path,
             files=f"{base}/files",
             raw=f"{base}/raw",
@@ -76,7 +77,7 @@ async def drawn(
 
 
 def unrendered(what: str, text: str, follows: bool) -> Markup:
-    """A text as it was written, and why; the page's script replaces one that `follows`."""
+    """Show source text with an explanation. If `follows`, the page's script replaces it later."""
     shown = text[:SHOWN_MAX]
     if follows:
         return _FOLLOWS.format(f"This {what} is still being rendered.", shown)
@@ -84,7 +85,7 @@ def unrendered(what: str, text: str, follows: bool) -> Markup:
 
 
 def source(pack: Pack, path: str | None, size_max: int) -> tuple[PackedFile, str] | None:
-    """A file of a release as text for a page; None where there is none, or it is no text or too long."""
+    """Read a file as text. Returns None if it is missing, binary or too large."""
     entry = pack.find(path) if path else None
     read = source_text.read(pack.read(entry)) if entry and entry.size <= size_max else None
     return (entry, for_markup(read.lines)) if entry and read else None
@@ -93,7 +94,7 @@ def source(pack: Pack, path: str | None, size_max: int) -> tuple[PackedFile, str
 async def picture(
     call: Call, repository: str, name: str, version: str, number: str
 ) -> StreamResponse:
-    """A picture of a README by its number in it, so that only URLs from a README are fetched."""
+    """Proxy a README image by its index, so that only URLs in a README can be fetched."""
     found = await visibility.find(call, repository, name)
     release = found.release(version)
     shown = await drawn(call, found, release, patience_s=DRAWING_S)

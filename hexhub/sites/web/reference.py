@@ -1,4 +1,4 @@
-"""The API reference, made from the hub's own OpenAPI description."""
+"""The API reference, generated from the OpenAPI description."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ METHODS = ("get", "post", "put", "patch", "delete")
 
 @dataclass(frozen=True, slots=True)
 class Operation:
-    """One operation: its parameters and responses. `also_private`: it exists for repositories too."""
+    """An API operation. `also_private` means that it also exists under `/repos/{repository}`."""
 
     method: str
     path: str
@@ -36,7 +36,7 @@ class Section:
 
 
 async def sections() -> list[Section]:
-    """Every operation by resource; read once, on a thread."""
+    """Return the operations grouped by resource. Parsed once, off the event loop."""
     return await asyncio.to_thread(_sections)
 
 

@@ -1,4 +1,4 @@
-"""Two-factor authentication of the signed-in user: set up, recovery codes, turn off."""
+"""Two-factor authentication settings: enrollment, recovery codes and disabling."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ routes = Routes(forms)
 
 SECRET_SIZE = 20
 """Bytes, as RFC 4226 §4 recommends for SHA-1."""
-WRONG = "That code is not right. Check the clock of your phone, and try the next code."
+WRONG = "Invalid code. Check your device's clock and try the next code."
 
 
 @routes.get("/dashboard/security", allow=PERSON)
 async def show(call: Call) -> StreamResponse:
-    """Show whether it is on."""
+    """Show the two-factor authentication status."""
     user = signed_in(call)[0]
     with call.hub.store.view() as view:
         factor = two_factor.enabled(view, user.username)
@@ -43,7 +43,7 @@ async def show(call: Call) -> StreamResponse:
 
 @routes.post("/dashboard/security/begin", allow=CONFIRMED)
 async def begin(call: Call) -> StreamResponse:
-    """Create a secret; it is used once a code from it was entered."""
+    """Generate a TOTP secret, which stays inactive until the user confirms a code."""
     user = signed_in(call)[0]
     secret = base64.b32encode(secrets.token_bytes(SECRET_SIZE))
     store, nonce = call.hub.store, secrets.token_bytes(12)
@@ -56,7 +56,7 @@ async def begin(call: Call) -> StreamResponse:
 
 @routes.get("/dashboard/security/setup", allow=CONFIRMED)
 async def setup(call: Call) -> StreamResponse:
-    """The secret to scan or type."""
+    """Show the pending secret as a QR code and as text."""
     factor = _pending(call)
     return pages.redirect("/dashboard/security") if factor is None else _setup(call, factor, None)
 
@@ -90,7 +90,7 @@ def _issuer(hub: Hub) -> str:
 
 @routes.post("/dashboard/security/confirm", allow=CONFIRMED)
 async def confirm(call: Call) -> StreamResponse:
-    """Turn it on with a correct code; shows the recovery codes, once."""
+    """Verify the code, enable two-factor authentication and show the recovery codes once."""
     factor = _pending(call)
     if factor is None:
         return pages.redirect("/dashboard/security")
@@ -134,7 +134,7 @@ async def rotate(call: Call) -> StreamResponse:
 
 @routes.post("/dashboard/security/off", allow=CONFIRMED)
 async def turn_off(call: Call) -> StreamResponse:
-    """Turn it off, which needs a code."""
+    """Verify a code and disable two-factor authentication."""
     user = signed_in(call)[0]
     with call.hub.store.view() as view:
         factor = two_factor.enabled(view, user.username)

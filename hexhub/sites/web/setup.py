@@ -23,30 +23,30 @@ GOOD_FOR = timedelta(days=365)
 ORGANIZATION_PLACEHOLDER = "ORGANIZATION"
 """Shown to users without an organization, so that a pasted command never publishes publicly."""
 CHOICES_MAX = 30
-"""Organizations to choose from; the list of organizations leads to the lines of all others."""
+"""The number of organizations in the selector. The organization list links to the rest."""
 
 
 @routes.get("/setup", allow=pages.READER)
 async def show(call: Call) -> StreamResponse:
-    """The lines, with KEY in place of a key."""
+    """Show the snippets with a placeholder for the API key."""
     return _page(call, _repository(call), KEY_PLACEHOLDER)
 
 
 @routes.get("/setup/key", allow=CONFIRMED)
 async def back(call: Call) -> StreamResponse:
-    """The page to return to after the password was given; the form has to be sent again."""
+    """Redirect to the setup page after reauthentication. The user must resubmit the form."""
     return pages.redirect("/setup")
 
 
 @routes.post("/setup/key", allow=CONFIRMED)
 async def with_key(call: Call) -> StreamResponse:
-    """The same lines with a new key, which is shown only once."""
+    """Generate an API key and show it once, embedded in the snippets."""
     hub, repository = call.hub, _repository(call)
     secret, key = key_facts.secret_of_form(call)
     if key is not None:
         return _page(call, repository, secret, made=key.name)
     user, _ = signed_in(call)
-    name = f"set-up {call.now:%Y-%m-%d %H:%M:%S}"
+    name = f"setup {call.now:%Y-%m-%d %H:%M:%S}"
     permission = (
         {"domain": "repositories", "resource": None}
         if repository == PUBLIC

@@ -14,7 +14,7 @@ routes = Routes(pages.web)
 
 @routes.get("/l/{code}", allow=pages.ANYONE)
 async def follow(call: Call) -> StreamResponse:
-    """Redirect to the URL of a code; its host was checked when the code was made."""
+    """Redirect to a short URL's target, whose host was validated on creation."""
     with call.hub.store.view() as view:
         row = short_urls.find(view, call.path["code"])
     if (here := hexpm_addresses.of_short_url(call, row.url)) is not None:

@@ -1,4 +1,4 @@
-"""The sign-up form, where the operator has opened registration."""
+"""The sign-up form, available when registration is open."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ routes = Routes(forms)
 
 def _require_open(call: Call) -> None:
     if not call.hub.registration_open:
-        raise NotFound("Registration is closed; an administrator of this hub makes accounts")
+        raise NotFound("Registration is closed. Ask an administrator for an account.")
 
 
 def _form(call: Call, errors: Errors, status: int = 200) -> Response:
@@ -33,14 +33,14 @@ def _form(call: Call, errors: Errors, status: int = 200) -> Response:
 
 @routes.get("/signup", allow=ANYONE)
 async def show(call: Call) -> StreamResponse:
-    """The form."""
+    """Show the sign-up form."""
     _require_open(call)
     return _form(call, {})
 
 
 @routes.post("/signup", allow=ANYONE)
 async def create(call: Call) -> StreamResponse:
-    """Create the account and sign it in; its address is verified by mail if mails can be sent."""
+    """Create the account, send a verification email if required, and sign in."""
     _require_open(call)
     hub, password = call.hub, secret(call, "password")
     try:

@@ -1,5 +1,6 @@
-"""The sitemap for search engines: every public package and its documentation. It grows with the hub, so it is
-made in short steps of the event loop, and cached until a package changes.
+"""The sitemap of public packages and their documentation.
+
+It is built incrementally to avoid blocking the event loop, and cached until a package changes.
 """
 
 from __future__ import annotations
@@ -26,7 +27,7 @@ from hexhub.sites.web import pages, visibility
 routes = Routes(pages.web)
 
 PART_MAX = 50_000
-"""URLs in a file, as the protocol allows (sitemaps.org); more need several files and an index."""
+"""The sitemaps.org limit on URLs per file. Larger sitemaps are split and get an index."""
 NAMESPACE = "http://www.sitemaps.org/schemas/sitemap/0.9"
 
 
@@ -40,7 +41,7 @@ class Part:
 
 @routes.get("/sitemap.xml", allow=pages.READER)
 async def sitemap(call: Call) -> StreamResponse:
-    """The whole sitemap; for a large hub an index, whose files are at `?part=N`."""
+    """Serve the sitemap, or for a large hub an index of files at `?part=N`."""
     with call.hub.store.view() as view:
         visible = [each for each in visibility.repositories(view, call) if each == PUBLIC]
     catalogue = call.hub.catalogue
@@ -48,7 +49,7 @@ async def sitemap(call: Call) -> StreamResponse:
     key = f"sitemap {bool(visible)}"
     making = catalogue.made.get(key)
     if making is None:
-        # One task for all clients, which goes on when one of them disconnects.
+        # All clients share one task, shielded so that a disconnect does not cancel it.
         making = catalogue.made[key] = asyncio.ensure_future(_parts(call.hub.url, found))
     parts: list[Part] = await asyncio.shield(making)
     number = pages.number(call, "part") if "part" in call.query else 0
@@ -74,7 +75,7 @@ async def _answer(call: Call, part: Part) -> Response:
 
 
 async def _parts(url: str, found: Sequence[Listed]) -> list[Part]:
-    """The response of `/sitemap.xml`; when that is an index, followed by the parts that it names."""
+    """Build `/sitemap.xml`, followed by its parts if it is an index."""
     rows = await turns.gather(_rows(str(escape(url)), found))
     sets = [rows[start : start + PART_MAX] for start in range(0, len(rows), PART_MAX)] or [[]]
     files = [("urlset", each) for each in sets]

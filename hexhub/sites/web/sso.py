@@ -1,4 +1,4 @@
-"""Signing in with the company's account: to the provider, back, and what stands against it."""
+"""Single sign-on (SSO): the redirect to the identity provider and its callback."""
 
 from __future__ import annotations
 
@@ -32,12 +32,14 @@ routes = Routes(forms)
 
 @routes.get("/login/sso", allow=ANYONE)
 async def leave(call: Call) -> StreamResponse:
-    """Go to the provider. With `again` it asks also those who are signed in there; with `trial` an
-    administrator sees what comes, and nothing else happens.
+    """Redirect to the identity provider.
+
+    `?again` forces reauthentication. `?trial` lets an administrator inspect the returned claims
+    without signing in.
     """
     provider_of(call)
     hub = call.hub
-    begun = Begun(
+    pending = Begun(
         Attempt(
             state=hub.new_token(),
             nonce=hub.new_token(),
@@ -49,29 +51,29 @@ async def leave(call: Call) -> StreamResponse:
         at=call.now,
         trial="trial" in call.query,
     )
-    again = _again(call, begun) or _trial(call, begun)
+    again = _again(call, pending) or _trial(call, pending)
     try:
-        address = await hub.provider.address(begun.attempt, again=again)
+        address = await hub.provider.address(pending.attempt, again=again)
     except IssuerAway as error:
-        return _away(call, begun, error)
+        return _away(call, pending, error)
     response = pages.redirect(address)
-    sso_cookie.keep(call, response, begun)
+    sso_cookie.keep(call, response, pending)
     return response
 
 
-def _again(call: Call, begun: Begun) -> bool:
-    """Whether somebody who is signed in proves it once more."""
-    return begun.again and call.session is not None
+def _again(call: Call, pending: Begun) -> bool:
+    """Whether a signed-in user is reauthenticating."""
+    return pending.again and call.session is not None
 
 
-def _trial(call: Call, begun: Begun) -> bool:
-    """Whether an administrator only looks at what comes."""
-    return begun.trial and call.actor.user is not None and call.actor.user.admin
+def _trial(call: Call, pending: Begun) -> bool:
+    """Whether an administrator is testing the SSO configuration."""
+    return pending.trial and call.actor.user is not None and call.actor.user.admin
 
 
 @routes.get("/login/sso/callback", allow=ANYONE)
 async def come_back(call: Call) -> StreamResponse:
-    """The provider sends people here with a code, or with an error."""
+    """Handle the provider's redirect, which carries an authorization code or an error."""
     provider_of(call)
     response = await _came_back(call)
     sso_cookie.forget(call, response)
@@ -80,140 +82,143 @@ async def come_back(call: Call) -> StreamResponse:
 
 async def _came_back(call: Call) -> StreamResponse:
     name = provider_of(call).name
-    begun, state = sso_cookie.read(call, Begun), _given(call, "state")
-    if begun is None or not hmac.compare_digest(begun.attempt.state.encode(), state.encode()):
-        return _refused(call, None, NOT_BEGUN, "state is not the one of this browser", 400)
+    pending, state = sso_cookie.read(call, Begun), _given(call, "state")
+    if pending is None or not hmac.compare_digest(pending.attempt.state.encode(), state.encode()):
+        return _refused(call, None, NOT_BEGUN, "state does not match the browser's cookie", 400)
     if "error" in call.query:
-        return _refused(call, begun, f"{name} did not let you in.", _error(call), 401)
+        return _refused(call, pending, f"{name} denied the sign-in.", _error(call), 401)
     if call.hub.attempts.exhausted(SIGN_IN, call.ip, call.now):
-        said = "Too many failed sign-ins. Please try again later."
-        return _refused(call, begun, said, "too many refused codes", 429)
+        message = "Too many failed sign-ins. Please try again later."
+        return _refused(call, pending, message, "too many rejected authorization codes", 429)
     with call.hub.store.view() as view:
-        ask_groups = group_roles.in_use(view) or begun.trial
+        ask_groups = group_roles.in_use(view) or pending.trial
     try:
         code = _given(call, "code")
-        told = await call.hub.provider.told(begun.attempt, code, ask_groups=ask_groups)
+        result = await call.hub.provider.told(pending.attempt, code, ask_groups=ask_groups)
     except IssuerAway as error:
-        return _away(call, begun, error)
+        return _away(call, pending, error)
     except NotSignedIn as error:
         if isinstance(error, Lapsed):
             call.hub.attempts.failed(SIGN_IN, call.ip, call.now)
-        return _refused(call, begun, str(error), error.cause, 401)
+        return _refused(call, pending, str(error), error.cause, 401)
     except BadToken as error:
-        said = f"What {name} said of you does not count here: {error}."
-        return _refused(call, begun, said, str(error), 401)
-    return await _known(call, begun, told)
+        message = f"{name} returned an invalid ID token: {error}."
+        return _refused(call, pending, message, str(error), 401)
+    return await _known(call, pending, result)
 
 
-async def _known(call: Call, begun: Begun, told: Told) -> StreamResponse:
-    """The provider says who it is: find out what that means here."""
-    person, settings = told.person, provider_of(call)
-    if begun.trial:
-        # Somebody who is no administrator any more does not get in by a trial.
-        return administration.trial(call, told) if _trial(call, begun) else pages.redirect("/login")
+async def _known(call: Call, pending: Begun, result: Told) -> StreamResponse:
+    """Authorize an authenticated identity, then sign in to, link or create its account."""
+    person, settings = result.person, provider_of(call)
+    if pending.trial:
+        # A test never signs in, even if the user is no longer an administrator.
+        return (
+            administration.trial(call, result)
+            if _trial(call, pending)
+            else pages.redirect("/login")
+        )
     with call.hub.store.view() as view:
         identity = identities.find(view, person.issuer, person.subject)
         known = provisioning.groups_of(view, person.issuer, person.subject, person.directory_id)
     if not settings.lets_in(person.groups, known):
-        return await _left_out(call, begun, person, identity)
-    if _again(call, begun):
-        return await _confirmed(call, begun, person, identity)
+        return await _left_out(call, pending, person, identity)
+    if _again(call, pending):
+        return await _confirmed(call, pending, person, identity)
     if identity is None and call.session is None:
         identity = await provisioned(call, person)
     if identity is None:
         with call.hub.store.view() as view:
             listed = provisioning.person_of(view, person.directory_id)
         if listed is not None and not listed.is_active:
-            said = f"{settings.name} has switched you off for this hub."
-            return _refused(call, begun, said, "the directory (SCIM) says active: false", 403)
-        return await first_time(call, begun.back, person)
+            message = f"{settings.name} has deactivated your access to this hub."
+            return _refused(call, pending, message, "deactivated through SCIM (active: false)", 403)
+        return await first_time(call, pending.back, person)
     if call.session is not None and identity.username != signed_in(call)[0].username:
-        said = (
-            f"Your account at {settings.name} belongs to {identity.username} here. Sign out first."
-        )
-        cause = "the person is linked to another account: hexhub user unlink ends that"
-        return _refused(call, begun, said, cause, 409, username=identity.username)
+        message = f"Your {settings.name} account is linked to {identity.username}. Sign out first."
+        cause = "the identity is linked to another account; use hexhub user unlink"
+        return _refused(call, pending, message, cause, 409, username=identity.username)
     if not await noted(call, person, identity.username):
-        said = "Your account on this hub is disabled. An administrator can enable it."
+        message = "Your account on this hub is disabled. An administrator can enable it."
         cause = "an administrator disabled or suspended the account"
-        return _refused(call, begun, said, cause, 403, username=identity.username)
+        return _refused(call, pending, message, cause, 403, username=identity.username)
     at = proved_at(call, person)
-    return await login.after_proof(call, identity.username, begun.back, at, person.session)
+    return await login.after_proof(call, identity.username, pending.back, at, person.session)
 
 
 async def _confirmed(
-    call: Call, begun: Begun, person: Person, identity: Identity | None
+    call: Call, pending: Begun, person: Person, identity: Identity | None
 ) -> StreamResponse:
-    """Whoever is signed in has proved it again, if the provider really asked."""
+    """Complete reauthentication, provided that the provider prompted for credentials."""
     user, session = signed_in(call)
     name = provider_of(call).name
     if identity is None or identity.username != user.username:
-        said = f"At {name} you are somebody else than {user.username} here."
-        cause = "somebody else confirmed who they are"
-        return _refused(call, begun, said, cause, 401, username=user.username)
-    if person.signed_in_at is None or person.signed_in_at < begun.at - CLOCKS_DIFFER:
-        said = f"{name} did not ask who you are, which does not count here. Choose another way."
+        message = f"This {name} account is not linked to {user.username}."
+        cause = "reauthentication returned a different identity"
+        return _refused(call, pending, message, cause, 401, username=user.username)
+    if person.signed_in_at is None or person.signed_in_at < pending.at - CLOCKS_DIFFER:
+        message = f"{name} did not ask you to reauthenticate. Use another method."
         cause = "the provider ignores prompt=login, or sends no auth_time"
-        return _refused(call, begun, said, cause, 401, username=user.username)
+        return _refused(call, pending, message, cause, 401, username=user.username)
     await call.hub.store.transact(sessions.confirm, session.id, call.now)
-    return pages.redirect(begun.back)
+    return pages.redirect(pending.back)
 
 
 async def _left_out(
-    call: Call, begun: Begun, person: Person, identity: Identity | None
+    call: Call, pending: Begun, person: Person, identity: Identity | None
 ) -> Response:
-    """Refuse somebody without the required group. If the provider says so, they lose the rest, too."""
+    """Reject a user without the required group. If their groups are known, revoke access too."""
     hub, settings = call.hub, provider_of(call)
     username = identity.username if identity else ""
     if person.groups.names is None:
-        said = (
-            f"{settings.name} does not say in which groups you are, and this hub lets in only members "
-            "of one. Please tell an administrator of the hub."
+        message = (
+            f"{settings.name} did not provide your groups, and this hub requires group membership. "
+            "Contact an administrator."
         )
-        cause = f"nobody gets in without HEXHUB_OIDC_REQUIRED_GROUP, and {person.groups.why}"
-        return _refused(call, begun, said, cause, 403, username=username)
+        cause = f"cannot check HEXHUB_OIDC_REQUIRED_GROUP: {person.groups.why}"
+        return _refused(call, pending, message, cause, 403, username=username)
     if identity is not None:
         await rechecks.exclude(hub.store, settings, identity, call.now)
         await giving.take(hub.store, hub.provider.failures, username, person.groups, call.now)
-    said = (
-        f"Your account at {settings.name} is in no group that may use this hub. "
-        "An administrator of the hub can tell you which one it takes."
+    message = (
+        f"Your {settings.name} account is not in the required group. "
+        "Ask an administrator for access."
     )
-    return _refused(call, begun, said, rechecks.NOT_IN_GROUP, 403, username=username)
+    return _refused(call, pending, message, rechecks.NOT_IN_GROUP, 403, username=username)
 
 
-# What stands against it
+# Errors
 
 
 def _given(call: Call, name: str) -> str:
-    """A parameter of the provider's answer, whatever bytes came."""
+    """Return a callback parameter, replacing invalid characters."""
     return str(call.query.get(name, "")).encode("utf-8", "replace").decode()
 
 
 def _error(call: Call) -> str:
-    """The provider's error code, if it is one that may stand in a log."""
+    """Describe the provider's error, including its code only if that is safe to log."""
     code = str(call.query["error"])
     known = code.isascii() and code.replace("_", "").isalnum() and len(code) <= 64
-    return f"the provider answers {code if known else 'an error'}"
+    return f"the provider returned {code if known else 'an error'}"
 
 
-def _away(call: Call, begun: Begun, error: IssuerAway) -> Response:
+def _away(call: Call, pending: Begun, error: IssuerAway) -> Response:
     otherwise = ", or use your password" if call.hub.password_sign_in else ""
-    said = f"{provider_of(call).name} does not answer. Try again in a minute{otherwise}."
-    return _refused(call, begun, said, str(error), 503)
+    message = f"{provider_of(call).name} is unavailable. Try again in a minute{otherwise}."
+    return _refused(call, pending, message, str(error), 503)
 
 
 def _refused(
-    call: Call, begun: Begun | None, said: str, cause: str, status: int, *, username: str = ""
+    call: Call, pending: Begun | None, message: str, cause: str, status: int, *, username: str = ""
 ) -> Response:
-    """A sentence for the person, on the page where the sign-in began, and the cause for the
-    administrator: never a token or a claim. `username`: whose account here it is about.
+    """Show `message` on the page where sign-in started, and record `cause` for administrators.
+
+    Neither may contain a token or claim. `username` is the affected account, if known.
     """
     call.hub.provider.failures.note(cause, call.now, username)
-    if begun is None:
-        return login.form(call, "/dashboard", said, status)
-    if _trial(call, begun):
-        return administration.failed(call, said, cause, status)
-    if _again(call, begun):
-        return login.confirm_form(call, begun.back, said, status)
-    return login.form(call, begun.back, said, status)
+    if pending is None:
+        return login.form(call, "/dashboard", message, status)
+    if _trial(call, pending):
+        return administration.failed(call, message, cause, status)
+    if _again(call, pending):
+        return login.confirm_form(call, pending.back, message, status)
+    return login.form(call, pending.back, message, status)

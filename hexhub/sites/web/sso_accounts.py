@@ -1,4 +1,4 @@
-"""The accounts of people who sign in with the company's: made, linked and unlinked."""
+"""Creates, links and unlinks the accounts of SSO users."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ from hexhub.tasks import group_roles as giving, rechecks
 
 routes = Routes(forms)
 
-NOT_BEGUN = "This sign-in was not begun in this browser, or too long ago. Start again."
+NOT_BEGUN = "This sign-in has expired or was started in another browser. Sign in again."
 
 
 def provider_of(call: Call) -> ProviderSettings:
-    """How this hub is known to the provider. Raises NotFound without one."""
+    """Return the provider settings. Raises NotFound if SSO is not configured."""
     settings = call.hub.provider.settings
     if settings is None:
         raise NotFound
@@ -33,9 +33,9 @@ def provider_of(call: Call) -> ProviderSettings:
 
 
 async def noted(call: Call, person: Person, username: str) -> bool:
-    """Keep the sign-in, and give what comes from the person's groups.
+    """Record the sign-in and apply the user's group mappings.
 
-    Returns whether the account is open, which it may be again from now on.
+    Returns whether the account is active. Signing in can reactivate it.
     """
     hub, token = call.hub, person.refresh_token
     kept = rechecks.encrypt_token(hub.store, hub.root, token) if token else None
@@ -52,7 +52,7 @@ async def noted(call: Call, person: Person, username: str) -> bool:
 
 
 async def provisioned(call: Call, person: Person) -> Identity | None:
-    """Link who comes for the first time to the account that the company's directory had made."""
+    """Link a first-time user to their SCIM-provisioned account, if there is one."""
     with call.hub.store.view() as view:
         if provisioning.waiting(view, person.issuer, person.directory_id) is None:
             return None
@@ -68,7 +68,7 @@ async def provisioned(call: Call, person: Person) -> Identity | None:
 
 
 def proved_at(call: Call, person: Person) -> datetime:
-    """When the provider last asked them; where it does not say, too long ago for what matters."""
+    """Return `auth_time`, or without it a time old enough to require reauthentication."""
     return min(person.signed_in_at or call.now - sessions.CONFIRMED_FOR, call.now)
 
 
@@ -77,7 +77,7 @@ def _name(person: Person) -> str:
 
 
 async def first_time(call: Call, back: str, person: Person) -> StreamResponse:
-    """Make the account where nothing stands against it; otherwise ask."""
+    """Create an account for a new identity, or prompt to link one or choose a username."""
     newcomer = Newcomer(person, back, call.now)
     if call.session is not None:
         return await _continue_at(call, "/login/sso/link", newcomer)
@@ -95,7 +95,7 @@ async def _continue_at(call: Call, page: str, newcomer: Newcomer) -> Response:
 
 
 async def _create(call: Call, newcomer: Newcomer, username: str, address: str) -> StreamResponse:
-    """Raises Invalid when the rules for names and addresses refuse it."""
+    """Create the account and sign in. Raises Invalid for an unusable username or email."""
     hub, person = call.hub, newcomer.person
     proved = person.address_verified and address == person.address
     user = await hub.store.transact(
@@ -120,7 +120,7 @@ async def _create(call: Call, newcomer: Newcomer, username: str, address: str) -
 
 @routes.get("/login/sso/account", allow=ANYONE)
 async def ask_for_account(call: Call) -> StreamResponse:
-    """Whether there is an account already, or what a new one is to be called."""
+    """Offer to link an existing account or choose a username for a new one."""
     provider_of(call)
     newcomer = sso_cookie.load_sign_up(call)
     if newcomer is None:
@@ -146,7 +146,7 @@ def _account_form(
 
 @routes.post("/login/sso/account", allow=ANYONE)
 async def make_account(call: Call) -> StreamResponse:
-    """Make the account under the name that was chosen."""
+    """Create the account with the chosen username."""
     provider_of(call)
     newcomer = sso_cookie.load_sign_up(call)
     if newcomer is None:
@@ -160,12 +160,12 @@ async def make_account(call: Call) -> StreamResponse:
     return response
 
 
-# Linking an account that exists
+# Linking an existing account
 
 
 @routes.get("/login/sso/link", allow=CONFIRMED)
 async def ask_to_link(call: Call) -> StreamResponse:
-    """Whether this is the account that the provider's is to open."""
+    """Ask for confirmation before linking the SSO identity to the signed-in account."""
     provider_of(call)
     newcomer = sso_cookie.load_sign_up(call)
     if newcomer is None:
@@ -186,7 +186,7 @@ def _link_form(call: Call, newcomer: Newcomer, wrong: str | None, status: int = 
 
 @routes.post("/login/sso/link", allow=CONFIRMED)
 async def link(call: Call) -> StreamResponse:
-    """Let whoever came from the provider sign in to this account from now on."""
+    """Link the SSO identity to the signed-in account."""
     provider_of(call)
     newcomer, user = sso_cookie.load_sign_up(call), signed_in(call)[0]
     if newcomer is None:
@@ -204,7 +204,7 @@ async def link(call: Call) -> StreamResponse:
         )
     except Invalid as error:
         wrong = f"This account {error.errors['identity']}."
-        cause = "the person or the account is linked otherwise: hexhub user unlink ends that"
+        cause = "the identity or account is already linked; use hexhub user unlink"
         call.hub.provider.failures.note(cause, call.now, user.username)
         return _link_form(call, newcomer, wrong, 422)
     await noted(call, person, user.username)
@@ -215,7 +215,7 @@ async def link(call: Call) -> StreamResponse:
 
 @routes.get("/dashboard/sso", allow=PERSON)
 async def show(call: Call) -> StreamResponse:
-    """Whether the account is linked, and to whom."""
+    """Show the account's linked SSO identity."""
     return _shown(call, None)
 
 
@@ -232,14 +232,16 @@ def _shown(call: Call, wrong: str | None, status: int = 200) -> Response:
 
 @routes.post("/dashboard/sso/unlink", allow=CONFIRMED)
 async def unlink(call: Call) -> StreamResponse:
-    """End the link, which ends all sessions: any may have come from it."""
+    """Unlink the identity and revoke all sessions, since any of them may have used it."""
     provider_of(call)
     user = signed_in(call)[0]
     if not call.hub.password_sign_in:
-        said = "Only an administrator can unlink it: you could not sign in any more."
-        return _shown(call, said, 422)
+        message = (
+            "Only an administrator can unlink this account, because SSO is required to sign in."
+        )
+        return _shown(call, message, 422)
     if user.password_hash is None:
-        return _shown(call, "Set a password first, or nobody could sign in any more.", 422)
+        return _shown(call, "Set a password first, so that you can still sign in.", 422)
     try:
         await call.hub.store.revoke(identities.unlink_own, call.origin, user.username, call.now)
     except Invalid as error:

@@ -29,9 +29,9 @@ SIGN_UP = "pending sign-up"
 
 @dataclass(frozen=True, slots=True)
 class Begun:
-    """A sign-in that somebody went to the provider for.
+    """A sign-in awaiting the provider's callback.
 
-    `again`: to prove who they are once more. `trial`: an administrator only looks at what comes.
+    `again` marks reauthentication. `trial` marks an administrator's test sign-in.
     """
 
     attempt: Attempt
@@ -43,7 +43,7 @@ class Begun:
 
 @dataclass(frozen=True, slots=True)
 class Newcomer:
-    """Somebody whom the provider knows, and who has no account here yet."""
+    """An authenticated identity that is not yet linked to an account."""
 
     person: Person
     back: str
@@ -60,7 +60,7 @@ def _name(hub: Hub) -> str:
 
 
 def keep(call: Call, response: StreamResponse, value: Begun | Newcomer) -> None:
-    """Give it to the browser, in place of what it had."""
+    """Encrypt the state into the cookie, replacing any previous state."""
     plain, nonce = msgspec.json.encode(value), secrets.token_bytes(12)
     wrapped = sealed.wrap(call.hub.root, _purpose(type(value)), plain, nonce)
     text = base64.urlsafe_b64encode(wrapped).decode()
@@ -94,7 +94,7 @@ def load_sign_up(call: Call) -> Newcomer | None:
 
 
 def read(call: Call, kind: type[T]) -> T | None:
-    """What the browser carries; None when that is something else, or too old."""
+    """Decrypt the cookie. Returns None if it is invalid, expired or of another kind."""
     text = call.request.cookies.get(_name(call.hub), "")
     try:
         wrapped = base64.urlsafe_b64decode(text.encode())
@@ -106,13 +106,16 @@ def read(call: Call, kind: type[T]) -> T | None:
 
 
 def forget(call: Call, response: StreamResponse) -> None:
-    """Take it from the browser, unless this response brings another: each sign-in ends once."""
+    """Delete the single-use cookie, unless this response sets a new one."""
     if _name(call.hub) not in response.cookies:
         _set(call, response, "", 0)
 
 
 def _purpose(kind: type[object]) -> str:
-    return f"sign-in at the provider: {kind.__name__}"
+    # Nodes of every release must use these exact strings to decrypt each other's cookies.
+    if kind is Begun:
+        return "sign-in at the provider: Begun"
+    return "sign-in at the provider: Newcomer"
 
 
 def _set(call: Call, response: StreamResponse, value: str, seconds: int) -> None:

@@ -1,4 +1,4 @@
-"""Back-channel logout: the provider tells this hub that somebody signed out there."""
+"""The OpenID Connect Back-Channel Logout endpoint."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ from hexhub.sites.web import pages
 
 
 async def _for_servers(call: Call, handler: Handler) -> StreamResponse:
-    """The pipeline: whatever fails is answered with 400 (§2.8), and the log has the cause."""
+    """Run the handler. Failures are logged and return 400, as §2.8 requires."""
     try:
         response = await handler(call)
     except NotFound as error:
         response = responses.error_text(call, error)
     except (HubError, ClusterError) as error:
-        structlog.get_logger().warning("a logout at the provider failed", cause=str(error))
+        structlog.get_logger().warning("back-channel logout failed", cause=str(error))
         body = msgspec.json.encode({"error": "invalid_request", "error_description": str(error)})
         response = Response(status=400, body=body, content_type="application/json")
     response.headers["Cache-Control"] = "no-store"
@@ -42,13 +42,13 @@ routes = Routes(_for_servers)
 
 @routes.post("/login/sso/logout", allow=pages.ANYONE)
 async def sign_out(call: Call) -> StreamResponse:
-    """End the browser sessions of whom a logout token names. Clients and keys go on."""
+    """Revoke the browser sessions in a logout token. OAuth clients and API keys stay valid."""
     hub, token = call.hub, call.body.get("logout_token")
     settings = hub.provider.settings
     if settings is None:
         raise NotFound
     if not isinstance(token, str):
-        raise BadToken("there is no logout_token")
+        raise BadToken("logout_token is missing")
     claims = await hub.issuers.get(settings.issuer).verify(token, settings.client_id)
     told = openid.logout(claims)
     await auth.current(call)
@@ -59,7 +59,7 @@ async def sign_out(call: Call) -> StreamResponse:
 
 
 async def _whose(call: Call, issuer: str, told: Logout) -> list[str]:
-    """The accounts that are meant. A token may name nothing but a session."""
+    """Return the affected usernames. A token may identify only a session."""
     if told.subject is not None:
         with call.hub.store.view() as view:
             identity = identities.find(view, issuer, told.subject)
@@ -74,7 +74,7 @@ def _end(
     tx: Transaction, origin: Origin, usernames: list[str], told: Logout, spent: str, now: datetime
 ) -> None:
     if tx.get(SpentToken, spent) is not None:
-        raise BadToken("the token was used already (jti)")
+        raise BadToken("the token has already been used (jti)")
     tx.put(SpentToken(id=spent, expires_at=told.until))
     for username in usernames:
         sessions.end_at_provider(tx, origin, username, told.session, now)

@@ -1,4 +1,4 @@
-"""Releases that wait for approval: the list, and a page for each with what changed."""
+"""Pages for listing and reviewing releases that await approval."""
 
 from __future__ import annotations
 
@@ -26,19 +26,19 @@ PATH = "/staged/{repository}/{name}/{version}"
 
 @routes.get("/staged", allow=PERSON)
 async def index(call: Call) -> StreamResponse:
-    """What waits, of the packages that the reader may publish."""
+    """List the pending releases of packages that the user may publish."""
     return await pages.long_page("staged_list.html", rows=await pending_approvals.visible(call))
 
 
 @routes.get(PATH, allow=PERSON)
 async def show(call: Call) -> StreamResponse:
-    """What a release changes, and who published it."""
+    """Show a pending release's changes and publisher."""
     return await _page(call)
 
 
 @routes.post(PATH, allow=CONFIRMED)
 async def decide(call: Call) -> StreamResponse:
-    """Approve or reject it (`act`)."""
+    """Approve or reject the release, according to `act`."""
     path, store = call.path, call.hub.store
     where = (path["repository"], path["name"], path["version"])
     _find(call)

@@ -1,4 +1,4 @@
-"""The colour theme (light, dark or the system's), stored in a cookie so that it works without scripts."""
+"""The color theme preference, stored in a cookie so that it works without JavaScript."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""What was typed into a form: shown again after an error, and after signing in.
+"""Restores form values after a validation error or a sign-in.
 
-A form that was sent when the session had ended is kept in a cookie of this browser for a while, so
-that its page shows it again. Passwords and codes are never kept.
+A form submitted after its session expired is saved in a short-lived cookie. Passwords and codes
+are never saved.
 """
 
 from __future__ import annotations
@@ -17,13 +17,13 @@ from hexhub.http.call import Call
 COOKIE = "hexhub-typed"
 GOOD_FOR_S = 900
 SIZE_MAX = 3500
-"""Browsers keep cookies of 4 kB."""
+"""Browsers limit a cookie to 4 KB."""
 UNPACKED_MAX = 64 * 1024
 SECRETS = frozenset({"csrf", "password", "current", "code", "ticket", "token"})
 
 
 def keep(call: Call, response: StreamResponse) -> None:
-    """Let the browser keep what it sent; a form that is too long for a cookie is not kept."""
+    """Save the submitted values in a cookie, if they fit."""
     fields = {
         name: value
         for name, value in call.body.items()
@@ -44,14 +44,14 @@ def keep(call: Call, response: StreamResponse) -> None:
 
 
 class Typed(dict[str, str]):
-    """Fields of a form; one that was not sent is empty."""
+    """Form values. A missing field reads as an empty string."""
 
     def __missing__(self, name: str) -> str:
         return ""
 
 
 def into(call: Call | None, action: str) -> Typed:
-    """What was typed into the form that goes to `action`; empty where nothing was."""
+    """Return the submitted or saved values of the form that posts to `action`."""
     if call is None:
         return Typed()
     if call.request.method == "POST":
@@ -62,7 +62,7 @@ def into(call: Call | None, action: str) -> Typed:
 
 
 def forget(call: Call | None, response: StreamResponse, text: str) -> None:
-    """Have the browser drop what it kept, once its form was on a page that was answered."""
+    """Delete the cookie once a rendered page contains its form."""
     if call is not None and COOKIE in call.request.cookies and call.request.method == "GET":
         path, _ = _kept(call)
         if not path or f'action="{path}"' in text:
@@ -74,7 +74,7 @@ def _path(call: Call) -> str:
 
 
 def _kept(call: Call) -> tuple[str, dict[str, str]]:
-    """The path and the fields of the cookie; a cookie is as hostile as any other input."""
+    """Decode the form's path and fields from the cookie, which is untrusted input."""
     try:
         packed = base64.urlsafe_b64decode(call.request.cookies.get(COOKIE, "")[: SIZE_MAX + 1])
         path, fields = json.loads(zlib.decompressobj().decompress(packed, UNPACKED_MAX))

@@ -18,7 +18,7 @@ from hexhub.storage import open_referenced
 
 
 async def find(call: Call, name: str) -> tuple[Package, list[Release], wire.RegistryPackage]:
-    """A package of the upstream, its releases, newest first, and what was signed. Raises NotFound."""
+    """Return a package, its releases (newest first) and its registry entry. Raises NotFound."""
     mirror = call.hub.mirror
     if mirror is None or resource_path.parse(f"packages/{name}") is None:
         raise NotFound
@@ -48,19 +48,19 @@ async def find(call: Call, name: str) -> tuple[Package, list[Release], wire.Regi
 
 
 async def contents(call: Call, release: Release) -> bytes:
-    """The checksum of a release's tarball, once it is cached. Raises NotFound, RefusedByRule.
+    """Cache a release's tarball and return its checksum. Raises NotFound, RefusedByRule.
 
-    Without signing in only cached files are shown, and nothing is fetched.
+    Anonymous callers see only cached files and cannot trigger a download.
     """
     mirror = call.hub.mirror
     path = f"tarballs/{release.package}-{release.version}.tar"
     if mirror is None or (mirror.copies.get(path) is None and call.actor.anonymous):
-        raise NotFound("The files of this release were not fetched yet. Sign in to fetch them.")
+        raise NotFound("The files of this release are not cached yet. Sign in to fetch them.")
     return (await mirror.tarball(release.package, release.version)).row.checksum
 
 
 async def _document(call: Call, mirror: Mirror, name: str) -> dict[str, Any]:
-    """The package in the upstream's API; empty when that cannot be asked."""
+    """Return the package from the upstream's API, or an empty dict on failure."""
     try:
         copy = await mirror.document(name, f"packages/{name}")
         value = msgspec.json.decode(await _bytes(call, copy.row.checksum))

@@ -1,4 +1,4 @@
-"""Finds what the reader of a page may see, and the paths of pages."""
+"""Looks up the packages visible to the caller, and builds page paths."""
 
 from __future__ import annotations
 
@@ -20,21 +20,21 @@ if TYPE_CHECKING:
 
 
 def repositories(view: View, call: Call) -> list[str]:
-    """The repositories that this reader may see; none for anonymous ones unless ANONYMOUS_READ is true."""
+    """List visible repositories. Anonymous callers get none unless ANONYMOUS_READ is true."""
     if call.actor.anonymous and call.hub.anonymous_read != "true":
         return []
     return packages.repositories(view, call.actor)
 
 
 def sees(view: View, call: Call, repository: str) -> bool:
-    """Whether this reader may see a repository."""
+    """Whether the caller may see a repository."""
     if call.actor.anonymous and call.hub.anonymous_read != "true":
         return False
     return permissions.may_see(view, call.actor, repository)
 
 
 def package(view: View, call: Call, repository: str, name: str) -> Package:
-    """A package that this reader may see. Raises NotFound."""
+    """Return a hosted package that the caller may see. Raises NotFound."""
     if not sees(view, call, repository):
         raise NotFound
     return packages.find(view, call.actor, repository, name)
@@ -42,7 +42,7 @@ def package(view: View, call: Call, repository: str, name: str) -> Package:
 
 @dataclass(frozen=True, slots=True)
 class Shown:
-    """A package on a page, with its releases, newest first. `signed`: what the upstream says about its own."""
+    """A package and its releases, newest first. `signed` is its upstream registry entry."""
 
     package: Package
     releases: list[Release]
@@ -53,7 +53,7 @@ class Shown:
         return self.signed is None
 
     def release(self, version: str | None) -> Release:
-        """The release of a version; without a version, the one that represents the package."""
+        """Return the given version's release, or the latest for None. Raises NotFound."""
         if version is None:
             found = packages.latest(self.releases)
         else:
@@ -64,7 +64,7 @@ class Shown:
 
 
 async def find(call: Call, repository: str, name: str) -> Shown:
-    """A package that this reader may see, here or at the upstream. Raises NotFound."""
+    """Find a hosted or upstream package that the caller may see. Raises NotFound."""
     try:
         with call.hub.store.view() as view:
             found = package(view, call, repository, name)
@@ -79,7 +79,7 @@ async def find(call: Call, repository: str, name: str) -> Shown:
 async def contents(
     call: Call, shown: Shown, release: Release, *, patience_s: float = PATIENCE_S
 ) -> Pack:
-    """The files of a release. Raises NotFound, and Unavailable while they are unpacked."""
+    """Return a release's files. Raises NotFound, or Unavailable while unpacking."""
     checksum = release.outer_checksum
     if not shown.ours:
         checksum = await upstream.contents(call, release)
@@ -87,7 +87,7 @@ async def contents(
 
 
 def publisher(release: Release) -> str:
-    """The account whose quota of rendering work a release uses."""
+    """Return the account whose rendering quota is charged for a release."""
     return release.publisher or f"{release.repository}/{release.package}"
 
 

@@ -1,4 +1,4 @@
-"""Webhooks on pages: what those of an organization and those of the hub have in common."""
+"""Webhook pages shared by organization settings and hub administration."""
 
 from __future__ import annotations
 
@@ -19,16 +19,16 @@ GROUPS = (
     ("release.*", "Releases"),
     ("docs.*", "Documentation"),
     ("package.*", "Packages moved or removed"),
-    ("project.*", "Findings in projects"),
+    ("project.*", "Project findings"),
     ("owner.*", "Owners"),
     ("publisher.*", "Trusted publishers"),
     ("organization.*", "Members"),
     ("key.*", "Keys"),
     ("policy.*", "Policies"),
 )
-"""What a form offers of an organization's events."""
+"""The event groups offered for organization webhooks."""
 CHOSEN = ("release.*", "docs.*", "package.*")
-"""What is ticked at first: what a chat room cares for."""
+"""The groups selected by default, which suit a chat channel."""
 OF_THE_HUB = (
     ("user.*", "Accounts"),
     ("advisory.*", "Advisories"),
@@ -38,7 +38,7 @@ OF_THE_HUB = (
 ACTS = ("test", "on", "off", "secret", "remove", "again")
 
 Page = Callable[..., Response]
-"""Fills the template of the place: of an organization, or of the administration."""
+"""Renders the organization or administration template."""
 
 
 def overview(
@@ -50,7 +50,7 @@ def overview(
     errors: Mapping[str, str] = form_errors.NONE,
     status: int = 200,
 ) -> Response:
-    """The hooks, and a form for one more."""
+    """List the webhooks, with the form to add one."""
     with call.hub.store.view() as view:
         rows = hooks.all_of(view, organization)
     return page(
@@ -67,7 +67,7 @@ def overview(
 
 
 async def add(call: Call, organization: str, page: Page) -> StreamResponse:
-    """Make a hook; the only page that shows its secret."""
+    """Create a webhook and display its secret once."""
     events = [kind for kind, _ in GROUPS + OF_THE_HUB if f"event:{kind}" in call.body]
     try:
         _check_destination(call, organization, text(call, "url"))
@@ -113,7 +113,7 @@ def detail(
     wrong: str = "",
     status: int = 200,
 ) -> Response:
-    """One hook with its last deliveries."""
+    """Show a webhook and its recent deliveries."""
     with call.hub.store.view() as view:
         row = hooks.find(view, organization, call.path["id"])
         sent = [(each, shared.state(each)) for each in hooks.deliveries(view, row)]
@@ -128,7 +128,7 @@ def detail(
 
 
 async def act(call: Call, organization: str, page: Page) -> StreamResponse:
-    """Do what the pressed button says. Raises NotFound for anything else."""
+    """Perform the webhook action in the `act` field. Raises NotFound for an unknown action."""
     id, wanted, store, by = call.path["id"], text(call, "act"), call.hub.store, call.origin
     if wanted not in ACTS:
         raise NotFound

@@ -69,7 +69,9 @@ async def test_a_node_that_waits_for_others_says_how_many_and_how_to_begin_witho
     )
     status, _, body = await _ask(tmp_path, "GET", "/names", about)
     assert status == 503
-    assert body["message"].endswith("; it waits for 2 more nodes; CLUSTER_EXPECT=1 begins alone")
+    assert body["message"].endswith(
+        "; it waits for 2 more nodes; set CLUSTER_EXPECT=1 to run a single node"
+    )
 
 
 async def test_it_tells_what_it_knows_of_the_cluster(tmp_path: Path) -> None:

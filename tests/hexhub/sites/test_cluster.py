@@ -134,4 +134,4 @@ async def test_the_health_says_that_other_nodes_refuse_a_link(
     seen = replace(hub.hub.node.status(), refused={"10.0.0.2:5000": "another secret"})
     monkeypatch.setattr(type(hub.hub.node), "status", lambda node: seen)
     said = (await hub.nobody.get("/health")).value["parts"]["cluster"]["refused"]
-    assert said == "no link with nodes: 1; see hexhub cluster status"
+    assert said == "rejected peer connections: 1; see hexhub cluster status"

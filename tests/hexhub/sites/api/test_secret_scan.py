@@ -41,7 +41,7 @@ async def test_a_publisher_is_warned_and_owners_get_a_mail(hub: TestHub, mara: P
     answer = await mara.publish(tarball("pine", "1.0.0", WITH_SECRET))
     assert answer.status == 201
     assert answer.headers["X-Hex-Message"] == (
-        '"looks like secrets: GitHub token in lib/a.ex, line 2";level=warn'
+        '"possible secrets found: GitHub token in lib/a.ex, line 2";level=warn'
     )
     old = await mara.post(
         "/api/publish",
@@ -128,7 +128,7 @@ async def test_a_search_that_does_not_end_is_not_clean(
     monkeypatch.setattr(type(hub.hub.secrets), "scan", given_up)
     answer = await mara.publish(tarball("pine", "1.0.0", {"a": b"a"}))
     assert answer.status == 201
-    assert "not searched for secrets: it took too long" in answer.headers["X-Hex-Message"]
+    assert "not scanned for secrets: it took too long" in answer.headers["X-Hex-Message"]
     told = (await mara.get("/api/packages/pine/releases/1.0.0/secrets")).value
     assert (told["state"], told["reason"]) == ("not scanned", "it took too long")
 

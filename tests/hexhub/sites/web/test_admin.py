@@ -158,7 +158,7 @@ async def test_wrong_values_are_said_in_words(root: Browser) -> None:
     assert made.status == 422
     assert 'role="alert"' in made.text
     assert 'value="MARA!"' in made.text
-    assert "Type an address such as name@example.com." in made.text
+    assert "Enter an email address such as name@example.com." in made.text
     assert 'name="username" type="text" value="MARA!" autocomplete="off" required aria-invalid' in (
         made.text
     )

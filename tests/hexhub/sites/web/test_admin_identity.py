@@ -127,10 +127,10 @@ async def test_a_test_that_fails_names_the_cause(hub, acme, root):
     acme.secret = "rotated"
     page = await visit(root, acme, "/login/sso?trial")
     assert page.status == 401
-    assert "Acme does not know this hub any more" in page.text
+    assert "Acme rejected this hub&#39;s client credentials" in page.text
     assert page.text.count("HEXHUB_OIDC_CLIENT_SECRET") >= 3
     page = await root.get("/admin/identity")
-    assert "the provider refuses HEXHUB_OIDC_CLIENT_ID" in page.text
+    assert "the provider rejected HEXHUB_OIDC_CLIENT_ID" in page.text
 
 
 async def test_only_administrators_see_claims(hub, acme):

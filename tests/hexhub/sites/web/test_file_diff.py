@@ -41,11 +41,11 @@ async def test_what_lines_do_not_show_is_said(hub: TestHub, mara: Person) -> Non
     diff = await text(hub, "/diff/oak/1.0.0..1.1.0")
     assert "5 files changed" in diff
     for said in (
-        "Executable now: permissions 644 → 755.",
-        "Line ends: CRLF → LF.",
+        "Now executable: permissions 644 → 755.",
+        "Line endings: CRLF → LF.",
         "Encoding: UTF-8 → Latin-1.",
-        "The last line has no line end now.",
-        "A link: its line is where it points.",
+        "Newline at end of file removed.",
+        "Symbolic link. The diff shows its target.",
     ):
         assert said in diff
 
@@ -54,8 +54,8 @@ async def test_a_file_that_becomes_a_link_is_told(hub: TestHub, mara: Person) ->
     await mara.publish(tarball("oak", "1.0.0", {"a": b"a", "b": b"a"}))
     await mara.publish(tarball("oak", "1.1.0", {"a": b"a"}, links={"b": "a"}))
     await mara.publish(tarball("oak", "1.2.0", {"a": b"a", "b": b"a"}))
-    assert "A link now." in await text(hub, "/diff/oak/1.0.0..1.1.0")
-    assert "No longer a link." in await text(hub, "/diff/oak/1.1.0..1.2.0")
+    assert "Changed to a symbolic link." in await text(hub, "/diff/oak/1.0.0..1.1.0")
+    assert "No longer a symbolic link." in await text(hub, "/diff/oak/1.1.0..1.2.0")
 
 
 async def test_permissions_of_another_machine_are_no_change_of_every_file(

@@ -94,7 +94,7 @@ async def test_a_wrong_password_says_the_same_for_every_name(
 ) -> None:
     page = await browser.sign_in(name, "wrong")
     assert page.status == 401
-    assert "Wrong name or password" in page.text
+    assert "Invalid username or password" in page.text
 
 
 async def test_a_disabled_account_is_told_no_more_than_a_stranger(
@@ -103,7 +103,7 @@ async def test_a_disabled_account_is_told_no_more_than_a_stranger(
     await hub.hub.store.transact(users.disable, OPERATOR, "mara", hub.hub.now())
     page = await browser.sign_in("mara", PASSWORD)
     assert page.status == 401
-    assert "Wrong name or password" in page.text
+    assert "Invalid username or password" in page.text
 
 
 async def test_disabling_ends_the_session_at_once(

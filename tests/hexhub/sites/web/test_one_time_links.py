@@ -55,7 +55,7 @@ async def test_the_first_administrator_is_made_once(hub: TestHub) -> None:
     [
         ({"username": "ab"}, "Use at least 3 characters."),
         ({"username": "hexpm"}, "This name is reserved."),
-        ({"email": "nowhere"}, "Type an address such as"),
+        ({"email": "nowhere"}, "Enter an email address such as"),
         ({"password": "short"}, "Use at least 8 characters."),
         ({"username": '"><script>alert(1)</script>'}, "Use lower-case letters"),
     ],

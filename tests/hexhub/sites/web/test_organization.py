@@ -102,7 +102,7 @@ async def test_what_is_wrong_is_said_and_what_was_typed_stays(
     for wrong, said in (
         ({"policy": "no"}, "name: has invalid format"),
         ({"hexpm__cooldown": "soon"}, "cooldown: must be 0, or a number and d, w or mo"),
-        ({"hexpm__overrides": "jason"}, "exceptions: each line is a word, a package"),
+        ({"hexpm__overrides": "jason"}, "exceptions: each line needs an action, a package"),
         ({"hexpm__overrides": "allow jason nonsense"}, "exceptions: requirement: is invalid"),
         ({"visibility": "secret"}, "visibility: must be one of private, public"),
     ):

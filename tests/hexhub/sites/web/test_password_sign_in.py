@@ -146,7 +146,7 @@ async def test_nobody_unlinks_the_only_way_in(hub, acme, browser):
     await visit(browser, acme)
     page = await browser.send("/dashboard/sso", "/dashboard/sso/unlink")
     assert page.status == 422
-    assert "Only an administrator can unlink it" in page.text
+    assert "Only an administrator can unlink this account" in page.text
 
 
 async def test_the_first_administrator_needs_no_password(hub, browser):

@@ -371,7 +371,7 @@ async def test_downloads_are_drawn(ecto: Person, hub: TestHub) -> None:
     await ecto.get("/tarballs/ecto-1.0.0.tar")
     await hub.hub.counters.flush()
     hub.clock.ahead = timedelta(days=2)
-    drawn = "Downloads by week over half a year: 1 in the last week"
+    drawn = "Weekly downloads over six months: 1 in the last week"
     assert drawn in (await page(ecto, "/packages/ecto")).body.decode()
     assert drawn in (await page(ecto, "/packages/ecto/1.0.0")).body.decode()
     assert drawn not in (await page(ecto, "/packages/ecto/1.1.0")).body.decode()

@@ -140,7 +140,7 @@ async def test_what_matters_asks_the_provider_again(hub, acme, browser):
     acme.override = {"auth_time": int(hub.clock().timestamp()) - 3600}
     page = await visit(browser, acme, again)
     assert page.status == 401
-    assert "did not ask who you are" in page.text
+    assert "did not ask you to reauthenticate" in page.text
     assert (acme.asked_for["prompt"], acme.asked_for["max_age"]) == ("login", "0")
     acme.override = {"sub": "2"}
     assert (await visit(browser, acme, again)).status == 401
@@ -206,7 +206,7 @@ async def test_an_answer_to_another_browser_counts_nothing(hub, acme, browser):
     address = back(hub, acme, page)
     page = await Browser(hub).get(address)
     assert page.status == 400
-    assert "not begun in this browser" in page.text
+    assert "started in another browser" in page.text
     page = await browser.get(address.replace("state=", "state=x"))
     assert page.status == 400
     assert not rows(hub, User)
@@ -220,7 +220,7 @@ async def test_a_code_counts_once(hub, acme, browser):
     thief.cookies = kept
     page = await thief.get(address)
     assert page.status == 401
-    assert "used already" in page.text
+    assert "already used" in page.text
 
 
 async def test_made_up_codes_are_refused_after_a_while_without_asking(hub, acme, browser):
@@ -253,14 +253,14 @@ def forged(alg):
 @pytest.mark.parametrize(
     ("override", "said"),
     [
-        ({"nonce": "another"}, "of another sign-in"),
+        ({"nonce": "another"}, "belongs to another sign-in"),
         ({"aud": "another"}, "is not for hub"),
-        ({"iss": "https://other.example"}, "of another issuer"),
-        ({"exp": 1000}, "clocks of Acme and of this hub differ"),
-        ({"iat": 9999999999}, "clocks of Acme and of this hub differ"),
-        ({"azp": "another"}, "for another client"),
-        ({"sub": None}, "names nobody"),
-        ({"sub": ["1"]}, "names nobody"),
+        ({"iss": "https://other.example"}, "from another issuer"),
+        ({"exp": 1000}, "clocks of Acme and this hub differ"),
+        ({"iat": 9999999999}, "clocks of Acme and this hub differ"),
+        ({"azp": "another"}, "issued to another client"),
+        ({"sub": None}, "no valid subject"),
+        ({"sub": ["1"]}, "no valid subject"),
     ],
 )
 async def test_a_token_that_is_wrong_lets_nobody_in(hub, acme, browser, override, said):
@@ -285,11 +285,11 @@ async def test_troubles_are_said_in_a_sentence_and_logged_without_secrets(hub, a
         acme.secret = "rotated"
         page = await visit(browser, acme)
         assert page.status == 401
-        assert "Acme does not know this hub any more" in page.text
+        assert "Acme rejected this hub&#39;s client credentials" in page.text
         assert "HEXHUB_OIDC_CLIENT_SECRET" in lines[-1]["cause"]
         acme.error = "access_denied"
         page = await visit(browser, acme)
-        assert "Acme did not let you in" in page.text
+        assert "Acme denied the sign-in" in page.text
         assert "access_denied" in lines[-1]["cause"]
         acme.error, acme.away = None, True
         page = await visit(browser, acme)
@@ -307,9 +307,9 @@ async def test_clocks_that_differ_are_named(hub, acme, browser):
         with structlog.testing.capture_logs() as lines:
             page = await visit(browser, acme)
         assert page.status == 401
-        assert "clocks of Acme and of this hub differ" in page.text
+        assert "clocks of Acme and this hub differ" in page.text
         assert re.fullmatch(
-            rf"the clock of the provider is (599|600|601) s {sides} that of this node",
+            rf"the provider's clock is (599|600|601) s {sides} this node's",
             lines[-1]["cause"],
         ), lines
 

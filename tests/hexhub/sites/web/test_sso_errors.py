@@ -84,13 +84,13 @@ async def linked_elsewhere(hub, acme):
 @pytest.mark.parametrize(
     ("meet", "status", "said", "cause"),
     [
-        (away, 503, "Acme does not answer", "answers 503"),
-        (wrong_state, 400, "not begun in this browser", "state is not the one"),
-        (wrong_nonce, 401, "of another sign-in", "(nonce)"),
-        (clock_off, 401, "clocks of Acme and of this hub differ", "a clock is wrong"),
-        (no_group, 403, "in no group that may use this hub", "HEXHUB_OIDC_REQUIRED_GROUP"),
+        (away, 503, "Acme is unavailable", "returned 503"),
+        (wrong_state, 400, "started in another browser", "state does not match"),
+        (wrong_nonce, 401, "belongs to another sign-in", "(nonce)"),
+        (clock_off, 401, "clocks of Acme and this hub differ", "clock skew"),
+        (no_group, 403, "not in the required group", "HEXHUB_OIDC_REQUIRED_GROUP"),
         (disabled, 403, "account on this hub is disabled", "an administrator disabled"),
-        (rotated, 401, "does not know this hub any more", "HEXHUB_OIDC_CLIENT_SECRET"),
+        (rotated, 401, "rejected this hub&#39;s client credentials", "HEXHUB_OIDC_CLIENT_SECRET"),
         (linked_elsewhere, 409, "belongs to mara here", "hexhub user unlink"),
     ],
 )

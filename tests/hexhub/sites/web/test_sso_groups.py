@@ -191,7 +191,7 @@ async def test_nobody_gets_in_without_the_required_group(hub, acme):
     acme.person["groups"] = ["developers"]
     page = await sign_in(hub, acme)
     assert page.status == 403
-    assert "in no group that may use this hub" in page.text
+    assert "not in the required group" in page.text
     assert failures(hub)[0].cause == rechecks.NOT_IN_GROUP
     # The provider has said so: sessions and keys end at once.
     assert (await browser.get("/dashboard")).status == 303
@@ -220,7 +220,7 @@ async def test_who_loses_the_required_group_loses_everything_within_the_hour(hub
     assert (await browser.get("/dashboard")).status == 200
     page = await sign_in(hub, acme)
     assert page.status == 403
-    assert "does not say in which groups you are" in page.text
+    assert "did not provide your groups" in page.text
     assert (await browser.get("/dashboard")).status == 200
 
 
@@ -281,7 +281,7 @@ async def test_a_token_renewed_for_somebody_else_gives_nothing(hub, acme):
     acme.owners.clear()
     await ask_again(hub)
     assert role(hub) == "write"
-    assert "somebody else" in failures(hub)[0].cause
+    assert "a different user" in failures(hub)[0].cause
     with hub.hub.store.view() as view:
         assert [row.lapsed_at for row in view.scan(Identity)] == [None]
 

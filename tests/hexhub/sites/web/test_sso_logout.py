@@ -79,18 +79,18 @@ async def test_strangers_and_other_sessions_end_nothing(hub, acme):
 @pytest.mark.parametrize(
     ("claims", "said"),
     [
-        ({"events": None}, "not for a logout"),
-        ({"events": {"http://schemas.example/other": {}}}, "not for a logout"),
-        ({"events": {LOGOUT: "yes"}}, "not for a logout"),
-        ({"nonce": "x"}, "for a sign-in"),
-        ({"sub": None}, "names nobody"),
-        ({"sub": ["1"]}, "is no text"),
-        ({"jti": None}, "no number of its own"),
-        ({"iat": None}, "when it was made"),
+        ({"events": None}, "not a logout token"),
+        ({"events": {"http://schemas.example/other": {}}}, "not a logout token"),
+        ({"events": {LOGOUT: "yes"}}, "not a logout token"),
+        ({"nonce": "x"}, "an ID token cannot be used"),
+        ({"sub": None}, "no subject or session"),
+        ({"sub": ["1"]}, "must be non-empty strings"),
+        ({"jti": None}, "has no ID"),
+        ({"iat": None}, "no issue time"),
         ({"exp": None}, "never expires"),
         ({"exp": 1000}, "has expired"),
         ({"aud": "another"}, "is not for hub"),
-        ({"iss": "https://other.example"}, "of another issuer"),
+        ({"iss": "https://other.example"}, "from another issuer"),
     ],
 )
 async def test_a_wrong_token_ends_nothing(hub, acme, claims, said):
