@@ -4,6 +4,7 @@ FROM python:3.11-slim AS build
 WORKDIR /src
 COPY pyproject.toml README.md ./
 COPY cluster cluster
+COPY docs docs
 COPY hexhub hexhub
 RUN python -m venv /opt/hexhub \
  && /opt/hexhub/bin/pip install --no-cache-dir --disable-pip-version-check '.[diagrams,otel,s3]'

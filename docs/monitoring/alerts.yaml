@@ -6,22 +6,22 @@ groups:
         expr: up{job="hexhub"} == 0
         for: 1m
         labels: {severity: page}
-        annotations: {summary: "{{ $labels.instance }} does not answer"}
+        annotations: {summary: "{{ $labels.instance }} is down"}
       - alert: HexHubNoLeader
         expr: sum(hexhub_raft_is_leader{job="hexhub"}) < 1
         for: 30s
         labels: {severity: page}
-        annotations: {summary: "No node leads: nothing can be published (docs/operations/cluster.md, When the quorum is lost)"}
+        annotations: {summary: "The cluster has no leader and rejects writes: see docs/operations/cluster.md#quorum-loss"}
       - alert: HexHubNoQuorumHere
         expr: hexhub_raft_has_quorum{job="hexhub"} == 0
         for: 1m
         labels: {severity: page}
-        annotations: {summary: "{{ $labels.instance }} is cut off from the majority"}
+        annotations: {summary: "{{ $labels.instance }} has no quorum"}
       - alert: HexHubMemberAway
         expr: hexhub_raft_members_reachable{job="hexhub"} < hexhub_raft_members{job="hexhub"}
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} does not reach every member"}
+        annotations: {summary: "{{ $labels.instance }} cannot reach every member"}
       - alert: HexHubMemberBehind
         expr: max by (member) (hexhub_raft_lag_entries{job="hexhub"}) > 1000
         for: 5m
@@ -40,7 +40,7 @@ groups:
           sum by (le) (rate(hexhub_http_request_duration_seconds_bucket{job="hexhub"}[5m]))) > 2.5
         for: 10m
         labels: {severity: warning}
-        annotations: {summary: "One request in a hundred takes {{ $value }} s"}
+        annotations: {summary: "p99 request latency is {{ $value }} s"}
       - alert: HexHubDiskNearlyFull
         expr: hexhub_disk_free_bytes{job="hexhub"} < 1e9
         for: 5m
@@ -84,7 +84,7 @@ groups:
         expr: hexhub_mirror_circuit{job="hexhub",state="open"} == 1
         for: 10m
         labels: {severity: warning}
-        annotations: {summary: "The upstream does not answer: kept copies are served"}
+        annotations: {summary: "The upstream is unavailable: serving cached files"}
       - alert: HexHubBackupOld
         expr: time() - hexhub_backup_last_success_timestamp_seconds{job="hexhub"} > 172800
         for: 10m
@@ -94,7 +94,7 @@ groups:
         expr: hexhub_mails_waiting{job="hexhub"} > 50
         for: 30m
         labels: {severity: warning}
-        annotations: {summary: "{{ $value }} mails wait: check SMTP_URL"}
+        annotations: {summary: "{{ $value }} emails are queued: check SMTP_URL"}
       - alert: HexHubDiskSlow
         expr: >-
           histogram_quantile(0.99, sum by (le, instance)
@@ -106,12 +106,12 @@ groups:
         expr: hexhub_queue_length{job="hexhub",queue="proposals"} > 1000
         for: 1m
         labels: {severity: warning}
-        annotations: {summary: "{{ $value }} writes wait at {{ $labels.instance }}"}
+        annotations: {summary: "{{ $value }} writes are queued on {{ $labels.instance }}"}
       - alert: HexHubDescriptors
         expr: process_open_fds{job="hexhub"} / process_max_fds{job="hexhub"} > 0.8
         for: 5m
         labels: {severity: warning}
-        annotations: {summary: "{{ $labels.instance }} runs out of file descriptors"}
+        annotations: {summary: "{{ $labels.instance }} is running out of file descriptors"}
       - alert: HexHubTaskFailing
         expr: hexhub_task_consecutive_failures{job="hexhub"} > 0
         for: 15m

@@ -72,7 +72,9 @@ def test_what_the_image_copies_is_let_through_and_makes_a_whole_package(tmp_path
     for source in copied:
         path = ROOT / source
         if path.is_dir():
-            shutil.copytree(path, tree / source, ignore=shutil.ignore_patterns("__pycache__"))
+            shutil.copytree(
+                path, tree / source, symlinks=True, ignore=shutil.ignore_patterns("__pycache__")
+            )
         else:
             shutil.copy(path, tree / source)
     done = subprocess.run(
@@ -94,6 +96,11 @@ def test_what_the_image_copies_is_let_through_and_makes_a_whole_package(tmp_path
         str(path.relative_to(ROOT))
         for path in (*(ROOT / "hexhub").rglob("*"), *(ROOT / "cluster").rglob("*"))
         if path.suffix in {".py", ".html", ".css", ".js", ".svg", ".txt", ".pem"}
+    }
+    wanted |= {
+        f"hexhub/manual_pages/{path.relative_to(ROOT / 'docs')}"
+        for path in (ROOT / "docs").rglob("*")
+        if path.suffix in {".md", ".json", ".yaml"}
     }
     assert wanted - there == set()
 

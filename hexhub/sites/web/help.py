@@ -1,39 +1,60 @@
-"""Guides: one page for each task, with this hub's own address in every command."""
+"""Help pages: the manual, its search, and short guides with commands for this hub."""
 
 from __future__ import annotations
 
-from aiohttp.web import StreamResponse
+import asyncio
+
+from aiohttp.web import Response, StreamResponse
 
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
-from hexhub.sites.web import pages, reference, setup, setup_lines
+from hexhub.sites.web import manual, pages, reference, setup, setup_lines
 
 routes = Routes(pages.web)
 
+QUERY_MAX = 200
 GUIDES = {
-    "start": ("Getting started", "From nothing to a package that a project uses."),
+    "start": ("Getting started", "Publish and install your first package."),
     "publishing": (
         "Publishing",
-        "From your machine, GitHub Actions or GitLab CI; retire and revert.",
+        "Publish locally or from CI. Retire and revert releases.",
     ),
-    "private": ("Private packages", "Organizations, their members, and keys that read."),
-    "mirror": ("The mirror", "Fetch hex.pm’s packages through this hub, even when hex.pm is down."),
-    "docs": ("Documentation", "Publish, read and search docs; private ones too."),
-    "api": ("API", "What there is to call, and with which key."),
+    "private": ("Private packages", "Organizations, roles and read-only API keys."),
+    "mirror": ("Mirror", "Fetch hex.pm’s packages through this hub, even when hex.pm is down."),
+    "docs": ("Documentation", "Publish, read and search package documentation."),
+    "api": ("API", "Endpoints, parameters and authentication."),
 }
 
 
 @routes.get("/help", allow=pages.ANYONE)
 async def index(call: Call) -> StreamResponse:
-    """Every guide."""
-    return pages.page("help.html", guides=GUIDES)
+    """List the guides and manual topics, or search the manual."""
+    query = str(call.query.get("q", "")).strip()[:QUERY_MAX]
+    if query:
+        hits = await asyncio.to_thread(manual.search, query)
+        return pages.page("help.html", query=query, hits=hits)
+    topic = (await asyncio.to_thread(manual.load)).pages[manual.INDEX_PAGE]
+    return pages.page("help.html", query="", guides=GUIDES, topic=topic)
+
+
+@routes.get("/help/manual/{topic*}", allow=pages.ANYONE)
+async def show_topic(call: Call) -> StreamResponse:
+    """Serve a manual page, or a file that the manual links to."""
+    loaded = await asyncio.to_thread(manual.load)
+    name = call.path["topic"].removesuffix(".md") or manual.INDEX_PAGE
+    if name in loaded.downloads:
+        content_type, body = loaded.downloads[name]
+        return Response(body=body, content_type=content_type, charset="utf-8")
+    if name not in loaded.pages:
+        raise NotFound
+    return pages.page("manual.html", query="", topic=loaded.pages[name])
 
 
 @routes.get("/help/{guide}", allow=pages.ANYONE)
 async def show(call: Call) -> StreamResponse:
-    """One guide."""
+    """Render a guide with this hub's URL and the selected repository."""
     guide = call.path["guide"]
     if guide not in GUIDES:
         raise NotFound

@@ -503,6 +503,7 @@ PAGES = {
     "GET /docs": ask(everybody),
     "GET /search": ask(everybody),
     "GET /search.json": ask(everybody),
+    "GET /help/manual/{topic*}": ask(everybody, path={"topic": "sso"}),
     "GET /help": ask(everybody),
     "GET /help/{guide}": ask(everybody, found=False),
     "GET /l/{code}": ask(everybody, found=False),

@@ -66,6 +66,29 @@ SECTIONS = (
 )
 """The navigation menu, as (group, ((path, label), ...))."""
 
+HELP_TOPICS = {
+    "/admin": "operations/README",
+    "/admin/jobs": "operations/background-tasks",
+    "/admin/users": "accounts",
+    "/admin/organizations": "organizations",
+    "/admin/keys": "api-keys",
+    "/admin/identity": "sso",
+    "/admin/repositories": "operations/storage#quotas",
+    "/admin/packages": "removing-packages",
+    "/admin/names": "mirror#dependency-confusion-protection",
+    "/admin/secrets": "secret-scanning",
+    "/admin/upstream": "mirror",
+    "/admin/kept": "mirror#disk-space",
+    "/admin/rules": "package-rules",
+    "/admin/storage": "operations/storage",
+    "/admin/backups": "operations/backup",
+    "/admin/notice": "announcements",
+    "/admin/mails": "email",
+    "/admin/hooks": "webhooks",
+    "/admin/audit": "audit-log",
+}
+"""The manual topic for each menu entry."""
+
 
 async def administration(call: Call, handler: Handler) -> StreamResponse:
     """Run the form pipeline, and return 404 unless the user is an administrator."""
@@ -92,7 +115,12 @@ def section(path: str) -> tuple[str, str]:
 def page(template: str, *, status: int = 200, **values: Any) -> Response:
     """Render an administration template with the navigation menu."""
     return pages.page(
-        f"admin/{template}", status=status, sections=SECTIONS, section_of=section, **values
+        f"admin/{template}",
+        status=status,
+        sections=SECTIONS,
+        section_of=section,
+        help_topics=HELP_TOPICS,
+        **values,
     )
 
 
