@@ -33,6 +33,8 @@ OPEN = (
     "/users/mara",
     "/setup",
     "/help",
+    "/help?q=backup",
+    "/help/manual/operations/cluster",
     "/help/start",
     "/help/publishing",
     "/help/private",

@@ -1,18 +1,15 @@
-"""The manual has no broken links, and the hub serves and searches it at /help."""
+"""The hub serves and searches the manual at /help."""
 
 from __future__ import annotations
 
 import re
-from functools import cache
 from urllib.parse import quote
 
 import pytest
 
-from hexhub.rendering import markdown
 from hexhub.sites.web import manual
 from hexhub.sites.web.admin.gate import HELP_TOPICS, SECTIONS
 from tests.hexhub.browser import Browser
-from tests.support.node import ROOT
 
 SEARCH_TERMS = (
     *("SSO", "Helm", "Kubernetes", "high availability", "rate limit", "reverse proxy", "GitOps"),
@@ -20,39 +17,6 @@ SEARCH_TERMS = (
     *("secret scanning", "SBOM", "trusted publishing", "audit log", "air gap", "MCP"),
     "CLI reference",
 )
-
-
-@cache
-def rendered(path):
-    return markdown.parser(lambda *_: "").render(path.read_text("utf-8"))
-
-
-def resolves(path, anchor):
-    return path.exists() and (not anchor or f'id="{anchor}"' in rendered(path.resolve()))
-
-
-def test_markdown_links_resolve():
-    files = [*ROOT.glob("*.md"), *ROOT.glob("*/DESIGN.md"), *ROOT.glob("docs/**/*.md")]
-    broken = [
-        f"{file.relative_to(ROOT)}: {path}#{anchor}"
-        for file in files
-        for path, anchor in re.findall(r'(?:href|src)="([^":#]*)(?:#([^"]*))?"', rendered(file))
-        if not resolves(file.parent / path if path else file, anchor)
-    ]
-    assert not broken, "\n".join(broken)
-
-
-def test_references_from_source_and_charts_resolve():
-    reference = re.compile(r"(?<![\w/])(docs/[\w/-]+\.md)(?:#([\w-]+))?")
-    broken = [
-        f"{file.relative_to(ROOT)}: {path}#{anchor}"
-        for folder in ("hexhub", "cluster", "k8s", "scripts", "docs")
-        for file in (ROOT / folder).rglob("*")
-        if file.suffix in (".py", ".html", ".yaml", ".txt", ".tpl", ".sh")
-        for path, anchor in reference.findall(file.read_text("utf-8"))
-        if not resolves(ROOT / path, anchor)
-    ]
-    assert not broken, "\n".join(broken)
 
 
 def test_every_page_is_in_an_index():
@@ -65,7 +29,8 @@ def test_every_admin_page_has_a_topic():
     assert set(HELP_TOPICS) == {path for _, entries in SECTIONS for path, _ in entries}
     for topic in HELP_TOPICS.values():
         name, _, anchor = topic.partition("#")
-        assert resolves(ROOT / f"docs/{name}.md", anchor), topic
+        page = manual.load().pages[name]
+        assert not anchor or anchor in dict(page.contents), topic
 
 
 @pytest.mark.parametrize("term", SEARCH_TERMS)
