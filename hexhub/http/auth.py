@@ -1,4 +1,4 @@
-"""Finds the actor of a request from its `Authorization` header."""
+"""Authenticates a request from its `Authorization` header."""
 
 from __future__ import annotations
 
@@ -28,11 +28,11 @@ from hexhub.limits.failed_attempts import SIGN_IN
 from hexhub.schema import Key, Membership, Session, Token, User
 
 RIGHT_S = 60.0
-"""How long a permission may be cached while no row that gave it has changed."""
+"""How long a permission may be cached while the rows that grant it are unchanged."""
 
 INVALID_KEY = "invalid API key"
 BASIC_OFF = "Basic authentication is disabled. Update your client to use OAuth or an API key."
-PASSWORDS_OFF = "This hub takes no passwords."
+PASSWORDS_OFF = "Password sign-in is disabled on this hub."
 
 
 class RevokedKey(Unauthenticated):
@@ -40,17 +40,17 @@ class RevokedKey(Unauthenticated):
 
 
 def header(call: Call) -> str | None:
-    """The one `Authorization` header; two count as none."""
+    """Return the `Authorization` header, or None if it is missing or repeated."""
     values = call.request.headers.getall("Authorization", [])
     return values[0] if len(values) == 1 else None
 
 
 async def current(call: Call) -> None:
-    """Come to what is true now, before a credential is judged or something changed.
+    """Catch up with the leader before checking a credential or making a change.
 
-    What was revoked anywhere before this request counts. A read needs no question to the leader
-    while this node's lease holds. Where no leader can be reached, packages and pages are read by
-    the rights last known here, for as long as HEXHUB_STALE_RIGHTS says. Raises NoLeader.
+    Every earlier revocation on any member then applies. Reads skip the round trip while this
+    node's lease is valid. Without a leader, packages and pages are served with the last known
+    permissions for the duration of HEXHUB_STALE_RIGHTS. Raises NoLeader.
     """
     node = call.hub.node
     if call.route.method == "GET":
@@ -63,19 +63,19 @@ async def current(call: Call) -> None:
 
 
 def unknown(call: Call, refusal: Unauthenticated) -> Exception:
-    """What to raise for a credential that is not known here.
+    """Return the error for a credential that this node does not know.
 
-    Where no leader can be asked it may be a new one, and clients throw away what is refused.
+    Without a leader the credential may be new, and clients discard a rejected one.
     """
-    return NoLeader("a credential that is not known here") if call.unconfirmed else refusal
+    return NoLeader("cannot verify an unknown credential") if call.unconfirmed else refusal
 
 
 def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant | None:
     """Let the response cache reuse a passed permission check for the whole repository.
 
     Call it right after the check, with no `await` in between.
-    It ends when the credential does, when a row that gave the permission changes, and within a
-    minute, so that the last use of the credential is recorded. None for a password.
+    The grant expires with the credential, when a row that grants the permission changes, and within
+    a minute, so that the credential's last use is recorded. Returns None for a password.
     """
     hub, rows = call.hub, []
     ends: list[float | None] = [call.now.timestamp() + RIGHT_S]
@@ -105,7 +105,7 @@ def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant
 
 
 def _shown(view: View, actor: Actor) -> Iterator[Key | Token | Session]:
-    """The credential that was sent, and what it was made from."""
+    """Yield the presented credential, and the key or session that it was issued for."""
     if actor.key is not None:
         yield actor.key
     if actor.token is not None:
@@ -143,9 +143,9 @@ async def repository_actor(call: Call) -> Actor:
 
 
 def _secret_actor(call: Call, value: str) -> Actor:
-    """The actor of an access token after `Bearer`, or of a key, after it or alone.
+    """Authenticate a `Bearer` access token, or a key with or without that prefix.
 
-    Only tokens have two dots.
+    Only tokens contain two dots.
     """
     secret = value.removeprefix("Bearer ").strip()
     if value.startswith("Bearer ") and secret.count(".") == 2:
@@ -154,7 +154,7 @@ def _secret_actor(call: Call, value: str) -> Actor:
 
 
 def token_actor(call: Call, token: str) -> Actor:
-    """The actor of an access token. Raises Unauthenticated with the same text for every fault."""
+    """Authenticate an access token. Raises Unauthenticated, with one message for every cause."""
     hub = call.hub
     try:
         claims = hub.token_key.read(token, call.now)
@@ -172,7 +172,7 @@ def token_actor(call: Call, token: str) -> Actor:
 
 
 def live_key(call: Call, secret: str) -> Key | None:
-    """The key of this secret, if it is valid: to be exchanged for a token."""
+    """Return the key with this secret for a token exchange, or None if it is invalid."""
     try:
         return key_actor(call, secret).key
     except Unauthenticated:
@@ -182,7 +182,7 @@ def live_key(call: Call, secret: str) -> Key | None:
 def key_actor(call: Call, secret: str) -> Actor:
     """The owner of a key. Raises Unauthenticated for an unknown or revoked one.
 
-    A key for an address counts as unknown: whoever reads the address has it.
+    Feed and badge keys are rejected, because anyone who sees their URL has them.
     """
     actor = _key_owner(call, secret)
     if actor.key is not None and permissions.in_address(actor.key):
@@ -191,7 +191,7 @@ def key_actor(call: Call, secret: str) -> Actor:
 
 
 def address_actor(call: Call, secret: str, kind: str, package: str) -> Actor:
-    """The owner of a key in an address, which is for the feed or badge of `repository/name`.
+    """Authenticate a key embedded in the feed or badge URL of `repository/name`.
 
     Raises Unauthenticated for every other key.
     """
@@ -218,7 +218,7 @@ def _key_owner(call: Call, secret: str) -> Actor:
 
 
 def _ended(key: Key, now: datetime) -> str:
-    """Whether somebody ended the key, or its day came."""
+    """Return the error message for a revoked or expired key."""
     end = key.revoke_at
     if end is None or not key.updated_at < end <= now:
         return permissions.REVOKED_KEY
@@ -247,21 +247,21 @@ async def _basic(call: Call, encoded: str) -> Actor:
 
 
 def _key_by_basic(call: Call, secret: str) -> Actor:
-    """The owner of a key that stands in the place of a password, as in a netrc file."""
+    """Authenticate a key that is sent as the Basic password, as from a netrc file."""
     try:
         return key_actor(call, secret)
     except RevokedKey:
         raise
     except Unauthenticated:
-        said = f"{PASSWORDS_OFF} Use mix hex.user auth or an API key."
-        raise Unauthenticated(said, 'Bearer realm="hex"') from None
+        message = f"{PASSWORDS_OFF} Use mix hex.user auth or an API key."
+        raise Unauthenticated(message, 'Bearer realm="hex"') from None
 
 
 async def password_user(call: Call, name: str, password: str) -> User | None:
-    """The user with this name (or verified address) and password; disabled accounts too.
+    """Return the user with this name (or verified email) and password, even if disabled.
 
-    Takes the same time for an unknown name. Raises TooManyRequests after ten failures, Forbidden
-    where passwords do not count.
+    Takes the same time for an unknown name. Raises TooManyRequests after ten failures, and
+    Forbidden if password sign-in is disabled.
     """
     if not call.hub.password_sign_in:
         raise Forbidden(PASSWORDS_OFF)

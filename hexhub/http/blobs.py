@@ -1,4 +1,4 @@
-"""Sends stored objects: with ETag, conditional requests, one byte range, HEAD, and constant memory."""
+"""Serves stored objects in constant memory, with conditional and range requests."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ ONE_RANGE = re.compile(r"bytes=(\d{0,18})-(\d{0,18})")
 
 
 class Streamed(StreamResponse):
-    """A response whose body is sent in pieces, after the head."""
+    """A response whose body is streamed in chunks."""
 
     def __init__(self, status: int, headers: dict[str, str], chunks: AsyncIterator[bytes]) -> None:
         super().__init__(status=status, headers=headers)
@@ -38,7 +38,7 @@ class Streamed(StreamResponse):
 
 
 class StreamedPart(Streamed):
-    """A part of a local file: sent by the kernel where possible, else in pieces."""
+    """A byte range of a local file, sent with sendfile where possible."""
 
     def __init__(
         self, status: int, headers: dict[str, str], blob: Blob, path: Path, part: range
@@ -67,11 +67,11 @@ async def answer(
     *,
     elsewhere: bool = False,
 ) -> StreamResponse:
-    """An object, a part of it, or 304. Raises Unavailable for a damaged or missing one.
+    """Serve an object, a byte range or a 304. Raises Unavailable if it is damaged or missing.
 
-    `elsewhere`: it is public, so the client may be redirected to the storage. Clients with
-    credentials never are, since they would pass them on, and neither is a HEAD, since an address
-    signed for GET is not valid for it.
+    `elsewhere` allows a redirect to the bucket for a public object. Requests with credentials are
+    never redirected, because the client would forward them. Nor is HEAD, for which a URL presigned
+    for GET is invalid.
     """
     etag = f'"{checksum.hex()}"'
     headers = headers | {"ETag": etag, "Accept-Ranges": "bytes"}

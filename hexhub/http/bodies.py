@@ -1,4 +1,4 @@
-"""Reads the bodies of requests: parsed ones, and uploads that are streamed to disk."""
+"""Parses request bodies and streams uploads to disk."""
 
 from __future__ import annotations
 
@@ -36,25 +36,24 @@ INLINE_SIZE_MAX = 16 * 1024
 """Larger bodies are decoded off the event loop."""
 FORM_SIZE_MAX = 1_000_000
 UPLOAD_SIZE_MORE = 4 * 1024 * 1024
-"""What is read beyond the limit: many clients see no answer before they have sent everything."""
+"""Bytes read past the limit: many clients see no response until they have sent the whole body."""
 IN_MEMORY_MAX = 256 * 1024
 """Uploads up to this size stay in memory: most packages are smaller."""
 STALL_S = 10.0
 BODY_S = 600.0
-"""The longest time for a whole body, so that one byte every nine seconds does not block an upload.
-"""
+"""Timeout for a whole body, so that a trickling client cannot hold an upload slot."""
 FORM_FIELDS_MAX = 1000
 HELD_FREE = 64 * 1024
 HELD_MAX = 192 * 1024 * 1024
-"""The limit for all parsed bodies that are being received, without the first bytes of each.
+"""Memory limit for all bodies being received, excluding the first HELD_FREE bytes of each.
 
-They are read before their sender is known.
+Bodies are read before their sender is authenticated.
 """
 NO_FORM = (
-    "This was sent as a form, and is none. Packages and documentation are sent with "
+    "The request body is not valid form data. Upload packages and documentation with "
     "Content-Type: application/octet-stream."
 )
-"""What curl does with `--data-binary` and no header."""
+"""curl labels `--data-binary` as a form unless a content type is given."""
 FILE_FORMS = re.compile(r"/orgs/[^/]+/projects")
 """The pages whose form uploads a file."""
 CONTINUED = RequestKey("continued", bool)
@@ -79,9 +78,9 @@ def kind(request: BaseRequest) -> str | None:
 
 
 def takes_any_file(request: BaseRequest) -> bool:
-    """Whether the path takes a lock file or a set-up, whatever the client calls it.
+    """Whether the path accepts a lock file or hub configuration with any content type.
 
-    curl sends a form where nobody says otherwise.
+    curl defaults to the form content type.
     """
     path = request.raw_path.partition("?")[0].rstrip("/")
     return path in ("/api/check", "/check", "/api/admin/configuration") or (
@@ -90,7 +89,7 @@ def takes_any_file(request: BaseRequest) -> bool:
 
 
 async def whole(call: Call, size_max: int) -> bytes:
-    """The raw body of a file that is read in memory. Raises TooLarge, BadRequest, TimedOut."""
+    """Read an uploaded file into memory. Raises TooLarge, BadRequest, TimedOut."""
     await send_continue(call.request)
     return await _read(call.request, size_max)
 
@@ -122,12 +121,12 @@ async def parse(request: BaseRequest, json_values_max: int) -> Mapping[str, obje
 
 
 def _is_scim(request: BaseRequest) -> bool:
-    """Whether a site reads the body by itself, since its errors have a form of their own."""
+    """SCIM parses its own bodies, because it has its own error format."""
     return request.raw_path.lstrip("/").startswith("scim/")
 
 
 async def raw(request: BaseRequest) -> bytes:
-    """A body that was not parsed. Raises BadRequest, TooLarge, TimedOut."""
+    """Read a body that `parse` skipped. Raises BadRequest, TooLarge, TimedOut."""
     if not request.body_exists:
         return b""
     await send_continue(request)
@@ -174,9 +173,9 @@ class Held:
 
     @contextmanager
     def body(self) -> Iterator[Callable[[int], None]]:
-        """Called with the size of a body so far.
+        """Yield a callback that records a body's size so far.
 
-        Raises Unavailable when all together are too large.
+        The callback raises Unavailable when all bodies together exceed the limit.
         """
         mine = 0
 
@@ -184,7 +183,7 @@ class Held:
             nonlocal mine
             more = max(0, size - HELD_FREE) - mine
             if more > 0 and self.bytes + more > HELD_MAX:
-                raise Unavailable("too many large requests at once")
+                raise Unavailable("too many concurrent large requests; try again later")
             mine += more
             self.bytes += more
 
@@ -211,12 +210,12 @@ async def _read(request: BaseRequest, size_max: int) -> bytes:
 
 
 async def _chunks(request: BaseRequest) -> AsyncIterator[bytes]:
-    """The raw body. The time for each piece is limited, and so is that for all."""
+    """Yield the raw body, with a timeout for each chunk and one for the whole body."""
     loop = asyncio.get_running_loop()
     deadline = loop.time() + BODY_S
     try:
         while True:
-            # only around the wait: a timer that ran while the caller works would cancel that
+            # The timeout must not span the `yield`, where it would cancel the caller's work.
             async with asyncio.timeout_at(min(deadline, loop.time() + STALL_S)):
                 chunk = await request.content.readany()
             if not chunk:
@@ -247,10 +246,10 @@ def never_comes(request: BaseRequest) -> bool:
 
 @asynccontextmanager
 async def upload(call: Call) -> AsyncIterator[Spooled]:
-    """The raw body of an upload, in memory or on disk, and hashed.
+    """Spool and hash an upload, in memory or on disk.
 
-    Use it only when the caller is known to be allowed, since it sends `100 Continue`. Too large a
-    body is a validation error and not a 413, which rebar3_hex prints as success.
+    Authorize the caller first, because this sends `100 Continue`. An oversized body is a
+    validation error rather than a 413, which rebar3_hex prints as success.
     """
     request, size_max = call.request, call.hub.package_size
     too_big = Invalid(

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 @dataclass(slots=True)
 class Call:
-    """A request with what is known about it so far.
+    """A request and the state collected while handling it.
 
     `path` has the parameters of the route, `query` the last value of each name in the query, `body`
     the fields of a parsed body. Parameters are taken from the path, then the body, then the query.
@@ -39,13 +39,13 @@ class Call:
     format: str = "json"
     actor: Actor = NOBODY
     unconfirmed: bool = False
-    """Whether rights are those last known here, for no leader can be asked."""
+    """Whether permissions may be stale because no leader is reachable."""
     headers: dict[str, str] = field(default_factory=dict)
-    """Headers for the response, whatever it will be."""
+    """Headers to add to the response, including an error response."""
     session: Session | None = None
     """The browser's session, on pages."""
     visitor: str | None = None
-    """A secret of this browser, to which its forms are bound."""
+    """The per-browser secret to which CSRF tokens are bound."""
     cache_terms: CacheTerms | None = None
     """Set by a handler whose response may be cached."""
     cache_grant: Grant | None = None
@@ -69,24 +69,24 @@ class Call:
 
     @property
     def origin(self) -> Origin:
-        """Where a change that this call makes comes from."""
+        """The actor, IP address and user agent to record in the audit log."""
         return Origin(self.actor, self.ip, self.user_agent)
 
     @property
     def user_agent(self) -> str:
-        """What the client calls itself; bytes that are not UTF-8, which no table takes, as `?`."""
+        """The User-Agent header. Invalid UTF-8 cannot be stored, and is replaced with `?`."""
         value = self.request.headers.get("User-Agent", "")
         return value.encode("utf-8", "replace").decode()
 
     @property
     def holds_nul(self) -> bool:
-        """Whether there is a NUL in the path or the query: nothing has such a name."""
+        """Whether the path or query contains a NUL byte, which no valid name does."""
         values = (*self.path.values(), *self.query, *self.query.values())
         return "\0" in "".join(values)
 
     @property
     def ip(self) -> str:
-        """The client's address: the peer's, or what a named proxy says of it."""
+        """The client's IP address: the peer's, or the one that a trusted proxy reports."""
         if self._ip is None:
             self._ip = self.request.remote or ""
             if proxies := self.hub.limits.proxies:

@@ -1,4 +1,4 @@
-"""What released clients get wrong, told by what they call themselves."""
+"""Workarounds for bugs in released clients, mostly detected by user agent."""
 
 from __future__ import annotations
 
@@ -12,19 +12,19 @@ _MESSAGE_CRASHES = re.compile(r"(?<![\w/.-])hex/2\.(?:[1-4]\.|5\.0-)", re.IGNORE
 
 
 def crashes_on_message(agent: str) -> bool:
-    """Whether `x-hex-message` crashes this client: Hex from 2.1.0 on, until 2.5.0 mended it."""
+    """Whether `x-hex-message` crashes this client: Hex 2.1.0 and later, before 2.5.0."""
     return _MESSAGE_CRASHES.search(agent) is not None
 
 
 def misreads_errors(agent: str) -> bool:
-    """Whether this is rebar3's plugin, which takes most errors on a write for success."""
+    """Whether this is rebar3_hex, which reports most failed writes as successful."""
     return agent.startswith("hex_core/") and "(httpc)" in agent
 
 
 def typed_once(data: bytes) -> bytes:
-    """The beginning of a request with one content type: Gleam sends JSON's before that of the file.
+    """Mask the first of two Content-Type headers. Gleam sends a JSON one before the file's.
 
-    aiohttp refuses two. The first gets a name of the same length, so that no byte moves.
+    aiohttp rejects duplicates. The new name has the same length, so byte offsets are unchanged.
     """
     head = data[: data.find(b"\r\n\r\n")].lower()
     first = head.find(b"\r\ncontent-type:")

@@ -1,4 +1,4 @@
-"""What a node answers while no leader can be reached, and which members a change could not reach."""
+"""Routes that may use stale permissions, and warnings about members that missed a revocation."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 
 from hexhub.http.call import Call
 
-SAID = "Nothing can be changed right now: this node reaches no leader. Reading goes on."
+SAID = "This node cannot reach the cluster leader and is temporarily read-only."
 
 READ = frozenset(
     {
@@ -19,9 +19,9 @@ READ = frozenset(
 )
 """First segments of the routes that only read packages and pages, with or without `/api`."""
 GUARDED = frozenset({"members", "audit-logs", "owners", "me", "test", "key"})
-"""Segments of routes that show rights or accounts: never answered by the last known rights."""
+"""Segments of routes that show permissions or accounts. These never use stale permissions."""
 OVERVIEW = frozenset({"/admin", "/admin/live"})
-"""What administrators look at when the quorum is lost: the state of the nodes, nothing of people."""
+"""Pages that administrators need during a quorum loss. They show node state, not user data."""
 
 COOKIE = "hexhub-late"
 TOLD_S = 60
@@ -31,7 +31,7 @@ _late: ContextVar[dict[str, float] | None] = ContextVar("late", default=None)
 
 
 def may_read(pattern: str) -> bool:
-    """Whether a route is for reading, so that it may go by the rights last known here."""
+    """Whether a route may be served with the last known permissions."""
     if pattern in OVERVIEW:
         return True
     segments = pattern.removeprefix("/api").strip("/").split("/")
@@ -39,18 +39,18 @@ def may_read(pattern: str) -> bool:
 
 
 def begin() -> None:
-    """Forget what an earlier request on this connection found."""
+    """Clear the state left by an earlier request on this connection."""
     _late.set(None)
 
 
 def note(late: dict[str, float]) -> None:
-    """Note members that may go by older rights, each with for how many seconds, for the answer."""
+    """Record members that missed a revocation, with the seconds each may still grant access."""
     if late:
         _late.set((_late.get() or {}) | late)
 
 
 def tell(call: Call) -> str | None:
-    """The warning about these members for this response; a cookie repeats it on the next page."""
+    """Return the warning about lagging members, and set a cookie to show it on the next page."""
     late = _late.get()
     if not late:
         return None
@@ -64,7 +64,7 @@ def tell(call: Call) -> str | None:
 
 
 def told(call: Call) -> str | None:
-    """What the answer to the form before this page had to say."""
+    """Return the warning that the preceding form submission stored in its cookie."""
     found = _LATE.findall(call.request.cookies.get(COOKIE, ""))
     until = {name: int(end) for name, end in found if int(end) > call.now.timestamp()}
     return _text(until) if until else None
@@ -75,4 +75,4 @@ def _text(until: dict[str, int]) -> str:
         f"{name} (until {datetime.fromtimestamp(end, UTC):%Y-%m-%d %H:%M} UTC at the latest)"
         for name, end in until.items()
     )
-    return f"Done, but not everywhere: these nodes may still honour the old rights: {members}"
+    return f"Saved, but these unreachable nodes may still apply the old permissions: {members}"

@@ -58,7 +58,7 @@ NO_ROUTE = Route("GET", UNROUTED, Access("anyone"), _not_found, _run)
 
 
 class Dispatcher:
-    """Answers requests; one for each listening address, so that faces can differ."""
+    """Handles requests. Each listener has its own dispatcher, so their routes can differ."""
 
     def __init__(
         self,
@@ -73,7 +73,7 @@ class Dispatcher:
         """`trusted`: only the operator can connect, so JSON bodies are limited by size alone."""
         self._json_values_max = bodies.PARSED_SIZE_MAX if trusted else bodies.JSON_VALUES_MAX
         self.closing = False
-        """Whether each answer is the last one on its connection."""
+        """Whether to close each connection after its response."""
         self.on_cached: OnCached | None = None
         self._hub = hub
         self._cache = cache
@@ -131,7 +131,7 @@ class Dispatcher:
         return await call.route.pipeline(call, _bad if call.holds_nul else call.route.handler)
 
     def _refuse(self, call: Call, error: Exception, request_id: str) -> StreamResponse:
-        """The answer to an error that no site answered: it came before, or it is a fault of ours."""
+        """Render an error that was raised before the site's pipeline, or that it did not catch."""
         if responses.status_of(error)[0] == 500:
             self._log.exception("request failed", request_id=request_id, route=call.route.pattern)
         request = call.request
@@ -171,10 +171,10 @@ class Dispatcher:
             self._record(call, CLIENT_GONE, began, request_id)
             if isinstance(error, TimeoutError) and call.request.transport is not None:
                 call.request.transport.abort()
-            raise ConnectionResetError("the client is gone") from error
+            raise ConnectionResetError("the client disconnected") from error
         except Exception:
-            # The head is sent: the only way left to say that this went wrong is to break off.
-            self._log.exception("answer broken off", request_id=request_id)
+            # The headers are already sent, so only aborting can signal the failure.
+            self._log.exception("response aborted", request_id=request_id)
             if call.request.transport is not None:
                 call.request.transport.abort()
             self._record(call, CLIENT_GONE, began, request_id)
@@ -209,7 +209,7 @@ class Dispatcher:
 
 
 def _method(call: Call) -> str:
-    """The verb; a POST may name another in `_method`."""
+    """Return the HTTP method, which a POST can override with `_method`."""
     override = call.body.get("_method")
     if call.request.method == "POST" and override in ("PUT", "PATCH", "DELETE"):
         return str(override)
@@ -217,7 +217,7 @@ def _method(call: Call) -> str:
 
 
 def _query(request: BaseRequest) -> dict[str, str]:
-    """The last value of each name."""
+    """Return the last value of each query parameter."""
     query = dict(request.query.items())
     try:
         "".join((*query, *query.values())).encode()
@@ -233,7 +233,7 @@ def _is_api(request: BaseRequest) -> bool:
 
 
 def _writes_packages(request: BaseRequest) -> bool:
-    """Writes of packages, docs, owners and retirement, also before their route is known."""
+    """Whether the request changes a package, docs, owners or retirement. Needs no route."""
     path = request.raw_path.partition("?")[0].rstrip("/")
     return request.method not in ("GET", "HEAD") and (
         "/packages/" in path or path.endswith("/publish")

@@ -1,6 +1,6 @@
-"""Programs that fetch a page to show a preview of a link that was pasted in a chat.
+"""Detects bots that fetch pages for link previews.
 
-They take any kind of answer, as package managers do, so only their names tell that a page is meant.
+Like package managers they accept any media type, so only the user agent shows that they want HTML.
 """
 
 from __future__ import annotations
@@ -17,5 +17,5 @@ _PROGRAMS = re.compile(
 
 @lru_cache(1024)
 def makes_previews(agent: bytes) -> bool:
-    """Whether this is the User-Agent of such a program."""
+    """Whether this User-Agent belongs to a link preview bot."""
     return _PROGRAMS.search(agent) is not None

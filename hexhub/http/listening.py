@@ -1,4 +1,4 @@
-"""Listening sockets: bound once, and accepted on alone or together with other processes."""
+"""Binds listening sockets and shares them with reader processes."""
 
 from __future__ import annotations
 
@@ -15,8 +15,8 @@ ACCEPT_AGAIN_S = 0.5
 class SharedSite:
     """Accepts connections on a socket that other processes use too.
 
-    One connection at a time: the event loop's own server would take all that wait, and leave the
-    others idle.
+    Accepts one at a time. The event loop's own server would drain the backlog and leave the other
+    processes idle.
     """
 
     def __init__(self, server: HttpServer, sock: socket.socket) -> None:
@@ -60,11 +60,11 @@ class SharedSite:
     def _joined(self, task: asyncio.Task[object]) -> None:
         self._joining.discard(task)
         if not task.cancelled():
-            task.exception()  # the client has gone already
+            task.exception()  # the client has already disconnected
 
 
 def bind(host: str, port: int) -> socket.socket:
-    """A socket on this address, not yet listening. Raises CannotStart for an occupied one."""
+    """Bind a socket without listening. Raises CannotStart if the address is unavailable."""
     try:
         family, kind, protocol, _, address = socket.getaddrinfo(
             host, port, type=socket.SOCK_STREAM, flags=socket.AI_PASSIVE

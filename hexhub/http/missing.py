@@ -1,4 +1,4 @@
-"""What is not there: the word in an address that leads nowhere, as far as the caller may know."""
+"""Builds 404 messages that name the missing resource without disclosing private ones."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ SHOWN_MAX = 80  # characters
 
 
 def words(call: Call) -> str | None:
-    """Which part of the address of a request to the API was mistyped; None when none of them was.
+    """Return a message that names the unknown part of an API path, or None.
 
-    An organization that the caller is not in is the same as one that does not exist.
+    An organization that the caller is not a member of is treated as nonexistent.
     """
     path = call.path
     repository = path.get("repository", PUBLIC).removeprefix("hexpm:")
     organization = path.get("organization", repository)
     with suppress(ClusterError), call.hub.store.view() as view:
         if organization not in packages.repositories(view, call.actor):
-            return f"There is no organization {_shown(organization)}, or you are not in it."
+            return f"There is no organization {_shown(organization)}, or you are not a member."
         if "name" in path and (text := _package(view, call, repository)) is not None:
             return text
         if "who" in path and not _is_somebody(view, path["who"]):
@@ -48,12 +48,12 @@ def _package(view: View, call: Call, repository: str) -> str | None:
 
 
 def no_version(package: str, version: str) -> str:
-    """Says that a package lacks a version."""
+    """Return the message for an unknown version."""
     return f"{package} has no version {_shown(version)}."
 
 
 def no_docs(package: str, version: str) -> str:
-    """Says that a release has no documentation."""
+    """Return the message for a release without documentation."""
     return f"{package} {_shown(version)} has no documentation."
 
 

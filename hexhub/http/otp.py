@@ -1,4 +1,4 @@
-"""One-time passwords on the API: whom `x-hex-otp` is asked of."""
+"""Verifies two-factor authentication codes sent to the API in `x-hex-otp`."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from hexhub.limits.failed_attempts import OTP_OF_IP, OTP_OF_USER
 from hexhub.schema import TwoFactor, User
 
 PURPOSE = "second factor"
-"""What wrapped TOTP secrets are wrapped for."""
+"""The encryption context of stored TOTP secrets."""
 
-# Clients compare these up to the last letter, and httpc joins two headers into one.
+# Clients match these exactly, and httpc joins two headers into one.
 MISSING = 'Bearer realm="hex", error="totp_required"'
 INVALID = 'Bearer realm="hex", error="invalid_totp"'
 BASIC = 'Bearer realm="hex"'
@@ -23,7 +23,7 @@ BASIC_REFUSED = (
 
 
 def check_write(call: Call) -> None:
-    """What a write asks of a user: a code with an access token, a second factor by the operator.
+    """Require a code for a write with an access token, and enrollment if the hub mandates 2FA.
 
     Raises Forbidden, Unauthenticated or TooManyRequests.
     """
@@ -31,7 +31,7 @@ def check_write(call: Call) -> None:
     if user is None or (call.actor.token is None and not call.hub.require_two_factor):
         return
     if call.actor.is_job:
-        return  # of a CI job, which proved itself otherwise
+        return  # a CI job authenticates with its OIDC token
     with call.hub.store.view() as view:
         factor = two_factor.enabled(view, user.username)
     if factor is None:
@@ -46,12 +46,12 @@ def check_write(call: Call) -> None:
 
 
 def require(call: Call) -> None:
-    """Ask for a code of now, whatever credential was sent: for what a stolen key must not do.
+    """Require a valid code with any credential, for actions that a stolen key must not allow.
 
     Raises Forbidden, Unauthenticated or TooManyRequests.
     """
     if call.actor.user is None or call.actor.is_job:
-        raise Forbidden("only a person may do this")
+        raise Forbidden("this action requires a user's own API key or access token")
     with call.hub.store.view() as view:
         factor = two_factor.enabled(view, call.actor.user.username)
     if factor is None:
@@ -64,9 +64,9 @@ def require(call: Call) -> None:
 
 
 def check_basic(call: Call, user: User) -> None:
-    """Refuse a password alone where a second factor is on, or demanded by the operator.
+    """Require a code with Basic authentication if 2FA is enabled or mandatory.
 
-    With a stolen password anybody could make a full key otherwise. Raises Unauthenticated.
+    A stolen password could otherwise create a full-access key. Raises Unauthenticated.
     """
     with call.hub.store.view() as view:
         factor = two_factor.enabled(view, user.username)
@@ -78,12 +78,12 @@ def check_basic(call: Call, user: User) -> None:
 
 
 def matches(call: Call, factor: TwoFactor, code: str) -> bool:
-    """Whether this is a code of now. Raises TooManyRequests after too many wrong ones."""
+    """Whether the code is currently valid. Raises TooManyRequests after repeated failures."""
     return step_of(call, factor, code) is not None
 
 
 def step_of(call: Call, factor: TwoFactor, code: str) -> int | None:
-    """The step of time of a code of now; None for a wrong one. Raises TooManyRequests."""
+    """Return the TOTP time step of a valid code, or None. Raises TooManyRequests."""
     attempts, now = call.hub.attempts, call.now
     guessers = ((OTP_OF_USER, factor.username), (OTP_OF_IP, call.ip))
     if any(attempts.exhausted(limit, who, now) for limit, who in guessers):
@@ -96,13 +96,13 @@ def step_of(call: Call, factor: TwoFactor, code: str) -> int | None:
 
 
 def recovery_hash(hub: Hub, typed: str) -> str:
-    """How a recovery code is known in the tables; blanks, dashes and case do not matter."""
+    """Hash a recovery code for storage, ignoring spaces, dashes and case."""
     plain = "".join(char for char in typed.lower() if char.isalnum())
     return hub.secret_hash(f"recovery {plain}")
 
 
 def secret_of(hub: Hub, factor: TwoFactor) -> str:
-    """The base32 secret of a second factor. Raises Unavailable while the root secret changes."""
+    """Decrypt the base32 TOTP secret. Raises Unavailable during root secret rotation."""
     try:
         return sealed.unwrap(hub.sealing_key, PURPOSE, factor.secret).decode()
     except Malformed:

@@ -51,14 +51,14 @@ _STATUSES: tuple[tuple[type[Exception], int, str | None], ...] = (
     (KeyInvalid, 404, "Page not found"),
     (errors.BadUpstreamResponse, 502, "Bad gateway"),
     (errors.Unavailable, 503, "Service unavailable"),
-    (Conflict, 503, "too many changes at once, try again"),
-    (NoLeader, 503, "no leader right now, nothing was changed, try again"),
-    (NoQuorum, 503, "no quorum right now, nothing was changed, try again"),
-    (Overloaded, 503, "too much to do right now, nothing was changed, try again"),
-    (DiskFull, 503, "no space left to store this, nothing was changed"),
-    (DiskReadOnly, 503, "the disk is read-only, nothing was changed"),
-    (OutcomeUnknown, 504, "no answer in time; what was asked may still happen"),
-    (ClusterError, 503, "the store cannot answer right now"),
+    (Conflict, 503, "too many concurrent changes; try again"),
+    (NoLeader, 503, "the cluster has no leader and nothing was changed; try again"),
+    (NoQuorum, 503, "the cluster has no quorum and nothing was changed; try again"),
+    (Overloaded, 503, "the server is overloaded and nothing was changed; try again"),
+    (DiskFull, 503, "no space left on the server's disk; nothing was changed"),
+    (DiskReadOnly, 503, "the disk is read-only; nothing was changed"),
+    (OutcomeUnknown, 504, "the request timed out but may still be applied; check before retrying"),
+    (ClusterError, 503, "the database is temporarily unavailable; try again"),
 )
 
 
@@ -66,13 +66,13 @@ def status_of(error: Exception) -> tuple[int, str | None]:
     """Status and message of an error; 500 for an unexpected one."""
     for kind, status, default in _STATUSES:
         if isinstance(error, kind):
-            said = None if isinstance(error, (errors.Invalid, ClusterError)) else str(error)
-            return status, said or default
+            message = None if isinstance(error, (errors.Invalid, ClusterError)) else str(error)
+            return status, message or default
     return 500, "Internal server error"
 
 
 def _told(call: Call, message: str | None) -> str | None:
-    """The message; for clients that cannot take `x-hex-message`, with the text of that header."""
+    """Append the `x-hex-message` text to the message for clients that crash on that header."""
     if call.message is None or not client_faults.crashes_on_message(call.user_agent):
         return message
     advice = call.message.split('"')[1]
@@ -147,7 +147,7 @@ async def long_resource(
     conditional: bool = False,
     modified: datetime | None = None,
 ) -> Response:
-    """The same for a value that may be long: encoded in turns, so that other requests go on."""
+    """Like `resource`, but yields to the event loop while encoding a large value."""
     body = b"".join(await turns.gather(negotiation.pieces(value, call.format)))
     if not conditional:
         return _resource(call, body, status=status, cache=cache)
@@ -219,7 +219,7 @@ def plain(call: Call, value: object, *, status: int = 200) -> Response:
 
 
 def empty(status: int = 204, *, headers: Mapping[str, str] | None = None) -> Response:
-    """An answer without a body, and so without a content type."""
+    """Return a response without a body or content type."""
     response = Response(status=status, headers={"Vary": VARY} | dict(headers or {}))
     response.headers.setdefault("Cache-Control", "private, max-age=60")
     response.headers.popall("Content-Type", None)

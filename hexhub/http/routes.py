@@ -1,8 +1,8 @@
-"""Routes are declared where they are handled; a router finds the one for a request.
+"""Route declarations and the router.
 
 Paths are matched segment by segment after empty segments are dropped, so that `//packages/x` and
 `/packages/x/` are `/packages/x` without a redirect, which would crash Hex.
-A known path with another verb is no route: 404, never 405.
+A known path with an unsupported method returns 404, never 405.
 """
 
 from __future__ import annotations
@@ -24,17 +24,17 @@ Pipeline: TypeAlias = Callable[[Call, Handler], Awaitable[StreamResponse]]
 Condition: TypeAlias = Callable[[BaseRequest], bool]
 
 ABSOLUTE = re.compile(r"\Ahttps?://[^/]*", re.IGNORECASE)
-"""How the target of a request starts when it is written as a whole address (RFC 9112 §3.2.2)."""
+"""The scheme and authority of an absolute-form request target (RFC 9112 §3.2.2)."""
 
 
 @dataclass(frozen=True, slots=True)
 class Access:
-    """Who may call a route.
+    """The authorization requirements of a route.
 
-    `name` is what `hexhub routes` prints. `credentials`: nobody gets a 401. `permission`: what a
-    key must grant, `read` or `write`; `package`: a key for this very package will do for a write;
-    `administration`: so will a key that administers its organization; `publishing`: so will the key
-    that a CI job got for this package; `project`: a key for the project of the path will do.
+    `name` is printed by `hexhub routes`. With `credentials`, anonymous callers get a 401.
+    `permission` is the API permission that a key needs, `read` or `write`. Flags also admit a key
+    for this `package`, for organization `administration`, from trusted `publishing` of this
+    package, or for the `project` in the path.
     """
 
     name: str
@@ -47,7 +47,7 @@ class Access:
     verified: bool = True
 
 
-OPERATOR_SOCKET = Access("who owns the data directory")
+OPERATOR_SOCKET = Access("the owner of the data directory")
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,13 +60,13 @@ class Route:
     when: Condition | None = None
     """A further condition on the request; routes of one path are tried in order."""
     group: str = READ
-    """Whose rate limit counts, see formats/rate_limits.py."""
+    """The rate limit group; see formats/rate_limits.py."""
 
 
 class Routes:
     """The routes of one file, with the pipeline that every request to them goes through.
 
-    `group` is that of the rate limit; without one GET is `read` and all else `write`.
+    `group` is the rate limit group. It defaults to `read` for GET and `write` otherwise.
     """
 
     def __init__(self, pipeline: Pipeline, *, group: str | None = None) -> None:
@@ -110,7 +110,7 @@ class Routes:
         return self.add("DELETE", pattern, allow=allow)
 
     def under(self, prefix: str, *, when: Condition | None = None) -> Iterator[Route]:
-        """The routes below a prefix."""
+        """Yield the routes mounted under a prefix."""
         for route in self._routes:
             yield replace(route, pattern=prefix + route.pattern, when=when or route.when)
 
@@ -156,7 +156,7 @@ class Router:
 
 
 class ByHost(Router):
-    """A router with others in its place for requests to certain hosts."""
+    """A router that delegates to other routers by `Host` header."""
 
     def __init__(self, router: Router, others: Mapping[str, Router]) -> None:
         super().__init__(router.routes)
@@ -206,8 +206,8 @@ def _first(
 def segments(raw_path: str) -> list[str]:
     """The segments of a raw request path, each percent-decoded once.
 
-    Raises BadRequest for bytes that are not UTF-8. `%00` stays in: which answer it gets depends on
-    who asks.
+    Raises BadRequest for invalid UTF-8. `%00` is preserved, because its response depends on
+    authentication.
     """
     path = raw_path.partition("?")[0]
     if not path.startswith("/"):
@@ -215,7 +215,7 @@ def segments(raw_path: str) -> list[str]:
     if path.isascii() and "%" not in path:
         return list(filter(None, path.split("/")))
     try:
-        # aiohttp hands on bytes that are not UTF-8 as surrogates, which `encode` refuses.
+        # aiohttp represents invalid UTF-8 as surrogates, which `encode` rejects.
         return [
             unquote_to_bytes(segment.encode()).decode() for segment in path.split("/") if segment
         ]

@@ -1,6 +1,4 @@
-"""Has the kernel send a part of a file to an unencrypted
-connection, without copying it through the process.
-"""
+"""Zero-copy file transfer over unencrypted connections."""
 
 from __future__ import annotations
 
@@ -15,11 +13,11 @@ from hexhub.http.response_cache.socket_io import STALL_S as STALL_S
 FIRST = 16 * 1024
 """Sent together with the head, through the event loop."""
 TURN = 1 << 20
-"""Bytes that are sent before others get their turn."""
+"""Bytes sent before yielding to the event loop."""
 
 
 def possible(request: BaseRequest) -> bool:
-    """Whether the connection is one that the kernel can write to: not one with TLS."""
+    """Whether sendfile can write to this connection. It cannot with TLS."""
     transport = request.transport
     return (
         hasattr(os, "sendfile")
@@ -32,11 +30,10 @@ def possible(request: BaseRequest) -> bool:
 async def send(
     request: BaseRequest, response: StreamResponse, path: Path, start: int, end: int
 ) -> int:
-    """Send the bytes from `start` up to `end` after a prepared head; how far it came.
+    """Send bytes `start` to `end` of a file after the headers, and return the offset reached.
 
-    It may stop early when the connection is slow from the first bytes on; the rest is then to be
-    sent the ordinary way. Raises ConnectionError when the client is gone, TimeoutError when it
-    takes nothing.
+    Stops early if the first write is buffered; the caller then streams the rest. Raises
+    ConnectionError if the client disconnects, and TimeoutError if it stalls.
     """
     file, first = await asyncio.to_thread(_open, path, start, min(end, start + FIRST))
     try:
@@ -44,10 +41,10 @@ async def send(
         start += len(first)
         transport = request.transport
         if transport is None:
-            raise ConnectionResetError("the client is gone")
+            raise ConnectionResetError("the client disconnected")
         if start == end or transport.get_write_buffer_size():
             return start
-        # A second number for the same socket: the loop keeps the first one to itself.
+        # The event loop allows no writer callback on a transport's own descriptor.
         sock = os.dup(transport.get_extra_info("socket").fileno())
         try:
             return await _send(sock, file, start, end)

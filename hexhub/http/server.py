@@ -1,4 +1,4 @@
-"""The HTTP server: aiohttp's, with the limits of this application."""
+"""The aiohttp server, extended with timeouts, size limits and the response cache."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from hexhub.http.response_cache.lookup import CacheLookup, Hit
 from hexhub.http.response_cache.socket_io import HEAD_S, JOINED_MAX, KEEPALIVE_S, STALL_S
 
 HEADER_SIZE_MAX = 32 * 1024
-"""Of one header: sign-on proxies set cookies for a whole domain that pass 8 KB together."""
+"""Per header. SSO proxies set domain-wide cookies that together exceed 8 KB."""
 
 QUIET = logging.getLogger("hexhub.aiohttp")
 QUIET.addHandler(logging.NullHandler())
@@ -39,25 +39,25 @@ class Others(Protocol):
 
 
 class Lender(Protocol):
-    """The process that a connection came from, and may go back to."""
+    """The reader process that transferred a connection, and can take it back."""
 
     def give_back(self, fd: int, peer: str, hit: Hit) -> bool:
-        """Pass the socket on, and before it the answer that was not known there."""
+        """Send the reader the response that it lacked, then return the socket to it."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Handed:
-    """A connection that another process accepted, with what it has read from it."""
+    """A connection that another process accepted, with the bytes already read."""
 
     data: bytes
     waited_s: float
-    """How long a head has been waited for."""
+    """Time already spent waiting for the request headers."""
     lender: Lender
 
 
 class Connection(RequestHandler):
-    """A connection whose first request must arrive in time: aiohttp gives it as long as a later one.
+    """A connection with a shorter timeout for its first request than aiohttp's keep-alive.
 
     Cached responses are written directly to the socket. A connection that a reader process handed
     over returns to that reader at its next cache hit.
@@ -65,13 +65,13 @@ class Connection(RequestHandler):
 
     __slots__ = (
         "_body",
+        "_cache",
         "_completed",
         "_deferred",
         "_fd",
         "_framing",
         "_handed",
         "_head_timer",
-        "_hot",
         "_idle",
         "_peer",
         "_rest",
@@ -80,10 +80,10 @@ class Connection(RequestHandler):
     )
 
     def __init__(
-        self, server: HttpServer, hot: CacheLookup | None, handed: Handed | None, **settings: Any
+        self, server: HttpServer, cache: CacheLookup | None, handed: Handed | None, **settings: Any
     ) -> None:
         super().__init__(server, **settings)
-        self._hot = hot
+        self._cache = cache
         self._handed = handed
         self._framing = Framing()
         self._body: StreamReader = EMPTY_PAYLOAD
@@ -114,7 +114,7 @@ class Connection(RequestHandler):
             self.data_received(self._handed.data)
 
     def data_received(self, data: bytes) -> None:
-        cache = self._hot
+        cache = self._cache
         if cache is not None and data:
             idle = self._idle or self._is_idle()
             self._idle = False
@@ -135,15 +135,15 @@ class Connection(RequestHandler):
             self._end_broken_body()
 
     def _end_broken_body(self) -> None:
-        """Tell who reads a body that bytes came which are none of it.
+        """Fail the pending body read after a framing error.
 
-        aiohttp answers them as a request of their own, and lets the first one wait for ever.
+        aiohttp treats the invalid bytes as a new request and leaves the first waiting forever.
         """
         request = self._current_request
         if request is None or not self._messages or request.content.is_eof():
             return
         if isinstance(self._messages[-1][0], _ErrInfo):
-            request.content.set_exception(RequestPayloadError("these bytes are no chunk"))
+            request.content.set_exception(RequestPayloadError("invalid chunked encoding"))
 
     async def finish_response(
         self, request: BaseRequest, resp: StreamResponse, start_time: float | None
@@ -161,18 +161,16 @@ class Connection(RequestHandler):
         exc: BaseException | None = None,
         message: str | None = None,
     ) -> StreamResponse:
-        """Refuse what is no request. aiohttp would quote it, cookies and keys included."""
+        """Reject a malformed request. aiohttp would echo it, including cookies and keys."""
         if isinstance(exc, LineTooLong):
-            message = (
-                f"Too long: an address may have 8 KB, a header {HEADER_SIZE_MAX // 1024} KB.\n"
-            )
+            message = f"Too long: the limit is 8 KB for a URL and {HEADER_SIZE_MAX // 1024} KB for a header.\n"
         elif status == 400:
             message = "Bad request\n"
         return super().handle_error(request, status, exc, message)
 
     @property
     def busy(self) -> bool:
-        """Whether a request is under way here, or its answer not sent yet."""
+        """Whether a request is in progress or its response is still buffered."""
         return self._current_request is not None or (
             self.transport is not None and self.transport.get_write_buffer_size() > 0
         )
@@ -222,7 +220,7 @@ class Connection(RequestHandler):
             self._give_back(self._handed.lender, hit)
         return True
 
-    def _send_file(self, hot: CacheLookup, hit: Hit) -> bool:
+    def _send_file(self, cache: CacheLookup, hit: Hit) -> bool:
         response, head = hit[0].response, hit[1]
         if self._fd < 0:
             return False
@@ -238,26 +236,26 @@ class Connection(RequestHandler):
             self.transport.abort()
             return True
         if done:
-            hot.record(hit)
+            cache.record(hit)
             if self._handed is not None:
                 self._give_back(self._handed.lender, hit)
         else:
             assert self.transport is not None
             self.transport.pause_reading()
             self._request_in_progress = True
-            self._rest = self._loop.create_task(self._send_rest(hot, hit, sending))
+            self._rest = self._loop.create_task(self._send_rest(cache, hit, sending))
             # A task that is cancelled before it starts runs no `finally`.
             self._rest.add_done_callback(lambda _: sending.close())
         return True
 
-    async def _send_rest(self, hot: CacheLookup, hit: Hit, sending: socket_io.Sending) -> None:
-        # A second number for the same socket: the loop keeps the first one to itself.
+    async def _send_rest(self, cache: CacheLookup, hit: Hit, sending: socket_io.Sending) -> None:
+        # The event loop allows no writer callback on a transport's own descriptor.
         sock = os.dup(self._fd)
         try:
             while not sending.go(sock):
                 self._next_keepalive_close_time = self._loop.time() + STALL_S + KEEPALIVE_S
                 await sendfile.writable(sock)
-            hot.record(hit)
+            cache.record(hit)
         except (OSError, TimeoutError):
             if self.transport is not None:
                 self.transport.abort()
@@ -282,7 +280,7 @@ class Connection(RequestHandler):
         fd = os.dup(self._fd)
         try:
             if lender.give_back(fd, self._peer, hit):
-                transport.abort()  # closes our number of the socket, not the connection
+                transport.abort()  # closes this process's descriptor, not the connection
             else:
                 transport.resume_reading()
         finally:
@@ -306,10 +304,10 @@ class Connection(RequestHandler):
 
 
 class HttpServer(Server):
-    """Makes connections. Bodies are never inflated: an upload is kept as sent."""
+    """The connection factory. Bodies are never decompressed, so uploads are stored as sent."""
 
-    def __init__(self, dispatcher: Dispatcher, hot: CacheLookup | None = None) -> None:
-        self._hot = hot
+    def __init__(self, dispatcher: Dispatcher, cache: CacheLookup | None = None) -> None:
+        self._cache = cache
         self._dispatcher = dispatcher
         self.readers: Others | None = None
         super().__init__(
@@ -328,8 +326,8 @@ class HttpServer(Server):
 
     @property
     def answered_hot(self) -> int:
-        """Requests answered before they were parsed."""
-        ours = 0 if self._hot is None else self._hot.hits
+        """The number of response cache hits, including those in reader processes."""
+        ours = 0 if self._cache is None else self._cache.hits
         return ours + (self.readers.answered if self.readers else 0)
 
     def on_cached(self, callback: OnCached | None) -> None:
@@ -338,24 +336,24 @@ class HttpServer(Server):
 
     @property
     def busy(self) -> bool:
-        """Whether a request is under way, or an answer not sent yet."""
+        """Whether any request is in progress or any response is still buffered."""
         return any(
             isinstance(connection, Connection) and connection.busy
             for connection in self.connections
         )
 
     def say_goodbye(self) -> None:
-        """Let every answer from here on be the last on its connection.
+        """Close each connection after its next response.
 
-        Whoever keeps one open, as load balancers do, then does not send a request into its end.
+        This stops a load balancer from reusing a connection that shutdown is about to close.
         """
         self._dispatcher.closing = True
-        if self._hot is not None:
-            self._hot.closing = True
+        if self._cache is not None:
+            self._cache.closing = True
 
     def __call__(self) -> RequestHandler:
-        return Connection(self, self._hot, None, loop=self._loop, **self._kwargs)
+        return Connection(self, self._cache, None, loop=self._loop, **self._kwargs)
 
     def handed(self, handed: Handed) -> RequestHandler:
-        """For a connection that another process accepted."""
-        return Connection(self, self._hot, handed, loop=self._loop, **self._kwargs)
+        """Create the protocol for a connection that another process accepted."""
+        return Connection(self, self._cache, handed, loop=self._loop, **self._kwargs)

@@ -1,4 +1,4 @@
-"""TLS of the public port: reads the certificate again when its files change."""
+"""TLS for the public port. Reloads the certificate when its files change."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class Certificates:
     """A context for the listening socket. New connections use the newest valid pair of files."""
 
     def __init__(self, certificate: Path, key: Path) -> None:
-        """Raises CannotStart for files that cannot be read or do not belong together."""
+        """Raises CannotStart if the files are unreadable or the key does not match."""
         self._files = (certificate, key)
         self._seen = self._state()
         self.look_now = asyncio.Event()
@@ -32,15 +32,17 @@ class Certificates:
     def _use_newest(
         self, connection: ssl.SSLSocket | ssl.SSLObject, name: str | None, _: ssl.SSLContext
     ) -> None:
-        """Asked in every handshake. A context that is in use is never changed: a handshake that
-        met a new key beside an old certificate would fail."""
+        """Select the newest context for each handshake.
+
+        A context in use is never modified: a new key with the old certificate would fail.
+        """
         connection.context = self._newest
 
     def _fresh(self) -> ssl.SSLContext:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         context.set_alpn_protocols(["http/1.1"])
-        # A key with a password would make the process ask on its terminal.
+        # An encrypted key would otherwise prompt for its password on the terminal.
         context.load_cert_chain(*self._files, password=_no_password)
         return context
 
@@ -55,10 +57,9 @@ class Certificates:
         return tuple(found)
 
     def look(self) -> bool:
-        """Use a changed pair of files. Returns whether there was
-        one. For an invalid pair the old one stays.
+        """Reload the certificate and key if they changed, and return whether they did.
 
-        Raises CannotStart, once for each change.
+        An invalid pair raises CannotStart, once per change, and the previous pair stays in use.
         """
         state = self._state()
         if state == self._seen:
@@ -78,14 +79,14 @@ class Certificates:
         log = structlog.get_logger()
         try:
             if await asyncio.to_thread(self.look):
-                log.info("new certificate in use", path=str(self._files[0]))
+                log.info("TLS certificate reloaded", path=str(self._files[0]))
         except CannotStart as error:
-            log.error("the old certificate stays", reason=str(error))
+            log.error("TLS certificate reload failed; using the previous one", reason=str(error))
             raise
 
 
 def _no_password() -> str:
-    raise ssl.SSLError("the key has a password; give it without one")
+    raise ssl.SSLError("the key has a password; provide an unencrypted key")
 
 
 def _words(error: OSError) -> str:

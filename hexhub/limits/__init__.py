@@ -1,1 +1,1 @@
-"""How much a caller may ask for: request limits, failed sign-ins, and when to try again."""
+"""Rate limits, failed sign-in tracking and `Retry-After` values."""

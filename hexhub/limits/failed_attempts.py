@@ -1,4 +1,4 @@
-"""Counts failed guesses of passwords and codes, for each guesser and period.
+"""Throttles failed password and code attempts per user or IP address.
 
 Counted per node and not replicated: a guess must not cost a write.
 """
@@ -18,7 +18,7 @@ GUESSERS_MAX = 50_000
 
 @dataclass(frozen=True, slots=True)
 class Limit:
-    """The number of failures that one guesser may have within a time."""
+    """The number of failures allowed within a sliding window."""
 
     name: str
     failures: int
@@ -42,7 +42,7 @@ class FailedAttempts:
         self._failures: LRUCache[tuple[Limit, str], deque[datetime]] = LRUCache(GUESSERS_MAX)
 
     def exhausted(self, limit: Limit, who: str, now: datetime) -> bool:
-        """Whether this guesser has reached the limit and must wait."""
+        """Whether this user or IP address has reached the limit."""
         failures = self._failures.get((limit, addresses.subscriber(who)))
         if not self._enabled or failures is None:
             return False
@@ -51,9 +51,7 @@ class FailedAttempts:
         return len(failures) >= limit.failures
 
     def failed(self, limit: Limit, who: str, now: datetime) -> None:
-        """Count a failure. When there are too many guessers, the
-        one that was quiet longest is forgotten.
-        """
+        """Record a failure. A full cache evicts the least recently active caller."""
         guesser = (limit, addresses.subscriber(who))
         failures = self._failures.setdefault(guesser, deque(maxlen=limit.failures))
         failures.append(now)

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 SERVICE = "limits"
 TELL_EVERY_S = 1.0
 SILENT_S = 30.0
-"""Counts of a member that was silent for so long are ignored."""
+"""A stream on which a member sends nothing for this long is closed."""
 
 _counts = msgspec.msgpack.Decoder(MemberCounts)
 
@@ -37,7 +37,7 @@ class LimitExchange:
         self._me = me
         self._members = members
         self._limits = limits
-        self._telling: dict[str, asyncio.Task[None]] = {}
+        self._senders: dict[str, asyncio.Task[None]] = {}
         streams.serve(SERVICE, self._listen)
 
     def task(self) -> Task:
@@ -52,19 +52,19 @@ class LimitExchange:
 
     async def _connect(self) -> None:
         others = {member.name for member in self._members() if member.reachable} - {self._me}
-        for name in self._telling.keys() - others:
-            self._telling.pop(name).cancel()
+        for name in self._senders.keys() - others:
+            self._senders.pop(name).cancel()
         for name in others:
-            task = self._telling.get(name)
+            task = self._senders.get(name)
             if task is None or task.done():
-                self._telling[name] = asyncio.create_task(self._tell(name))
+                self._senders[name] = asyncio.create_task(self._tell(name))
 
     @asynccontextmanager
     async def _closing_streams(self) -> AsyncIterator[None]:
         try:
             yield
         finally:
-            tasks = list(self._telling.values())
+            tasks = list(self._senders.values())
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)

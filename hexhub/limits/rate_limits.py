@@ -1,7 +1,7 @@
-"""Counts requests per minute, for each user, organization and address, in the minutes of the clock.
+"""Rate limits per user, organization and IP address, in fixed one-minute windows.
 
-Counted per node and not replicated: a request must not cost a write. What other members counted a
-second ago is added (limits/rate_limit_sync.py).
+Counts are local, so that a request costs no Raft write. Other members send theirs every second
+(limits/rate_limit_sync.py).
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ TOLD_MAX = 5_000
 
 
 class MemberCounts(msgspec.Struct, frozen=True):
-    """The counts of one member in a minute, the greatest ones, by `KIND WHO` or `KIND WHO GROUP`."""
+    """A member's highest counts in one window, keyed by `KIND CALLER` or `KIND CALLER GROUP`."""
 
     window: int
     counts: dict[str, int]
@@ -39,7 +39,7 @@ class MemberCounts(msgspec.Struct, frozen=True):
 
 @dataclass(frozen=True, slots=True)
 class Counted:
-    """The state of a caller: `remaining` is never below 0, `reset` is in unix seconds."""
+    """A caller's rate limit status. `remaining` is never negative; `reset` is in Unix seconds."""
 
     limit: int
     remaining: int
@@ -49,7 +49,7 @@ class Counted:
 
 
 class Limits:
-    """The counts of one node."""
+    """A node's rate limiter and network block list."""
 
     def __init__(
         self, store: Store, limits: RateLimits, *, proxies: tuple[Network, ...] = ()
@@ -64,7 +64,7 @@ class Limits:
         store.subscribe(self._changed)
 
     def adjust(self, limits: RateLimits, proxies: tuple[Network, ...]) -> None:
-        """Use other limits from now on; counts stay."""
+        """Apply new limits without resetting the counts."""
         self._limits, self.proxies = limits, proxies
 
     def _changed(self, change: Change) -> None:
@@ -81,11 +81,11 @@ class Limits:
 
     @property
     def counts(self) -> bool:
-        """Whether requests are counted at all."""
+        """Whether rate limiting is enabled."""
         return bool(self._limits)
 
     def networks(self, rule: str) -> tuple[Network, ...]:
-        """The networks with this rule of the operator."""
+        """Return the networks whose rule is `blocked` or `unlimited`, as given."""
         if self._known is None:
             with self._store.view() as view:
                 rows = networks.known(view)

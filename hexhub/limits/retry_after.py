@@ -1,9 +1,8 @@
-"""Chooses the `Retry-After` of a 503, so that clients wait
-for short failures and give up on long ones.
+"""Chooses the `Retry-After` of a 503, so that clients retry only during short outages.
 
-Erlang's HTTP client, used by mix and rebar3, obeys a Retry-After below 100 s by itself, again and
-again. Above that it fails at once and prints the message. So an election is waited out, and a
-failure that lasts ends with an error instead of a hang.
+Erlang's HTTP client, used by mix and rebar3, retries indefinitely on a value below 100 s. On a
+higher one it fails immediately and prints the message. Clients therefore wait for an election, and
+report a longer outage instead of hanging.
 """
 
 from __future__ import annotations
@@ -12,20 +11,20 @@ from datetime import datetime, timedelta
 from typing import Final
 
 WAITED_OUT: Final = timedelta(seconds=20)
-"""How long a failure may last before clients are told to give up."""
+"""How long an outage may last before clients should stop retrying."""
 OVER_AFTER: Final = timedelta(seconds=30)
-"""A failure that nobody met for so long is over."""
+"""An outage is over once no request has encountered it for this long."""
 NOT_BY_ITSELF_S: Final = 120
 
 
 class RetryAfter:
-    """Since when each kind of failure lasts, as seen by requests."""
+    """Tracks the duration of each kind of outage, as observed by requests."""
 
     def __init__(self) -> None:
         self._met: dict[str, tuple[datetime, datetime]] = {}
 
     def seconds(self, kind: str, short: int, now: datetime) -> int:
-        """The seconds to answer now; `short` is the value for a failure that has just begun."""
+        """Return the `Retry-After` value. `short` applies at the start of an outage."""
         since, last = self._met.get(kind, (now, now))
         if now - last > OVER_AFTER:
             since = now

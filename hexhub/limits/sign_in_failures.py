@@ -1,7 +1,7 @@
-"""What last went wrong when people signed in with the company's account, in words.
+"""Recent SSO sign-in failures, for the administration page.
 
-Each node notes what it met and writes it every few seconds, so that the administration page of any
-node shows all of it, and a failed sign-in costs no write of its own.
+Each node buffers its failures and replicates them every few seconds. Every node can then show all
+of them, without a Raft write per failure.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ KEPT_FOR = timedelta(days=14)
 
 
 class Failures:
-    """Those that this node met and has not written yet."""
+    """Buffers this node's failures until they are replicated."""
 
     def __init__(self) -> None:
         self._new: list[SignInFailure] = []
@@ -37,14 +37,14 @@ class Failures:
         now: datetime,
         username: str = "",
         *,
-        event: str = "a sign-in at the provider failed",
+        event: str = "SSO sign-in failed",
     ) -> None:
-        """Log a failure, and keep it for the page. `cause` has no token and no claim in it."""
+        """Log and buffer a failure. `cause` must contain no token or claim."""
         structlog.get_logger().warning(event, cause=cause)
         self._new = merged([*self._new, SignInFailure(at=now, cause=cause, username=username)])
 
     def latest(self, view: View, now: datetime) -> list[SignInFailure]:
-        """Those of every node, the newest first."""
+        """Return the recent failures of all nodes, newest first."""
         known = (each for row in view.scan(SignInFailures) for each in row.failures)
         return [each for each in merged([*known, *self._new]) if now - each.at < KEPT_FOR]
 
@@ -53,7 +53,7 @@ class Failures:
         return Task("sso_failure_log", lambda: self.write(node), WRITTEN_EVERY_S)
 
     async def write(self, node: Node) -> None:
-        """Let the other nodes know; what cannot be written now is written later."""
+        """Replicate the buffered failures. They stay buffered if the write fails."""
         new, self._new = self._new, []
         try:
             if new:
@@ -64,7 +64,7 @@ class Failures:
 
 
 def merged(failures: Iterable[SignInFailure]) -> list[SignInFailure]:
-    """The last ones, the newest first; what happened to somebody again counts as one."""
+    """Merge failures with the same cause and user, and return the most recent, newest first."""
     found: dict[tuple[str, str], SignInFailure] = {}
     for each in sorted(failures, key=lambda each: each.at):
         before = found.pop((each.cause, each.username), None)

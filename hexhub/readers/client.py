@@ -1,4 +1,4 @@
-"""One connection of a reader: reads a request and sends its answer, however slow the client is."""
+"""A reader's client connection: reads requests and sends cached responses without blocking."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ READ, WRITE = select.EPOLLIN, select.EPOLLOUT
 
 
 class Host(Protocol):
-    """What a connection needs from its reader."""
+    """The reader interface that a connection uses."""
 
     now: float
     draining: bool
@@ -29,7 +29,7 @@ class Host(Protocol):
 
 
 class Client:
-    """A connection between two requests, or while an answer is being sent."""
+    """A connection that is idle or sending a response."""
 
     __slots__ = ("asked", "hit", "left", "peer", "reader", "sending", "since", "sock")
 
@@ -38,15 +38,15 @@ class Client:
         self.sock = sock
         self.peer = peer
         self.asked = asked
-        """Whether it has sent any request yet."""
+        """Whether the client has sent its first request."""
         self.since = reader.now
         self.hit: Hit | None = None
-        """The part of an answer that is still to be sent."""
+        """The cache hit whose response is partly sent."""
         self.left: tuple[Body, ...] = ()
         self.sending: socket_io.Sending | None = None
 
     def ready(self, events: int) -> None:
-        """Handle an event: something can be read or written."""
+        """Handle an epoll event."""
         try:
             if self.hit is not None:
                 self._go_on()
@@ -68,7 +68,7 @@ class Client:
             self.reader.hand_over(self, data)
 
     def _send(self, hit: Hit) -> bool:
-        """Send an answer, as much as possible at once. Returns whether there was one."""
+        """Start sending a response. Returns False if its file cannot be opened."""
         entry, head = hit[0], hit[1]
         response, fd = entry.response, self.sock.fileno()
         if response.path:
@@ -107,7 +107,7 @@ class Client:
                 self.reader.watch(self, READ)
 
     def overdue(self, now: float) -> bool:
-        """Whether it has been silent for too long."""
+        """Whether the connection has timed out."""
         if self.hit is not None:
             return now - self.since > socket_io.STALL_S
         begin = self.reader.begin

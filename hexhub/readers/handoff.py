@@ -1,4 +1,4 @@
-"""The main process's side of a reader: sends it answers and counters, and exchanges connections."""
+"""The main process's channel to a reader, for responses, statistics and connections."""
 
 from __future__ import annotations
 
@@ -19,15 +19,15 @@ from hexhub.readers import messages
 from hexhub.readers.messages import Ask, Back, Begin, Learnt, Over, ReaderCounts, Ready, Rules
 
 OUTBOX_MAX = 1024
-"""Messages queued for a reader. Beyond that it misses answers, and asks when it needs them."""
+"""Messages queued per reader. Further responses are dropped, and resent after a cache miss."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class About:
-    """What readers share with the main process.
+    """The main process's resources that readers use.
 
-    `lease_s`: how long reads with credentials may be answered from now on; `hits`: receives
-    downloads; `log_level`: asked each time.
+    `lease_s` returns how much longer authenticated reads may be served. `hits` receives download
+    counts. `log_level` returns the current level.
     """
 
     listener: socket.socket
@@ -67,7 +67,7 @@ class ReaderProcess:
             self._post()
 
     def tell_rules(self) -> None:
-        """Send the current state, if the reader does not have it."""
+        """Send the network rules and log level if they have changed."""
         rules = Rules(self._about.address_filter().rules, self._about.log_level())
         if rules != self._rules:
             self._rules = rules
@@ -76,7 +76,7 @@ class ReaderProcess:
     def learn(
         self, kept: CachedResponse, body: Body, grant: Grant | None, memory: int = -1
     ) -> None:
-        """Send an answer to keep; a large one in `memory`, a descriptor that stays the caller's."""
+        """Send a response to cache. A large body is in `memory`, a descriptor the caller owns."""
         if self.draining or len(self._outbox) >= OUTBOX_MAX:
             return
         self.tell_rules()  # first, because an entry remembers the log level of its first hit
@@ -86,7 +86,7 @@ class ReaderProcess:
             self.say(Learnt(kept, grant, bytes(body)))
 
     def give_back(self, fd: int, peer: str, hit: Hit) -> bool:
-        """Lender.give_back: pass a connection on; the descriptor stays the caller's."""
+        """Return a connection to the reader. The caller still owns the descriptor."""
         if self.draining or self._outbox or self._channel.fileno() < 0:
             return False
         entry, _, grant, *_ = hit
@@ -120,7 +120,7 @@ class ReaderProcess:
             self._loop.remove_writer(self._channel.fileno())
 
     def _give_up(self) -> None:
-        """The reader is gone: drop the queue."""
+        """Discard the queue after the reader has exited."""
         while self._outbox:
             fd = self._outbox.popleft()[1]
             if fd >= 0:
@@ -171,7 +171,7 @@ class ReaderProcess:
             sock.close()
 
     async def ask(self, number: int) -> None:
-        """Return once everything counted until now has been reported."""
+        """Request the reader's pending statistics and wait for them."""
         self.answers[number] = event = asyncio.Event()
         self.say(Ask(number))
         await event.wait()
@@ -185,9 +185,7 @@ class ReaderProcess:
 
 
 class memory_of:
-    """A descriptor of memory with these bytes; -1 for a few
-    bytes, which are sent inside the message.
-    """
+    """Provides a memfd that contains a large body, or -1 for a body that is sent inline."""
 
     def __init__(self, body: Body) -> None:
         self._fd = -1

@@ -1,4 +1,4 @@
-"""What the main process and a reader say to one another over a socket that keeps messages whole."""
+"""Messages between the main process and a reader, sent over a SOCK_SEQPACKET socket."""
 
 from __future__ import annotations
 
@@ -14,16 +14,18 @@ from hexhub.http.response_cache.cache import CachedResponse, Grant
 from hexhub.metrics.request_stats import Sums
 
 MESSAGE_MAX: Final = 160 * 1024
-"""Bytes of a message; the system takes no more than a little above it in one piece."""
+"""Maximum message size in bytes, slightly below the kernel's limit."""
 BODY_MAX: Final = 64 * 1024
-"""Bodies above this go by a descriptor of memory that all processes then share."""
+"""Larger bodies are passed as a shared memory descriptor."""
 READ_MAX: Final = 64 * 1024
-"""Bytes that a reader takes from a connection at once."""
+"""Maximum bytes per read from a client."""
 
 
 class Begin(msgspec.Struct, tag=True, frozen=True):
-    """To a reader, first: how it is to work. `head_s` and `keepalive_s`: how long it waits for the
-    first request on a connection, and for the next."""
+    """To a reader: its settings, sent first.
+
+    `head_s` is the timeout for a connection's first request, and `keepalive_s` for later ones.
+    """
 
     docs_host: str | None
     log_format: str
@@ -36,14 +38,14 @@ class Begin(msgspec.Struct, tag=True, frozen=True):
 
 
 class Rules(msgspec.Struct, tag=True, frozen=True):
-    """To a reader: what holds from now on."""
+    """To a reader: the current network rules and log level."""
 
     addresses: AddressRules
     log_level: str
 
 
 class Learnt(msgspec.Struct, tag=True, frozen=True):
-    """To a reader: an answer. A large body comes as a descriptor with `size` bytes."""
+    """To a reader: a response to cache. A large body is passed as a descriptor of `size` bytes."""
 
     kept: CachedResponse
     grant: Grant | None
@@ -52,23 +54,23 @@ class Learnt(msgspec.Struct, tag=True, frozen=True):
 
 
 class Back(msgspec.Struct, tag=True, frozen=True):
-    """To a reader, with a descriptor: a connection that it is to go on with."""
+    """To a reader, with a descriptor: a connection to resume serving."""
 
     peer: str
 
 
 class Ask(msgspec.Struct, tag=True, frozen=True):
-    """To a reader: tell at once what was summed."""
+    """To a reader: report statistics immediately."""
 
     number: int
 
 
 class Drain(msgspec.Struct, tag=True, frozen=True):
-    """To a reader: accept nothing more, hand everything over, and end."""
+    """To a reader: stop accepting, transfer all connections and exit."""
 
 
 class Over(msgspec.Struct, tag=True, frozen=True):
-    """From a reader, with a descriptor: a connection, and what was read from it."""
+    """From a reader, with a descriptor: a connection and the bytes already read."""
 
     peer: str
     data: bytes
@@ -76,7 +78,7 @@ class Over(msgspec.Struct, tag=True, frozen=True):
 
 
 class ReaderCounts(msgspec.Struct, tag="Told", frozen=True):
-    """From a reader: what was summed since the last time; `number` is that of the question."""
+    """From a reader: statistics since the last report. `number` identifies the request."""
 
     sums: Sums
     answered: int
@@ -101,7 +103,7 @@ def encode(message: ToReader | FromReader) -> bytes:
 
 
 def send(channel: socket.socket, data: bytes, fds: Sequence[int] = ()) -> bool:
-    """Whether the other side's queue took the message. Raises OSError when there is none."""
+    """Send a message. Returns False if the queue is full. Raises OSError if the peer has exited."""
     try:
         if fds:
             socket.send_fds(channel, [data], list(fds))
@@ -113,15 +115,15 @@ def send(channel: socket.socket, data: bytes, fds: Sequence[int] = ()) -> bool:
 
 
 def receive(channel: socket.socket) -> tuple[bytes, list[int]]:
-    """A message and its descriptors; no bytes when the other side is gone. Raises BlockingIOError."""
+    """Receive a message and its descriptors; empty at end of file. Raises BlockingIOError."""
     data, fds, flags, _ = socket.recv_fds(channel, MESSAGE_MAX + READ_MAX, 2)
     if flags & socket.MSG_CTRUNC:
-        raise OSError("a descriptor was lost on its way: too many are open")
+        raise OSError("cannot receive a file descriptor: too many open files")
     return data, fds
 
 
 def pair() -> tuple[socket.socket, socket.socket]:
-    """Both ends of a channel that do not block."""
+    """Create a non-blocking socket pair."""
     ends = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     for end in ends:
         end.setblocking(False)

@@ -1,8 +1,8 @@
-"""A reader: one small process that waits for requests and sends answers that it was given.
+"""The reader process, which serves cached responses.
 
-    python -m hexhub.readers.process CHANNEL LISTENER MARKS
+    python -m hexhub.readers.process CHANNEL LISTENER COUNTERS
 
-The arguments are numbers of descriptors. It ends when the main process does.
+The arguments are file descriptors. The reader exits when the main process does.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ NOTHING = 0
 
 
 class Reader:
-    """The loop. Everything happens on its one thread."""
+    """The reader's single-threaded epoll loop."""
 
     def __init__(
         self, channel: socket.socket, listener: socket.socket, counters: ChangeCounters
@@ -72,7 +72,7 @@ class Reader:
         self._told_at = self.now
 
     def run(self) -> None:
-        """Until the main process is gone, or has everything back."""
+        """Serve until the main process exits or draining is complete."""
         self._add(self._channel.fileno(), READ, self._hear)
         while not (self.draining and not self._clients and not self._outbox):
             wait_s = TELL_EVERY_S if self._flush_at is math.inf else WAIT_S
@@ -106,10 +106,10 @@ class Reader:
                 data, fds = messages.receive(self._channel)
             except BlockingIOError:
                 return
-            except OSError:  # it was gone before it had read everything
+            except OSError:  # the main process exited with unread messages
                 self._end()
             if not data:
-                self._end()  # the main process is gone, and with it whoever knows what holds
+                self._end()  # without the main process, nothing invalidates the cache
             self._take(messages.to_reader.decode(data), fds)
 
     def _take(self, message: messages.ToReader, fds: list[int]) -> None:
@@ -148,14 +148,14 @@ class Reader:
     def _known_address_filter(self) -> AddressFilter | None:
         address_filter = self._address_filter
         if address_filter is None or address_filter.rules.number != self._counters.number(NETWORKS):
-            return None  # there are newer rules, which are on their way
+            return None  # the rules changed, and the update has not arrived yet
         return address_filter
 
     def _log_at(self, level: str) -> None:
         if level in ("warning", "error"):
             self.hot.log = None
         elif self.begin.log_format == "pretty":
-            from hexhub.telemetry import logs  # only here: it would be most of the memory
+            from hexhub.telemetry import logs  # imported lazily: it would dominate memory use
 
             self.hot.log = RequestLog(logs.configure("pretty", level, self._open_log()))
         else:
@@ -189,7 +189,7 @@ class Reader:
         self._say(messages.encode(told))
 
     def _say(self, data: bytes, client: Client | None = None) -> None:
-        """A message, perhaps with a client's connection, which is gone from here once it is sent."""
+        """Queue a message. An attached connection is closed in this process once it is sent."""
         self._outbox.append((data, client))
         if len(self._outbox) == 1:
             self._post()
@@ -213,12 +213,12 @@ class Reader:
     # Clients
 
     def _accept(self, events: int) -> None:
-        """One at a time: whoever is free takes the next, here or in another process."""
+        """Accept one connection at a time, so that an idle process gets the next."""
         try:
             sock, address = self._listener.accept()
         except BlockingIOError:
             return
-        except OSError:  # no descriptors are left: others may take it; `_sweep` tries again
+        except OSError:  # out of descriptors: pause accepting until `_sweep`
             self._epoll.modify(self._listener.fileno(), NOTHING)
             return
         peer = str(address[0]) if isinstance(address, tuple) else ""
@@ -239,7 +239,7 @@ class Reader:
         self._epoll.modify(client.sock.fileno(), events)
 
     def hand_over(self, client: Client, data: bytes) -> None:
-        """Let the main process go on with a connection, at these bytes."""
+        """Transfer a connection and the bytes already read to the main process."""
         self.forget(client)
         waited_s = 0.0 if client.asked else self.now - client.since
         self._say(messages.encode(Over(client.peer, data, waited_s)), client)
@@ -252,7 +252,7 @@ class Reader:
                 self._epoll.unregister(fd)
 
     def drain(self) -> None:
-        """Take no more connections, and hand over each when nothing is on its way."""
+        """Stop accepting, and transfer each connection once its response is sent."""
         if self.draining:
             return
         self.draining = True
@@ -279,7 +279,7 @@ def main(channel: int, listener: int, counters: int) -> None:
     reader = Reader(
         socket.socket(fileno=channel), socket.socket(fileno=listener), ChangeCounters(counters)
     )
-    # A terminal and a service manager signal all processes at once: the main one says what to do.
+    # Terminals and service managers signal the whole group. The main process controls shutdown.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
     reader.run()

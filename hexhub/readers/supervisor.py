@@ -1,4 +1,4 @@
-"""Keeps the configured number of readers running: starts, replaces and ends them."""
+"""Starts, restarts and stops the reader processes."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from hexhub.readers.handoff import About, ReaderProcess, memory_of
 from hexhub.readers.messages import Drain
 
 BYTES_MAX = 32 * 1024 * 1024
-"""Memory for answers in each reader."""
+"""Size of each reader's response cache."""
 LEASE_EVERY_S = 0.1
 ASKED_S = 1.0
 """How long a scrape waits for the counts of readers."""
@@ -27,11 +27,11 @@ AGAIN_MAX_S = 5.0
 ENVIRONMENT = ("PATH", "PYTHONPATH", "PYTHONHOME", "VIRTUAL_ENV", "LANG", "LC_ALL", "TZ")
 """The environment variables that a reader gets."""
 STEADY_S = 10.0
-"""A reader that ran for so long is restarted at once."""
+"""The restart backoff resets for a reader that ran this long."""
 
 
 class Readers:
-    """All reader processes of a node; one that ends is replaced."""
+    """Supervises a node's reader processes, and restarts any that exits."""
 
     def __init__(self, about: About, number: int) -> None:
         self.restarts = 0
@@ -44,7 +44,7 @@ class Readers:
         self._log = structlog.get_logger()
 
     async def start(self) -> None:
-        """Start them, and return when all accept connections."""
+        """Start the readers and wait until all accept connections."""
         self._extend_lease()
         started = [await self._start() for _ in range(self._number)]
         async with asyncio.timeout(STARTED_S):
@@ -65,7 +65,7 @@ class Readers:
 
     @property
     def answered(self) -> int:
-        """Requests answered by readers."""
+        """The number of requests that readers have served."""
         return self._answered_before + sum(reader.answered for reader in self._readers)
 
     @property
@@ -73,7 +73,7 @@ class Readers:
         return sum(reader.connections for reader in self._readers)
 
     async def collect(self) -> None:
-        """Add the counts of readers to those of this process; limited in time."""
+        """Merge the readers' statistics into this process's, with a timeout."""
         with suppress(TimeoutError):
             async with asyncio.timeout(ASKED_S):
                 for reader in list(self._readers):
@@ -87,7 +87,7 @@ class Readers:
                 reader.say(Drain())
 
     async def drain(self, seconds: float) -> None:
-        """Take all connections back and end the processes, by force after this time."""
+        """Take back all connections and stop the readers. Kill any that remain after `seconds`."""
         for task in self._keeping:
             task.cancel()
         await asyncio.gather(*self._keeping, return_exceptions=True)
@@ -105,7 +105,7 @@ class Readers:
                 with suppress(ProcessLookupError):
                     each.process.kill()
                 await each.process.wait()
-            each._hear()  # what was said last
+            each._hear()  # process its final messages
             self._answered_before += each.answered
             each.close()
         self._about.server.on_cached(None)
@@ -129,7 +129,7 @@ class Readers:
         return reader
 
     async def _keep(self, reader: ReaderProcess) -> None:
-        """Start a new one whenever it ends."""
+        """Restart a reader whenever it exits, with backoff."""
         again_s = AGAIN_S
         while True:
             began = time.monotonic()
@@ -140,7 +140,9 @@ class Readers:
             reader.close()
             if not reader.draining:
                 self.restarts += 1
-                self._log.warning("a reader ended", pid=reader.process.pid, status=status)
+                self._log.warning(
+                    "reader exited; restarting", pid=reader.process.pid, status=status
+                )
                 steady = time.monotonic() - began > STEADY_S
                 again_s = AGAIN_S if steady else min(again_s * 2, AGAIN_MAX_S)
                 await asyncio.sleep(again_s)
@@ -151,11 +153,11 @@ class Readers:
             try:
                 return await self._start()
             except OSError as error:
-                self._log.error("a reader cannot be started", reason=str(error))
+                self._log.error("reader failed to start; will retry", reason=str(error))
                 await asyncio.sleep(AGAIN_MAX_S)
 
     async def _lease(self) -> None:
-        """Let readers answer reads with credentials for as long as this process may."""
+        """Share this process's read lease, so that readers can serve authenticated requests."""
         while True:
             self._extend_lease()
             for reader in self._readers:

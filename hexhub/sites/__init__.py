@@ -1,1 +1,1 @@
-"""The sites of a node: everything that it answers. They do not import one another."""
+"""A node's HTTP endpoints, grouped into sites. Only `mcp` imports other sites."""

@@ -1,4 +1,4 @@
-"""Operation: health, metrics, the state of the cluster."""
+"""Operational endpoints: health checks, metrics and cluster membership."""
 
 from __future__ import annotations
 
@@ -41,13 +41,13 @@ def _json(value: object, status: int = 200) -> Response:
 
 @routes.get("/status", allow=ANYONE)
 async def status(call: Call) -> StreamResponse:
-    """200 with an empty body, as hex.pm answers."""
+    """Return an empty 200, as hex.pm does."""
     return Response(status=200)
 
 
 @routes.get("/health/live", allow=ANYONE)
 async def live(call: Call) -> StreamResponse:
-    """The process answers."""
+    """Liveness check: the process is responding."""
     return _json({"status": "ok"})
 
 
@@ -67,13 +67,13 @@ async def read(call: Call) -> StreamResponse:
 
 @routes.get("/health/ready", allow=ANYONE)
 async def ready(call: Call) -> StreamResponse:
-    """Writes would be taken."""
+    """Readiness check: this node accepts writes."""
     missing = await _missing_for_writes(call.hub)
     return _json({"status": missing or "ok"}, 503 if missing else 200)
 
 
 async def _missing_for_writes(hub: Hub) -> str | None:
-    """What stands against a write here; None when nothing does."""
+    """Return the reason why this node cannot accept writes, or None."""
     if reason := cluster_members.out_of_service(hub):
         return reason
     state = hub.node.status()
@@ -89,7 +89,7 @@ async def _missing_for_writes(hub: Hub) -> str | None:
 
 
 def _upstream(hub: Hub) -> dict[str, object]:
-    """How the upstream does. Reported; a node is well without it."""
+    """Return the upstream's health, which does not affect the node's status."""
     if hub.mirror is None:
         return {}
     circuit, settings = hub.mirror.upstream.circuit.state, hub.mirror.upstream.settings
@@ -108,7 +108,7 @@ def _upstream(hub: Hub) -> dict[str, object]:
 
 @routes.get("/health", allow=ANYONE)
 async def health(call: Call) -> StreamResponse:
-    """All parts at a glance."""
+    """Return the health of each component."""
     state = call.hub.node.status()
     missing = await _missing_for_writes(call.hub)
     writable = await call.hub.storage.writable()
@@ -142,7 +142,7 @@ async def health(call: Call) -> StreamResponse:
 
 @routes.get("/api/cluster/status", allow=ANYONE)
 async def cluster_status(call: Call) -> StreamResponse:
-    """The members as this node sees them; addresses, versions and disk only for an administrator."""
+    """Return the cluster status. Only administrators see addresses, versions and disk usage."""
     insider = await _is_administrator(call)
     value = cluster_members.state(call.hub.node, call.hub.storage.behind, insider=insider)
     return _json(value, 200 if value["quorum"] and not call.hub.node.former_member else 503)
@@ -150,7 +150,7 @@ async def cluster_status(call: Call) -> StreamResponse:
 
 @routes.post("/api/cluster/join", allow=ADMINISTRATOR)
 async def join(call: Call) -> StreamResponse:
-    """Have this node join the cluster of `target`; `discard` names it when its own data may go."""
+    """Join the cluster of `target`. `discard` names this node to confirm deleting its data."""
     await _require_administrator(call)
     return _json(
         await cluster_members.join(call.hub, call.parameter("target"), call.parameter("discard"))
@@ -159,7 +159,7 @@ async def join(call: Call) -> StreamResponse:
 
 @routes.post("/api/cluster/leave", allow=ADMINISTRATOR)
 async def leave(call: Call) -> StreamResponse:
-    """Have this node leave its cluster."""
+    """Remove this node from its cluster."""
     await _require_administrator(call)
     return _json(await cluster_members.leave(call.hub))
 
@@ -183,16 +183,16 @@ async def _is_administrator(call: Call) -> bool:
 
 
 def _may_look(actor: Actor) -> bool:
-    """Whether this is an administrator, by a credential that reads the API."""
+    """Whether the actor is an administrator with API read permission."""
     administers = actor.user is not None and actor.user.admin
     return administers and permissions.allows(actor, "api", "read")
 
 
 async def _is_scraper(call: Call) -> bool:
-    """Whether the key or token of an administrator is shown.
+    """Whether the request has an administrator's key or token.
 
-    A password is not looked at: scrapers show theirs to a proxy in front, which may hand it on. Nor
-    is the leader asked: a node that is cut off must not hide its metrics.
+    Passwords are ignored, because a reverse proxy may forward the scraper's proxy password. The
+    leader is not consulted, so that a partitioned node still serves its metrics.
     """
     try:
         return _may_look(await auth.repository_actor(call))
@@ -201,18 +201,18 @@ async def _is_scraper(call: Call) -> bool:
 
 
 def _require_scraper(call: Call, *, insider: bool) -> None:
-    """Raise Unauthenticated or Forbidden for whom HEXHUB_METRICS keeps out."""
+    """Enforce HEXHUB_METRICS. Raises Unauthenticated or Forbidden."""
     who = call.hub.access_settings.metrics
     if who == "token" and not insider:
         raise Unauthenticated(
-            "HEXHUB_METRICS=token: show the key of an administrator", 'Bearer realm="hexhub"'
+            "HEXHUB_METRICS=token: send an administrator's API key", 'Bearer realm="hexhub"'
         )
     if who == "loopback" and not _from_here(call):
         raise Forbidden("HEXHUB_METRICS=loopback: only this machine may read the metrics")
 
 
 def _from_here(call: Call) -> bool:
-    """Whether the request began on this machine, and did not only pass a proxy on it."""
+    """Whether the request originated on this machine, rather than passing a local proxy."""
     address = addresses.parse(call.ip)
     unnamed_proxy = not call.hub.limits.proxies and any(
         name in call.request.headers for name in ("X-Forwarded-For", "Forwarded", "Via")
@@ -221,12 +221,12 @@ def _from_here(call: Call) -> bool:
 
 
 def metrics_routes(metrics: Metrics) -> Routes:
-    """`/metrics`, of these metrics."""
+    """Build the `/metrics` route."""
     found = Routes(_ops)
 
     @found.get("/metrics", allow=ANYONE)
     async def show(call: Call) -> StreamResponse:
-        """What Prometheus scrapes; what tells of private packages only for an administrator."""
+        """Return Prometheus metrics. Those about private packages require an administrator."""
         insider = await _is_scraper(call)
         _require_scraper(call, insider=insider)
         metrics.node.hub = call.hub

@@ -1,7 +1,7 @@
 """The repository that Hex clients resolve against and fetch from.
 
-The same tree at the root, under `/repo`, and for each organization under `/repos/R` of both.
-Never a 401, which would start an interactive login that hangs CI: what may not be read is not there.
+Served at the root and under `/repo`, with each organization under `/repos/R` of both. Unauthorized
+requests get a 404, because a 401 would start an interactive login that hangs CI.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ from hexhub.sites import repo_mirror
 from hexhub.sites.repo_mirror import OCTETS, REVALIDATE
 from hexhub.sites.shared import archives
 
-READER = Access("who may fetch from the repository")
+READER = Access("callers with repository access")
 ANYONE = Access("anyone")
-POLICY_READER = Access("who may read the policy")
+POLICY_READER = Access("callers with access to the policy")
 
 PRINTED_DOCS_ROUTES = ("/docs/{file}", "/repos/{repository}/docs/{file}")
 """The archive URLs that mix prints after publishing documentation."""
@@ -63,7 +63,7 @@ def _docs_url_for_browser(call: Call) -> str | None:
 
 
 async def _require_fetch(call: Call) -> None:
-    """Raise NotFound, the same as for a name that does not exist, unless this may be read."""
+    """Raise NotFound, as for an unknown name, unless the caller may fetch from the repository."""
     if archives.repository(call) == PUBLIC and call.hub.anonymous_read == "true":
         call.ignores_credential = True
         return
@@ -89,7 +89,7 @@ async def _actor(call: Call) -> Actor:
             await auth.current(call)
         return await auth.repository_actor(call)
     except auth.RevokedKey as error:
-        # Only the holder of the key hears this; to others the path does not exist.
+        # Only the key's holder receives this message; others get a plain 404.
         call.message = responses.quoted_message(str(error))
         raise NotFound from None
     except Unauthenticated:
@@ -104,7 +104,7 @@ routes = Routes(_repo)
 @routes.get("/versions", allow=READER)
 @routes.get("/packages/{name}", allow=READER)
 async def registry(call: Call) -> StreamResponse:
-    """A signed resource of the registry: ours, else the upstream's."""
+    """Serve a signed registry resource, local or mirrored."""
     name = call.path.get("name")
     path = f"packages/{name}" if name else call.route.pattern.rpartition("/")[2]
     mirror = archives.mirror_of(call)
@@ -151,7 +151,7 @@ async def policy(call: Call) -> StreamResponse:
 @open_routes.get("/public_key", allow=ANYONE)
 @open_routes.get("/repos/{repository}/public_key", allow=ANYONE)
 async def public_key(call: Call) -> StreamResponse:
-    """This hub's key. Answered always: a failure here poisons a client's configuration."""
+    """Serve the hub's public key. Always succeeds: a failure corrupts a client's configuration."""
     return Response(
         body=call.hub.public_key_pem,
         headers={"Content-Type": "application/x-pem-file", "Cache-Control": "public, max-age=3600"},
@@ -160,7 +160,7 @@ async def public_key(call: Call) -> StreamResponse:
 
 @open_routes.get("/installs/{file*}", allow=ANYONE)
 async def installs(call: Call) -> StreamResponse:
-    """Builds of Hex and rebar3, from the upstream. Without one an empty list, which is silent."""
+    """Serve mirrored Hex and rebar3 builds. Without an upstream, an empty list avoids warnings."""
     if call.hub.mirror is not None:
         return await repo_mirror.install(call, call.hub.mirror, call.path["file"])
     if call.path["file"] != "hex-1.x.csv":
@@ -179,7 +179,7 @@ async def builds(call: Call) -> StreamResponse:
 
 
 def all_routes() -> Iterator[Route]:
-    """The repository at each of its addresses."""
+    """Yield the repository routes under every prefix."""
     for base in ("", "/repo"):
         yield from open_routes.under(base)
         yield from routes.under(base)

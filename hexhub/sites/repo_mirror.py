@@ -1,4 +1,4 @@
-"""Answers of the repository that come from the upstream: bytes, and headers that tell the truth."""
+"""Serves mirrored repository files with their cache headers."""
 
 from __future__ import annotations
 
@@ -35,19 +35,19 @@ CACHED_MAX_S = 60.0
 
 
 def headers(copy: CacheResult, scope: str, age: str) -> dict[str, str]:
-    """What a client and the caches between may know of a copy."""
+    """Return the cache status and freshness headers of a mirrored file."""
     stale = copy.state == "stale"
-    told = {
+    fields = {
         "Content-Type": OCTETS,
         "Cache-Control": f"{scope}, {REVALIDATE if stale else age}",
         "Age": str(int(copy.age.total_seconds())),
         "X-Cache": copy.state.upper(),
     }
     if stale:
-        told["Warning"] = (
+        fields["Warning"] = (
             '111 - "Revalidation Failed"' if copy.failed else '110 - "Response is Stale"'
         )
-    return told
+    return fields
 
 
 async def transparent(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
@@ -63,7 +63,7 @@ async def transparent(call: Call, mirror: Mirror, path: str, scope: str) -> Stre
 
 
 async def shelved(call: Call, path: str, scope: str) -> StreamResponse:
-    """The same under this hub's signature, merged and filtered."""
+    """Serve a registry resource that this hub has merged, filtered and signed."""
     merged, mirror = call.hub.merged, call.hub.mirror
     assert merged is not None
     assert mirror is not None
@@ -73,15 +73,15 @@ async def shelved(call: Call, path: str, scope: str) -> StreamResponse:
     else:
         with telling(call):
             found = await merged.package(_name(path))
-    told = {"Content-Type": OCTETS, "Cache-Control": f"{scope}, {REVALIDATE}"}
+    fields = {"Content-Type": OCTETS, "Cache-Control": f"{scope}, {REVALIDATE}"}
     if found.copy is not None:
         _allow_caching(call, mirror, found.copy, stamp)
-        told = headers(found.copy, scope, FOR_A_MINUTE)
-    return signed(call, found.signed, told)
+        fields = headers(found.copy, scope, FOR_A_MINUTE)
+    return signed(call, found.signed, fields)
 
 
 def signed(call: Call, resource: SignedResource, headers: dict[str, str]) -> StreamResponse:
-    """A resource of the registry, or 304."""
+    """Serve a signed registry resource, or a 304."""
     headers = headers | {"ETag": resource.etag}
     if is_fresh(call.request, resource.etag):
         return Response(status=304, headers=headers)
@@ -91,7 +91,7 @@ def signed(call: Call, resource: SignedResource, headers: dict[str, str]) -> Str
 async def tarball(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
     """A tarball of the upstream, byte for byte."""
     wanted = _archive(path)
-    # Under rules a copy on the way must not outlive a new one.
+    # With rules, downstream caches must revalidate so that a new rule takes effect.
     age = REVALIDATE if mirror.rules.rules else FOR_A_WEEK
     with telling(call):
         return await _answer(
@@ -181,7 +181,7 @@ async def _of(call: Call, copy: CacheResult, scope: str, age: str) -> StreamResp
 
 @contextmanager
 def telling(call: Call) -> Iterator[None]:
-    """Tell the person at the client which rule refused, by `x-hex-message`."""
+    """Report a refusal by a release rule to the client in `x-hex-message`."""
     try:
         yield
     except RefusedByRule as error:

@@ -1,4 +1,4 @@
-"""Which clients get cached responses: none from a blocked network; decided by address alone."""
+"""Decides by IP address whether a client may be served from the response cache."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ if TYPE_CHECKING:
     from hexhub.limits.rate_limits import Limits
 
 BLOCKED, UNLIMITED = "blocked", "unlimited"
-"""Words of schema.KnownNetwork."""
+"""Values of `schema.KnownNetwork.rule`."""
 
 
 class AddressRules(msgspec.Struct, frozen=True):
-    """The rules about addresses in a form for other processes; networks as text.
+    """Network rules in the form that is sent to reader processes.
 
-    `number`: the counter `NETWORKS` when they were read. `limited`: whether requests to the API are
-    counted at all.
+    `number` is the `NETWORKS` change counter when they were read. `limited` is whether rate limits
+    are enabled.
     """
 
     number: int
@@ -33,7 +33,7 @@ class AddressRules(msgspec.Struct, frozen=True):
 
 
 class AddressFilter:
-    """The rules about addresses at one moment."""
+    """A parsed snapshot of the network rules."""
 
     def __init__(self, rules: AddressRules) -> None:
         self.rules = rules
@@ -48,9 +48,7 @@ class AddressFilter:
         return addresses.client(peer, [forwarded] if forwarded else [], self._proxies)
 
     def admits(self, ip: str, *, limited: bool) -> bool:
-        """Whether this client gets cached responses; `limited`:
-        also those that count against its limit.
-        """
+        """Whether this client may get a cached response. `limited`: the route is rate limited."""
         counted = limited and self.rules.limited
         if not self._blocked and not counted:
             return True

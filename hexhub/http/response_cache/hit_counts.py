@@ -1,4 +1,4 @@
-"""Counts cached responses: downloads, and hits of the mirror."""
+"""Counts the downloads and mirror hits served from the response cache."""
 
 from __future__ import annotations
 
@@ -13,16 +13,16 @@ What: TypeAlias = tuple[str, ...]
 
 
 def download(release: Release) -> What:
-    """A download of this tarball."""
+    """Return the counter key for downloads of this release."""
     return ("download", release.repository, release.package, release.version)
 
 
 MIRRORED: What = ("mirrored",)
-"""A response from a cached file of the upstream."""
+"""The counter key for mirror hits."""
 
 
 def count(hub: Hub, hits: Mapping[What, int]) -> None:
-    """Add so many of each."""
+    """Add a batch of hits to the hub's counters."""
     for what, times in hits.items():
         match what:
             case ("download", repository, package, version):
@@ -32,7 +32,7 @@ def count(hub: Hub, hits: Mapping[What, int]) -> None:
 
 
 def counting(hub: Hub, tallies: Tallies) -> Callable[[What], None]:
-    """Counts one of each: downloads are summed until counters are flushed."""
+    """Return a callback that counts one hit. Downloads are batched until counters are flushed."""
     hub.counters.sources.append(lambda: count(hub, tallies.take_hits()))
 
     def one(what: What) -> None:

@@ -1,4 +1,4 @@
-"""Writes bytes and files directly to a non-blocking socket, and has the time limits for clients."""
+"""Direct writes to non-blocking sockets, and client timeouts."""
 
 from __future__ import annotations
 
@@ -12,19 +12,19 @@ HEAD_S = 20.0
 """A new connection without a complete head after this time is closed."""
 KEEPALIVE_S = 75.0
 STALL_S = 60.0
-"""A client that accepts nothing for so long counts as gone."""
+"""A client that accepts no data for this long is disconnected."""
 JOINED_MAX = 8 * 1024
 """Up to this size it is cheaper to copy a body behind its head than to send both separately."""
 MSG_MORE = getattr(socket, "MSG_MORE", 0)
-"""Tells the kernel that more data follows at once; 0 where that is not supported."""
+"""Signals that more data follows immediately; 0 where unsupported."""
 TURN = 2 << 20
 """Bytes of a file that are sent before other connections get their turn."""
 
 
 def write(fd: int, head: Body, body: Body) -> tuple[Body, ...]:
-    """Write as much as the socket accepts. Returns what is left.
+    """Write as much as the socket accepts, and return the remainder.
 
-    Raises OSError when the client is gone.
+    Raises OSError if the client has disconnected.
     """
     try:
         if len(body) <= JOINED_MAX:
@@ -41,7 +41,7 @@ def write(fd: int, head: Body, body: Body) -> tuple[Body, ...]:
 
 
 def open_file(path: str, size: int) -> int | None:
-    """A descriptor of this file; None when it is gone or has another size."""
+    """Open a file. Returns None if it is missing or has a different size."""
     try:
         fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
     except OSError:
@@ -53,10 +53,10 @@ def open_file(path: str, size: int) -> int | None:
 
 
 def _write_more(fd: int, data: bytes) -> int:
-    """Write what is not the last; how much the socket took.
+    """Write with MSG_MORE, and return the number of bytes accepted.
 
-    A head sent by itself wakes the client, which then reads while the file arrives: TCP's work is
-    done piece by piece whenever the client lets go of its end, at half the speed.
+    Headers sent alone wake the client, which then reads while the file arrives. TCP processing
+    then runs piecemeal, whenever the client releases its socket, which halves throughput.
     """
     sock = socket.socket(socket.AF_INET, socket.SOCK_STREAM, 0, fileno=fd)
     try:
@@ -66,7 +66,7 @@ def _write_more(fd: int, data: bytes) -> int:
 
 
 class Sending:
-    """A head and a file that are being sent. Closes the file at the end."""
+    """A transfer of response headers and a file. Closes the file when complete."""
 
     def __init__(self, head: bytes, file: int, size: int) -> None:
         self._head: bytes = head
@@ -75,9 +75,9 @@ class Sending:
         self._size = size
 
     def go(self, fd: int) -> bool:
-        """Send what the socket accepts. Returns whether that was all.
+        """Send as much as the socket accepts. Returns whether the transfer is complete.
 
-        Raises OSError when the client is gone.
+        Raises OSError if the client has disconnected.
         """
         try:
             while self._head:

@@ -1,6 +1,4 @@
-"""The Hex API: one file for each resource. Served under `/api`, and at the root where no other route has the
-path.
-"""
+"""The Hex API, one module per resource. Served under `/api` and on unused paths at the root."""
 
 from __future__ import annotations
 
@@ -69,7 +67,7 @@ RESOURCES = (
 )
 
 ALSO_IN_THE_REGISTRY = ("/packages/{name}", "/repos/{repository}/packages/{name}")
-"""Paths that mean a registry resource at the root, unless the client asks for the API's formats."""
+"""At the root these are registry paths, unless the client accepts a Hex API media type."""
 
 
 def _wants_api(request: BaseRequest) -> bool:
@@ -81,7 +79,7 @@ def _wants_no_page(request: BaseRequest) -> bool:
 
 
 def routes() -> Iterator[Route]:
-    """Every route of the API; at the root `Accept` decides (docs/protocol/api.md#the-api-at-the-root)."""
+    """Yield all API routes. See docs/protocol/api.md#the-api-at-the-root."""
     for resource in RESOURCES:
         yield from resource.routes.under("/api")
     yield from openapi.routes.under("/api")

@@ -1,4 +1,4 @@
-"""The rules that routes of the API name."""
+"""Authorization requirements of API routes."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from dataclasses import replace
 from hexhub.http.routes import Access
 
 OPEN = Access("anyone", verified=False)
-"""For routes that make or test a credential: open to everybody, whatever ANONYMOUS_READ says."""
+"""For routes that create or test a credential. Open regardless of ANONYMOUS_READ."""
 VISITOR = Access("anyone, where anonymous reads are on", verified=False)
-READER = Access("who may see it", permission="read")
-ACCOUNT = Access("a person or organization", credentials=True, permission="read")
+READER = Access("callers with read access", permission="read")
+ACCOUNT = Access("a user or organization", credentials=True, permission="read")
 KEY_MAKER = Access(
     "the owner of the keys",
     credentials=True,
@@ -46,7 +46,7 @@ PROJECT_WRITER = Access(
     project=True,
 )
 PROJECT_REMOVER = replace(PROJECT_WRITER, project=False)
-SET_UP = Access("administrators of the hub, with a key for its set-up", credentials=True)
+SET_UP = Access("hub administrators with a configuration key", credentials=True)
 
 JOB_READS = re.compile(
     r"(/api)?(/users/me|/check|/repos/\{repository}/staged|(/repos/\{repository})?/packages"

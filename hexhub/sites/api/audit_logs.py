@@ -18,7 +18,7 @@ routes = Routes(api)
 
 
 def _answer(call: Call, records: list[AuditRecord]) -> StreamResponse:
-    """Only these three fields: no date, no address, no name of a key."""
+    """Render audit records without their dates, IP addresses and key names."""
     return responses.plain(
         call,
         [
@@ -30,7 +30,7 @@ def _answer(call: Call, records: list[AuditRecord]) -> StreamResponse:
 
 @routes.get("/users/me/audit-logs", allow=access.ACCOUNT)
 async def of_user(call: Call) -> StreamResponse:
-    """What the caller did."""
+    """List the caller's audit records."""
     user = call.actor.user
     if user is None:
         raise NotFound
@@ -40,7 +40,7 @@ async def of_user(call: Call) -> StreamResponse:
 
 @routes.get("/orgs/{organization}/audit-logs", allow=access.READER)
 async def of_organization(call: Call) -> StreamResponse:
-    """What was done to an organization, for its members."""
+    """List an organization's audit records. Requires membership."""
     with call.hub.store.view() as view:
         name = call.path["organization"]
         permissions.require_access(view, call.actor, name)
@@ -51,7 +51,7 @@ async def of_organization(call: Call) -> StreamResponse:
 @routes.get("/packages/{name}/audit-logs", allow=access.READER)
 @routes.get("/repos/{repository}/packages/{name}/audit-logs", allow=access.READER)
 async def of_package(call: Call) -> StreamResponse:
-    """What was done to a package; public for public packages."""
+    """List a package's audit records, which are public for a public package."""
     with call.hub.store.view() as view:
         package = packages.find(view, call.actor, repository(call), call.path["name"])
         return _answer(call, audit.of_package(view, package, page(call)))

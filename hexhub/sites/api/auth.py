@@ -26,9 +26,9 @@ def _has_domain(call: Call) -> None:
 
 @routes.get("/auth", allow=access.OPEN)
 async def test(call: Call) -> StreamResponse:
-    """Whether the caller's key has a permission, and its owner access to the resource.
+    """Check that the caller's key has a permission and that its owner can access the resource.
 
-    The route itself needs no permission: `domain` is checked first, and any key may ask.
+    Any key may call this route. `domain` is validated first.
     """
     _has_domain(call)
     permissions.require_credentials(call.actor)

@@ -1,4 +1,4 @@
-"""The set-up of the whole hub, for pipelines. Only HexHub has these routes."""
+"""Exports and applies the hub configuration (hub.yaml). A HexHub extension."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ SIZE_MAX = 2_000_000
 
 @routes.get("/admin/configuration", allow=access.SET_UP)
 async def show(call: Call) -> StreamResponse:
-    """The set-up as a file has it; its ETag is that of the content, whatever the format."""
+    """Export the configuration. The ETag does not depend on the response format."""
     permissions.require_set_up(call.actor)
     file = await exported(call.hub)
     response = await asyncio.to_thread(lambda: responses.plain(call, hub_parts.plain(file)))
@@ -63,11 +63,11 @@ async def put(call: Call) -> StreamResponse:
 
 def _require_unchanged(tags: str, view: View) -> None:
     if tags and not listed(tags, f'"{hub_setup.version(hub_setup.exported(view))}"'):
-        raise Outdated("the set-up has changed since: look at the plan again")
+        raise Outdated("the configuration has changed since the plan was created; plan again")
 
 
 def _file(data: bytes) -> HubFile:
-    """YAML, or JSON, which is YAML, too."""
+    """Parse a configuration file in YAML or JSON."""
     try:
         return hub_file.read(text_file.decode(data), secrets=True, check_rule=rule_problem)
     except Malformed as error:

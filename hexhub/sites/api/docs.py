@@ -26,7 +26,7 @@ PATH = "/packages/{name}/releases/{version}/docs"
 @routes.get(PATH, allow=access.READER)
 @routes.get("/repos/{repository}" + PATH, allow=access.READER)
 async def show(call: Call) -> StreamResponse:
-    """Where the archive is."""
+    """Redirect to the documentation archive."""
     path = call.path
     with call.hub.store.view() as view:
         release = releases.find(view, call.actor, repository(call), path["name"], path["version"])
@@ -63,7 +63,7 @@ async def publish(call: Call) -> StreamResponse:
     if isinstance(release, StagedRelease):
         if release.docs_only:
             call.message = responses.quoted_message(
-                f"the documentation of {release.package} {release.version} waits for approval"
+                f"the documentation of {release.package} {release.version} is awaiting approval"
             )
         release = release.release
     response = responses.empty(201, headers={"Location": render.docs_archive_url(hub, release)})

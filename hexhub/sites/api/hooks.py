@@ -19,7 +19,7 @@ PATH = "/orgs/{organization}/hooks"
 
 @routes.get(PATH, allow=access.ORGANIZATION_ADMIN)
 async def index(call: Call) -> StreamResponse:
-    """The webhooks, oldest first."""
+    """List webhooks, oldest first."""
     with call.hub.store.view() as view:
         rows = hooks.all_of(view, organization(view, call, "admin").name)
     return responses.resource(call, [webhooks.shown(row) for row in rows])
@@ -27,7 +27,7 @@ async def index(call: Call) -> StreamResponse:
 
 @routes.post(PATH, allow=access.ORGANIZATION_ADMIN)
 async def add(call: Call) -> StreamResponse:
-    """Make a webhook; only this answer has its secret."""
+    """Create a webhook. Only this response contains its secret."""
     with call.hub.store.view() as view:
         name = organization(view, call, "admin").name
     given = call.body
@@ -41,7 +41,7 @@ async def add(call: Call) -> StreamResponse:
 
 @routes.get(PATH + "/{id}", allow=access.ORGANIZATION_ADMIN)
 async def show(call: Call) -> StreamResponse:
-    """One webhook."""
+    """Return a webhook."""
     with call.hub.store.view() as view:
         row = hooks.find(view, organization(view, call, "admin").name, call.path["id"])
     return responses.resource(call, webhooks.shown(row))
@@ -49,7 +49,7 @@ async def show(call: Call) -> StreamResponse:
 
 @routes.add("PATCH", PATH + "/{id}", allow=access.ORGANIZATION_ADMIN)
 async def change(call: Call) -> StreamResponse:
-    """Change `events` and `active`; with `new_secret` the answer has another secret."""
+    """Update `events` and `active`. With `new_secret`, rotate the secret and return it."""
     with call.hub.store.view() as view:
         name = organization(view, call, "admin").name
     given, id = call.body, call.path["id"]
@@ -79,7 +79,7 @@ async def remove(call: Call) -> StreamResponse:
 
 @routes.post(PATH + "/{id}/test", allow=access.ORGANIZATION_ADMIN)
 async def test(call: Call) -> StreamResponse:
-    """Send a test event; the deliveries tell what came of it."""
+    """Queue a test event. Its result appears in the delivery history."""
     with call.hub.store.view() as view:
         name = organization(view, call, "admin").name
     row = await call.hub.store.transact(hooks.test, call.origin, name, call.path["id"], call.now)
@@ -88,7 +88,7 @@ async def test(call: Call) -> StreamResponse:
 
 @routes.get(PATH + "/{id}/deliveries", allow=access.ORGANIZATION_ADMIN)
 async def deliveries(call: Call) -> StreamResponse:
-    """The last events that were sent or wait, newest first."""
+    """List recent and pending deliveries, newest first."""
     with call.hub.store.view() as view:
         rows = hooks.deliveries(
             view, hooks.find(view, organization(view, call, "admin").name, call.path["id"])

@@ -19,7 +19,7 @@ PATH = "/orgs/{organization}/invitations"
 
 @routes.get(PATH, allow=access.ORGANIZATION_ADMIN)
 async def index(call: Call) -> StreamResponse:
-    """Invitations that are still valid, by address."""
+    """List pending invitations by email address."""
     with call.hub.store.view() as view:
         rows = invitations.pending(view, organization(view, call, "admin").name, call.now)
     return responses.resource(call, [shared.shown(row) for row in rows])
@@ -27,7 +27,7 @@ async def index(call: Call) -> StreamResponse:
 
 @routes.post(PATH, allow=access.ORGANIZATION_ADMIN)
 async def invite(call: Call) -> StreamResponse:
-    """Invite somebody, or again: the former link is void then."""
+    """Create an invitation, revoking any earlier link for the same email address."""
     with call.hub.store.view() as view:
         name = organization(view, call, "admin").name
     email, role = call.body.get("email"), call.body.get("role")
@@ -37,7 +37,7 @@ async def invite(call: Call) -> StreamResponse:
 
 @routes.delete(PATH + "/{email}", allow=access.ORGANIZATION_ADMIN)
 async def withdraw(call: Call) -> StreamResponse:
-    """Make an invitation void."""
+    """Revoke an invitation."""
     with call.hub.store.view() as view:
         name = organization(view, call, "admin").name
     email = call.path["email"]

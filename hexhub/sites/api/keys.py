@@ -22,7 +22,7 @@ routes = Routes(api)
 
 
 def _changed(call: Call, view: View) -> str:
-    """The owner whose keys will change. A key of an organization manages its other keys as an administrator."""
+    """Authorize a change and return the keys' owner. An organization key needs the admin role."""
     return _owner(call, view, "admin" if call.actor.organization else "write")
 
 
@@ -41,7 +41,7 @@ def _owner(call: Call, view: View, role: str) -> str:
 @routes.get("/keys", allow=access.KEY_READER)
 @routes.get("/orgs/{organization}/keys", allow=access.KEY_READER)
 async def index(call: Call) -> StreamResponse:
-    """Live keys by name."""
+    """List active keys by name."""
     hub = call.hub
     with hub.store.view() as view:
         owner = _owner(call, view, "read")
@@ -57,7 +57,7 @@ async def index(call: Call) -> StreamResponse:
 @routes.get("/keys/{key}", allow=access.KEY_READER)
 @routes.get("/orgs/{organization}/keys/{key}", allow=access.KEY_READER)
 async def show(call: Call) -> StreamResponse:
-    """One key."""
+    """Return a key."""
     with call.hub.store.view() as view:
         key = keys.find(view, _owner(call, view, "read"), call.path["key"], call.now)
         value = render.key(call.hub, view, key, call.actor)
@@ -101,7 +101,7 @@ def _moment(value: object) -> datetime | None:
 @routes.delete("/keys/{key}", allow=access.KEY_OWNER)
 @routes.delete("/orgs/{organization}/keys/{key}", allow=access.KEY_OWNER)
 async def delete(call: Call) -> StreamResponse:
-    """Revoke one key; answers the key, which Hex up to 2.3 needs. A key may always revoke itself."""
+    """Revoke a key and return it, as Hex up to 2.3 requires. A key may always revoke itself."""
     hub = call.hub
     with hub.store.view() as view:
         itself = call.actor.key is not None and call.actor.key.name == call.path["key"]
@@ -115,7 +115,7 @@ async def delete(call: Call) -> StreamResponse:
 @routes.delete("/keys", allow=access.KEY_OWNER)
 @routes.delete("/orgs/{organization}/keys", allow=access.KEY_OWNER)
 async def delete_all(call: Call) -> StreamResponse:
-    """Revoke all; answers the key of the caller, or null when the caller used a password."""
+    """Revoke all keys. Returns the caller's key, or null if the caller used a password."""
     hub = call.hub
     with hub.store.view() as view:
         owner = _changed(call, view)

@@ -34,15 +34,15 @@ Grant: TypeAlias = Callable[[Call, OauthClient], Awaitable[Issued]]
 
 
 def _oauth(handler: Handler) -> Handler:
-    """Answer an OAuth error with OAuth's own error object, which has neither status nor message."""
+    """Render OauthRefused as an OAuth error object, which has no `status` or `message`."""
 
-    async def answered(call: Call) -> StreamResponse:
+    async def wrapper(call: Call) -> StreamResponse:
         try:
             return await handler(call)
         except OauthRefused as error:
             return refusal(call, error)
 
-    return answered
+    return wrapper
 
 
 def refusal(call: Call, error: OauthRefused) -> Response:
@@ -89,7 +89,7 @@ def device_code(hub: Hub, nonce: str) -> str:
 @routes.post("/oauth/device_authorization", allow=access.OPEN)
 @_oauth
 async def device_authorization(call: Call) -> StreamResponse:
-    """Begin a device authorization. Its URLs are made from the settings, not from the request."""
+    """Start the device flow. URLs are built from the settings, never from the request."""
     hub = call.hub
     with hub.store.view() as view:
         client = clients.find(view, _text(call, "client_id"))
@@ -130,7 +130,7 @@ def _new_user_code() -> str:
 @routes.post("/oauth/token", allow=access.OPEN)
 @_oauth
 async def token(call: Call) -> StreamResponse:
-    """Tokens by one of the four grants."""
+    """Issue tokens for the requested grant type."""
     name = _text(call, "grant_type") or ""
     if name == trusted_publishing.GRANT:  # a CI job is not a registered client, and has no id
         return await trusted_publishing.by_token_exchange(call)
@@ -148,7 +148,7 @@ async def token(call: Call) -> StreamResponse:
 
 async def _by_device_code(call: Call, client: OauthClient) -> Issued:
     code = _text(call, "device_code")
-    return await call.hub.store.revoke(  # a former pair ends
+    return await call.hub.store.revoke(  # revokes any earlier token pair
         device_codes.poll,
         call.hub.new_mint(),
         client,
@@ -213,7 +213,7 @@ GRANTS: dict[str, Grant] = {
 
 @routes.post("/oauth/revoke", allow=access.OPEN)
 async def revoke(call: Call) -> StreamResponse:
-    """Revoke a pair of tokens; always answers 200 without a body, as OAuth demands."""
+    """Revoke a token pair. Always returns an empty 200, as OAuth requires."""
     presented, client_id = _text(call, "token"), _text(call, "client_id")
     if presented is not None and client_id is not None:
         await call.hub.store.revoke(
@@ -224,7 +224,7 @@ async def revoke(call: Call) -> StreamResponse:
 
 @routes.post("/oauth/revoke_by_hash", allow=access.OPEN)
 async def revoke_by_hash(call: Call) -> StreamResponse:
-    """End the session of a refresh token, which is given by its SHA-256."""
+    """Revoke the session of a refresh token, identified by its SHA-256."""
     token_hash = _text(call, "token_hash")
     if token_hash is not None and SHA256.fullmatch(token_hash):
         await call.hub.store.revoke(tokens.revoke_by_hash, call.origin, token_hash, call.now)

@@ -1,6 +1,4 @@
-"""Serves the description of the API (OpenAPI 3.1), the file `hex-api.yaml` beside this one, and the
-schema of files of the set-up.
-"""
+"""Serves the OpenAPI 3.1 document (`hex-api.yaml`) and the JSON Schema of hub.yaml."""
 
 from __future__ import annotations
 
@@ -22,18 +20,18 @@ async def _plain(call: Call, handler: Handler) -> StreamResponse:
 
 
 routes = Routes(_plain)
-"""Outside the API's pipeline: always YAML, whatever `Accept` and `User-Agent` say."""
+"""These routes skip the API pipeline, and ignore `Accept` and `User-Agent`."""
 
 
 @cache
 def text() -> str:
-    """The file."""
+    """Read the OpenAPI document."""
     return resources.files("hexhub.sites.api").joinpath(FILE).read_text("utf-8")
 
 
 @routes.get("/openapi.yaml", allow=access.OPEN)
 async def show(call: Call) -> StreamResponse:
-    """The description."""
+    """Return the OpenAPI document."""
     return Response(
         text=text(),
         content_type="application/yaml",

@@ -19,11 +19,11 @@ from hexhub.sites.api.pipeline import api
 routes = Routes(api)
 
 HINT_LENGTH_MAX = 500
-"""Characters of names in the line that a client prints."""
+"""Maximum length of the list of grants that the client prints."""
 
 
 def _find(view: View, call: Call, role: str = "read") -> Organization:
-    """The organization of the path. Raises NotFound when it does not exist or the caller is no member."""
+    """Return the organization in the path. Raises NotFound unless the caller has the role."""
     name = call.path["organization"]
     permissions.require_access(view, call.actor, name, role)
     return organizations.find(view, name)
@@ -38,7 +38,7 @@ async def index(call: Call) -> StreamResponse:
 
 @routes.get("/orgs/{organization}", allow=access.READER)
 async def show(call: Call) -> StreamResponse:
-    """One organization."""
+    """Return an organization."""
     with call.hub.store.view() as view:
         row = _find(view, call)
     return responses.resource(call, render.organization(row) | {"seats": row.seats})
@@ -59,7 +59,7 @@ async def update(call: Call) -> StreamResponse:
 
 @routes.get("/orgs/{organization}/members", allow=access.READER)
 async def members(call: Call) -> StreamResponse:
-    """Members by name."""
+    """List members by name."""
     hub = call.hub
     with hub.store.view() as view:
         row = _find(view, call)
@@ -72,7 +72,7 @@ async def members(call: Call) -> StreamResponse:
 
 @routes.get("/orgs/{organization}/members/{who}", allow=access.READER)
 async def member(call: Call) -> StreamResponse:
-    """One member."""
+    """Return a member."""
     with call.hub.store.view() as view:
         row = _find(view, call)
         return _member(call, view, row.name, call.path["who"])
@@ -119,7 +119,7 @@ async def set_role(call: Call) -> StreamResponse:
 
 @routes.delete("/orgs/{organization}/members/{who}", allow=access.ORGANIZATION_ADMIN)
 async def remove(call: Call) -> StreamResponse:
-    """Remove a member; the client prints their remaining grants. Everybody may leave."""
+    """Remove a member and report their remaining grants. Any member may remove themselves."""
     name, who = call.path["organization"], call.path["who"]
 
     def change(tx: Transaction, origin: Origin) -> Report:

@@ -37,7 +37,7 @@ async def index(call: Call) -> StreamResponse:
 @routes.get("/packages/{name}/owners/{who}", allow=access.READER)
 @routes.get("/repos/{repository}/packages/{name}/owners/{who}", allow=access.READER)
 async def show(call: Call) -> StreamResponse:
-    """One owner."""
+    """Return an owner."""
     with call.hub.store.view() as view:
         who = _who(view, call.path["who"])
         owner = owners.find(view, call.actor, repository(call), call.path["name"], who)
@@ -77,9 +77,7 @@ async def delete(call: Call) -> StreamResponse:
 
 
 def _who(view: View, once_decoded: str) -> str:
-    """The user with this name; else with the name decoded a second time, since clients escape e-mail addresses
-    twice.
-    """
+    """Resolve an owner name, decoding it again if needed: clients escape email addresses twice."""
     if view.get(Organization, once_decoded):
         return once_decoded
     twice = unquote_plus(once_decoded)

@@ -29,11 +29,11 @@ SORTS = {
     "inserted_at": "inserted_at",
     "updated_at": "updated_at",
 }
-"""Orders by the names that clients give them."""
+"""Maps the `sort` parameter to a catalog order."""
 
 
 def cache(call: Call, in_repository: str) -> str:
-    """Whether shared caches may store a response: never one that needed a credential."""
+    """Return `public` or `private`. Shared caches must not store an authenticated response."""
     return "public" if call.actor.anonymous and in_repository == PUBLIC else "private"
 
 
@@ -69,7 +69,7 @@ async def index(call: Call) -> StreamResponse:
 
 
 def _listed(call: Call, view: View, key: tuple[str, str]) -> Callable[[], bytes] | None:
-    """A function that encodes a package for lists; it returns None for one that was just deleted."""
+    """Return a function that encodes a list entry, or None if the package was just deleted."""
     package = view.get(Package, *key)
     if package is None:
         return None
@@ -85,7 +85,7 @@ def _listed(call: Call, view: View, key: tuple[str, str]) -> Callable[[], bytes]
 @routes.get("/repos/{repository}/packages/{name}", allow=access.READER)
 @upstream.otherwise(upstream.package)
 async def show(call: Call) -> StreamResponse:
-    """One package."""
+    """Return a package."""
     hub, today = call.hub, call.now.date()
     with hub.store.view() as view:
         package = packages.find(view, call.actor, repository(call), call.path["name"])
@@ -102,7 +102,7 @@ async def show(call: Call) -> StreamResponse:
 
 
 def _expect_again(call: Call, package: str) -> None:
-    """Allow the response cache to send this response to anonymous callers until the end of the day."""
+    """Let the response cache serve this response to anonymous callers until midnight UTC."""
     if call.actor.anonymous:
         tomorrow = datetime.combine(call.now.date() + timedelta(days=1), time.min, UTC)
         call.cache_terms = CacheTerms(

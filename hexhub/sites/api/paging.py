@@ -1,4 +1,4 @@
-"""Pages of collections: query parameters only, no totals."""
+"""Pagination parameters. Responses include no totals."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ DIGITS_MAX = 12
 
 
 def page(call: Call) -> int:
-    """The requested page: the first one unless it is a positive number; a giant number gives an empty page."""
+    """Return the page number, or 1 if it is not a positive integer."""
     return max(1, _number(call.parameter("page"), 1))
 
 
 def per_page(call: Call) -> int:
-    """At most 100, which is also used when the value is not a number."""
+    """Return the page size. 100 is both the default and the maximum."""
     return min(PER_PAGE, _number(call.parameter("per_page"), PER_PAGE))
 
 

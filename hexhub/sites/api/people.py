@@ -1,4 +1,4 @@
-"""Users with their packages and organizations, which may be thousands: read and made in turns."""
+"""Loads a user's packages and organizations, yielding to the event loop between batches."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ async def with_packages(call: Call, user: User) -> Object:
 
 
 async def organizations(call: Call) -> list[tuple[Organization, str]]:
-    """The organizations of the caller by name, with the role there; an organization is its own, without one."""
+    """List the caller's organizations and roles. An organization key gets its own, with no role."""
     store, actor = call.hub.store, call.actor
     if actor.is_job:
         return []

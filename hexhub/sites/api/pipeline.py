@@ -1,4 +1,4 @@
-"""What every request to the API goes through before its handler."""
+"""Middleware for every API request."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ INDEX = "/api"
 
 
 async def api(call: Call, handler: Handler) -> StreamResponse:
-    """Negotiate, authenticate, authorize, then handle; errors in the format of the answer."""
+    """Negotiate, authenticate, authorize and handle. Errors use the negotiated format."""
     call.format = negotiation.choose(
         call.request.headers.get("Accept"), call.body.get("_format") or call.query.get("_format")
     )
@@ -50,8 +50,9 @@ async def api(call: Call, handler: Handler) -> StreamResponse:
 
 
 def _tell(call: Call) -> None:
-    """Set the message that Hex prints with this response. There is room for one, so the most urgent wins: that
-    the key expires, the operator's notice, what replaces a retired account action.
+    """Set the single message that Hex prints with this response.
+
+    In order of priority: key expiry, the operator's notice, advice for a retired account action.
     """
     key = call.actor.key
     text, level = notices.of_key(key, call.now) if key else None, "warn"
@@ -67,7 +68,7 @@ def _tell(call: Call) -> None:
 
 
 def _count(call: Call) -> None:
-    """Count the request against its limits, and tell the client how many are left."""
+    """Enforce the rate limit and set its response headers."""
     if call.route.pattern == INDEX:
         return
     call.rate_limited = True
@@ -118,7 +119,7 @@ def _is_job_read(call: Call) -> bool:
 
 
 def _is_for_project(call: Call) -> bool:
-    """Whether the key was made for this very project, by which builds send its lock file."""
+    """Whether the caller's key is scoped to the project in the path."""
     project = f"{call.path['organization']}/{call.path.get('project', '')}".lower()
     return call.actor.key is not None and permissions.allows(call.actor, "project", project)
 
@@ -131,16 +132,17 @@ def known_package(call: Call, name: str) -> str | None:
 
 
 def _closed(call: Call) -> bool:
-    """Whether ANONYMOUS_READ closes this route to anonymous callers. Routes that make or test a credential stay
-    open. `mirror` opens the upstream's packages only, which are not served here.
+    """Whether ANONYMOUS_READ denies anonymous callers this route.
+
+    Routes that create or test a credential stay open. `mirror` does not apply to the API.
     """
     return call.hub.anonymous_read != "true" and call.route.allow is not access.OPEN
 
 
 def organization(view: View, call: Call, role: str = "read") -> Organization:
-    """The organization of the path.
+    """Return the organization in the path.
 
-    Raises NotFound when it does not exist or the caller is not in it, or has not this role.
+    Raises NotFound if it does not exist or the caller lacks the role.
     """
     name = call.path["organization"]
     permissions.require_access(view, call.actor, name, role)
@@ -159,9 +161,7 @@ def _is_upload(call: Call) -> bool:
 
 
 def _is_package_write(call: Call) -> bool:
-    """Whether this changes a package, its docs, owners or retirement: rebar3_hex can misread these
-    responses.
-    """
+    """Whether this changes a package, docs, owners or retirement, whose errors rebar3 misreads."""
     return call.route.method != "GET" and (
         "/packages/" in call.route.pattern or call.route.pattern.endswith("/publish")
     )

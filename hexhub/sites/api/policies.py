@@ -1,4 +1,4 @@
-"""Dependency policies of organizations. Only HexHub has these routes: hex.pm edits policies on pages."""
+"""Organization dependency policies. A HexHub extension: hex.pm edits them only in its UI."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ async def index(call: Call) -> StreamResponse:
 
 @routes.get("/orgs/{organization}/policies/{policy}", allow=access.READER)
 async def show(call: Call) -> StreamResponse:
-    """One policy."""
+    """Return a policy."""
     with call.hub.store.view() as view:
         row = policies.find(view, organization(view, call).name, call.path["policy"])
     return responses.resource(

@@ -28,7 +28,7 @@ ACCEPTER = Access("members of the organization who may write", credentials=True,
 
 
 def _asked(call: Call) -> tuple[str, str, str | None]:
-    """Organization, project and branch, as the path and the query name them."""
+    """Return the organization, project and branch from the path and query."""
     ref = call.query.get("ref")
     project = projects.project_name(call.path["project"])
     return call.path["organization"], project, projects.ref_name(ref) if ref else None
@@ -47,7 +47,7 @@ def _lock(call: Call) -> ProjectLock:
 
 @routes.get(PATH, allow=access.PROJECT_READER)
 async def index(call: Call) -> StreamResponse:
-    """The projects; with `package`, and perhaps `requirement`, those that use it."""
+    """List projects, optionally filtered by `package` and `requirement`."""
     _require(call)
     name = call.path["organization"]
     if (package := call.query.get("package")) is None:
@@ -61,7 +61,7 @@ async def index(call: Call) -> StreamResponse:
 
 @routes.get(PATH + "/{project}", allow=access.PROJECT_READER)
 async def show(call: Call) -> StreamResponse:
-    """A project with what is wrong in the lock file of a branch."""
+    """Return a project with the findings for one branch's lock file."""
     lock = _lock(call)
     report = await project_locks.recheck(call, lock)
     return await responses.long_resource(
@@ -71,7 +71,7 @@ async def show(call: Call) -> StreamResponse:
 
 @routes.delete(PATH + "/{project}", allow=access.PROJECT_REMOVER)
 async def remove(call: Call) -> StreamResponse:
-    """Forget a project, or with `ref` one branch of it."""
+    """Delete a project, or only the branch `ref`."""
     _require(call, "write")
     await call.hub.store.transact(projects.remove, call.origin, *_asked(call), call.now)
     return responses.empty()
@@ -98,7 +98,7 @@ async def put_lock(call: Call) -> StreamResponse:
 
 @routes.get(LOCK, allow=access.PROJECT_READER)
 async def get_lock(call: Call) -> StreamResponse:
-    """The lock file as it was sent."""
+    """Download the lock file as uploaded."""
     lock = _lock(call)
     with call.hub.store.view() as view:
         data = projects.content(view, lock)

@@ -35,7 +35,7 @@ async def index(call: Call) -> StreamResponse:
 @routes.post("/packages/{name}/publishers", allow=access.FULL_OWNER)
 @routes.post("/repos/{repository}/packages/{name}/publishers", allow=access.FULL_OWNER)
 async def add(call: Call) -> StreamResponse:
-    """Let a CI job publish; in an organization also a package that does not exist yet."""
+    """Add a trusted publisher. In an organization, the package need not exist yet."""
     permissions.require_credentials(call.actor)
     row = await call.hub.store.transact(
         publishers.add,
@@ -55,7 +55,7 @@ async def add(call: Call) -> StreamResponse:
 @routes.delete("/packages/{name}/publishers/{id}", allow=access.FULL_OWNER)
 @routes.delete("/repos/{repository}/packages/{name}/publishers/{id}", allow=access.FULL_OWNER)
 async def remove(call: Call) -> StreamResponse:
-    """Remove a publisher; the keys of its jobs are revoked at once."""
+    """Remove a trusted publisher and immediately revoke the keys of its jobs."""
     permissions.require_credentials(call.actor)
     await call.hub.store.revoke(
         publishers.remove,

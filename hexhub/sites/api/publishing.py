@@ -1,4 +1,4 @@
-"""What an organization asks of each publish, and what was found in a release."""
+"""Publishing rules of organizations and packages, and secret scan results."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from hexhub.sites.api.pipeline import api, repository
 routes = Routes(api)
 
 ANSWERED = ("_format", "_method")
-"""What stands in a body beside the rules."""
+"""Body fields that are not rules."""
 
 
 @routes.get("/orgs/{organization}/publishing", allow=access.READER)
 async def show(call: Call) -> StreamResponse:
-    """The rules of an organization."""
+    """Return an organization's publishing rules."""
     name = call.path["organization"]
     with call.hub.store.view() as view:
         permissions.require_access(view, call.actor, name, "read")
@@ -28,7 +28,7 @@ async def show(call: Call) -> StreamResponse:
 
 @routes.add("PATCH", "/orgs/{organization}/publishing", allow=access.ORGANIZATION_ADMIN)
 async def change(call: Call) -> StreamResponse:
-    """Change some of them."""
+    """Update the given publishing rules of an organization."""
     name = call.path["organization"]
     with call.hub.store.view() as view:
         permissions.require_access(view, call.actor, name, "admin")
@@ -38,7 +38,7 @@ async def change(call: Call) -> StreamResponse:
 @routes.get("/packages/{name}/publishing", allow=access.FULL_OWNER)
 @routes.get("/repos/{repository}/packages/{name}/publishing", allow=access.FULL_OWNER)
 async def show_of_package(call: Call) -> StreamResponse:
-    """What a package asks beside its organization."""
+    """Return the rules that a package adds to its organization's."""
     where, name = repository(call), _owned(call)
     with call.hub.store.view() as view:
         rules = publishing_rules.of(view, where, name)
@@ -48,12 +48,12 @@ async def show_of_package(call: Call) -> StreamResponse:
 @routes.add("PATCH", "/packages/{name}/publishing", allow=access.FULL_OWNER)
 @routes.add("PATCH", "/repos/{repository}/packages/{name}/publishing", allow=access.FULL_OWNER)
 async def change_of_package(call: Call) -> StreamResponse:
-    """Change that."""
+    """Update the given publishing rules of a package."""
     return await _change(call, repository(call), _owned(call))
 
 
 def _owned(call: Call) -> str:
-    """The package of the path. Raises NotFound, Forbidden unless the caller owns it in full."""
+    """Return the package name. Raises NotFound or Forbidden unless the caller is a full owner."""
     where, name = repository(call), call.path["name"]
     with call.hub.store.view() as view:
         permissions.require_credentials(call.actor)
@@ -65,7 +65,7 @@ def _owned(call: Call) -> str:
 async def _change(call: Call, where: str, package: str) -> StreamResponse:
     given = {str(key): value for key, value in call.body.items() if key not in ANSWERED}
     if "approvals" in given:
-        otp.require(call)  # else a stolen key could open the way for another release
+        otp.require(call)  # a stolen key must not be able to disable approvals
     rules = await call.hub.store.transact(
         publishing_rules.change, call.origin, where, package, given, call.now
     )
@@ -77,7 +77,7 @@ async def _change(call: Call, where: str, package: str) -> StreamResponse:
     "/repos/{repository}/packages/{name}/releases/{version}/secrets", allow=access.MAINTAINER
 )
 async def secrets(call: Call) -> StreamResponse:
-    """What the search for credentials found: places and kinds, never values."""
+    """Return a release's secret scan findings: locations and kinds, never values."""
     path, where = call.path, repository(call)
     with call.hub.store.view() as view:
         permissions.require_credentials(call.actor)

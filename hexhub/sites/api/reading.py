@@ -1,4 +1,4 @@
-"""Reads uploaded archives without holding up the event loop."""
+"""Parses uploaded archives without blocking the event loop."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ T = TypeVar("T")
 
 
 class PackageReading:
-    """An uploaded package. Who may publish it depends on its metadata, so these can be had alone.
+    """An uploaded package. Authorization needs its metadata, which can be parsed separately.
 
     Each method raises Invalid for the field `tar`.
     """
@@ -35,11 +35,11 @@ class PackageReading:
 
     @property
     def scanned(self) -> Scanned | None:
-        """What a search for credentials found, if there was one already."""
+        """The secret scan result, if the package has been scanned."""
         return None if self._inspected is None else self._inspected.scanned
 
     async def metadata(self) -> Tarball:
-        """The metadata, and perhaps more."""
+        """Parse at least the metadata."""
         inspected = await self._inspect()
         if inspected is None:
             return await in_unpacking(self._call, self._spooled, tarball.read_metadata)
@@ -48,7 +48,7 @@ class PackageReading:
         return inspected.tarball
 
     async def whole(self) -> Tarball:
-        """All that publishing demands."""
+        """Parse and validate the whole package."""
         inspected = await self._inspect()
         if inspected is None:
             return await in_unpacking(self._call, self._spooled, tarball.read)
@@ -57,10 +57,10 @@ class PackageReading:
         return inspected.tarball
 
     async def _inspect(self) -> Inspected | None:
-        """Read a small package whole; None for any other.
+        """Fully parse a small package. Returns None for a large or anonymous upload.
 
-        It is sent to be read where it is to be searched as well: otherwise that takes as long as reading it.
-        Strangers get only as far as the metadata, so nothing more is read for them.
+        A worker is used only if a secret scan is also needed, because the transfer costs as much
+        as parsing. Anonymous callers are rejected after the metadata, so no more is parsed.
         """
         call, data = self._call, self._spooled.data
         if not self._asked and data and not call.actor.anonymous:
@@ -73,7 +73,7 @@ class PackageReading:
 
 
 def _read_here(data: bytes) -> Inspected | None:
-    """Read a package at once if that cannot take long."""
+    """Parse a package on the event loop. Returns None if that would be slow."""
     try:
         return Inspected(tarball.read_quickly(data), None, None)
     except tarball.TakesLonger:
@@ -87,7 +87,7 @@ def _read_here(data: bytes) -> Inspected | None:
 
 
 async def in_unpacking(call: Call, spooled: Spooled, read: Callable[[tarball.Buffer], T]) -> T:
-    """Run a reader over a spooled body on a thread. Raises Invalid for the field `tar`."""
+    """Parse a spooled upload on a thread. Raises Invalid for the field `tar`."""
 
     def run() -> T:
         if spooled.size == 0:
@@ -99,7 +99,7 @@ async def in_unpacking(call: Call, spooled: Spooled, read: Callable[[tarball.Buf
         try:
             return read(data)
         except Malformed as error:
-            problem = str(error)  # kept alone: the frames of the error hold views of the map
+            problem = str(error)  # drop the traceback, whose frames hold views of the mmap
         finally:
             with suppress(BufferError):
                 data.close()

@@ -73,7 +73,7 @@ async def show(call: Call) -> StreamResponse:
     "/repos/{repository}/packages/{name}/releases/{version}/provenance", allow=access.READER
 )
 async def provenance(call: Call) -> StreamResponse:
-    """How a release was built, as a signed statement."""
+    """Return a release's signed provenance attestation."""
     path = call.path
     with call.hub.store.view() as view:
         release = releases.find(view, call.actor, repository(call), path["name"], path["version"])
@@ -90,7 +90,7 @@ def _date(value: object) -> date | None:
 @routes.post("/packages/{name}/releases", allow=access.RELEASER, group=PUBLISH)
 @routes.post("/repos/{repository}/packages/{name}/releases", allow=access.RELEASER, group=PUBLISH)
 async def publish_named(call: Call) -> StreamResponse:
-    """Publish a release of the package in the path: permissions are checked before the body is read."""
+    """Publish a release of the package in the path. Authorizes before reading the body."""
     with call.hub.store.view() as view:
         permissions.require_owner(
             view, call.actor, repository(call), call.path["name"], "maintainer"
@@ -138,8 +138,9 @@ async def _publish(
     read: Tarball,
     scanned: Scanned | None,
 ) -> StreamResponse:
-    """Store the file first, then the rows in one transaction, so that no row refers to a missing file. The
-    rules are checked before both: a refused publish leaves nothing behind.
+    """Store the tarball, then commit the release, so that no row refers to a missing file.
+
+    The rules are checked before both steps, so a rejected publish leaves nothing behind.
     """
     hub = call.hub
     if candidate.unqualified_requirements:
@@ -194,7 +195,7 @@ def _in_one_line(warnings: Sequence[str]) -> str:
 
 
 async def _look_up_upstream(call: Call, candidate: Candidate) -> admission.UpstreamLookup:
-    """Whether the upstream has the name, and which requirements nobody can satisfy."""
+    """Check the upstream for a name conflict and for missing dependencies."""
     hub, mirror = call.hub, call.hub.mirror
     if mirror is None:
         return admission.NO_UPSTREAM

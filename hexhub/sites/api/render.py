@@ -1,4 +1,4 @@
-"""The objects of the API, as clients expect them."""
+"""Serializes rows as Hex API objects."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ def user_full(hub: Hub, user: User) -> Object:
 
 
 def owned_package(hub: Hub, owner: Owner) -> Object:
-    """A package in the list of its owner."""
+    """Render an entry in a user's package list."""
     return {
         "name": owner.package,
         "repository": owner.repository,
@@ -72,7 +72,7 @@ def owned_package(hub: Hub, owner: Owner) -> Object:
 
 
 def organization_user(hub: Hub, organization: Organization) -> Object:
-    """An organization where a user is expected."""
+    """Render an organization as a user object."""
     return {
         "username": organization.name,
         "url": f"{hub.api_url}/users/{organization.name}",
@@ -152,19 +152,19 @@ def release_url(hub: Hub, release: Release) -> str:
 
 
 def docs_archive_url(hub: Hub, release: Release) -> str:
-    """Where the docs archive is fetched; Mix prints it after publishing."""
+    """Return the URL of the docs archive, which Mix prints after publishing."""
     prefix = "" if release.repository == PUBLIC else f"/repos/{release.repository}"
     return f"{hub.url}{prefix}/docs/{release.package}-{_segment(release.version)}.tar.gz"
 
 
 def package_index(hub: Hub, view: View, package: Package, today: date) -> Object:
-    """A package as lists show it."""
+    """Render a package for a list."""
     releases = packages.releases(view, package)
     return _package(hub, view, package, releases, today, app=None)
 
 
 def package_show(hub: Hub, view: View, package: Package, today: date) -> Object:
-    """A package as its own page shows it."""
+    """Render a package with its owners and advisories."""
     releases = packages.releases(view, package)
     latest = packages.latest(releases)
     app = latest.app if latest else None
@@ -229,7 +229,7 @@ def _package(
 
 
 def release_published(hub: Hub, view: View, release: Release) -> Object:
-    """A release as the answer to a publish."""
+    """Render a release for the publish response."""
     base = f"{package_html_url(hub, release.repository, release.package)}"
     docs = docs_html_url(hub, release.repository, release.package)
     return {
@@ -256,7 +256,7 @@ def release_published(hub: Hub, view: View, release: Release) -> Object:
 
 
 def release_show(hub: Hub, view: View, release: Release, counted: object) -> Object:
-    """A release as its own page shows it; `counted` is a number or a series of downloads."""
+    """Render a release in full. `counted` is a download total or time series."""
     made = release.provenance
     return release_published(hub, view, release) | {
         "provenance": provenance.shown(made) if made else None,
@@ -276,7 +276,7 @@ def newest_advisories(view: View, repository: str, name: str) -> list[Advisory]:
 
 
 def advisory(row: Advisory, repository: str, name: str) -> Object:
-    """An advisory; its moments have no fraction."""
+    """Render an advisory, with timestamps in whole seconds."""
 
     def whole(moment: datetime | None) -> str | None:
         return moment.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ") if moment else None
@@ -319,7 +319,7 @@ def retirement(value: Retirement) -> Object:
 
 
 def key(hub: Hub, view: View, row: Key, actor: Actor, secret: str | None = None) -> Object:
-    """A key; its secret only in the answer that made it."""
+    """Render a key. `secret` is given only when the key is created."""
     value: Object = {
         "name": row.name,
         "authing_key": actor.key is not None and actor.key.lookup == row.lookup,

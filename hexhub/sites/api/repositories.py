@@ -28,7 +28,7 @@ async def index(call: Call) -> StreamResponse:
 
 @routes.get("/repos/{repository}", allow=access.READER)
 async def show(call: Call) -> StreamResponse:
-    """One repository."""
+    """Return a repository."""
     name = repository(call)
     with call.hub.store.view() as view:
         permissions.require_access(view, call.actor, name)

@@ -97,7 +97,7 @@ async def remove(call: Call) -> StreamResponse:
     "/repos/{repository}/packages/{name}/releases/{version}/restore", allow=access.FULL_OWNER
 )
 async def restore(call: Call) -> StreamResponse:
-    """Bring a release back that went."""
+    """Restore a release that a retention policy expired."""
     where, hub = repository(call), call.hub
     permissions.require_credentials(call.actor)
     with hub.store.view() as view:

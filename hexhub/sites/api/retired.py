@@ -1,4 +1,4 @@
-"""Account actions of old clients that are retired, and what to use instead."""
+"""Deprecation notices for the account actions of old clients."""
 
 from __future__ import annotations
 
@@ -11,10 +11,9 @@ KEYS = (("POST", "/keys"), ("POST", "/orgs/{organization}/keys"))
 
 
 def advice(call: Call) -> str | None:
-    """What to use instead of this account action; None when it is not retired.
+    """Return the deprecation notice for this request, if any.
 
-    Call this after authentication: creating a key with a password is the old way to sign in, with a key or a
-    token it is not.
+    Call this after authentication: creating a key is deprecated only with a password.
     """
     hub = call.hub
     action = (call.route.method, call.route.pattern.removeprefix("/api"))
@@ -24,12 +23,12 @@ def advice(call: Call) -> str | None:
         return "testing an account by its name is retired; run mix hex.user whoami"
     if action == ACCOUNTS and not hub.registration_open:
         return (
-            "making accounts from the terminal is retired; ask an administrator for one, "
+            "creating accounts from the terminal is retired; ask an administrator for one, "
             "then run mix hex.user auth"
         )
     if action in KEYS and call.actor.user is not None and call.actor.credential is None:
         return (
-            "making keys with a password is retired; run mix hex.user auth with a current Hex, "
+            "creating keys with a password is retired; run mix hex.user auth with a current Hex, "
             f"or create a key at {hub.url}/dashboard/keys"
         )
     return None

@@ -19,9 +19,9 @@ routes = Routes(api)
     "/repos/{repository}/packages/{name}/releases/{version}/retire", allow=access.MAINTAINER
 )
 async def retire(call: Call) -> StreamResponse:
-    """Retire a release: it stays, and clients warn of it."""
+    """Retire a release. It remains available, and clients print a warning."""
     name, version = call.path["name"], call.path["version"]
-    # Permissions first: others learn nothing about the validity of their reason.
+    # Authorize first, so that unauthorized callers get no validation errors.
     with call.hub.store.view() as view:
         permissions.require_owner(view, call.actor, repository(call), name, "maintainer")
         releases.find(view, call.actor, repository(call), name, version)

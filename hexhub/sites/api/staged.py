@@ -1,4 +1,4 @@
-"""Releases that wait for approval: what waits, approve, reject."""
+"""Lists, approves and rejects releases that are awaiting approval."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ PATH = "/packages/{name}/releases/{version}"
 
 
 def answer(call: Call, staged: staging.Staged, found: str | None) -> StreamResponse:
-    """What the publisher gets: the whole release, and where it is looked at."""
+    """Return the publish response for a staged release, with its review URL."""
     row = staged.row
-    said = f"{row.package} {row.version} waits for approval"
-    call.message = responses.quoted_message("; ".join(filter(None, (said, found))))
+    message = f"{row.package} {row.version} is awaiting approval"
+    call.message = responses.quoted_message("; ".join(filter(None, (message, found))))
     with call.hub.store.view() as view:
         value = render.release_published(call.hub, view, row.release)
-    # Gleam takes nothing but 200 and 201
+    # Gleam accepts only 200 and 201.
     return responses.resource(
         call,
         value | {"html_url": review_url(call.hub, row)},
@@ -36,12 +36,12 @@ def answer(call: Call, staged: staging.Staged, found: str | None) -> StreamRespo
 
 
 def review_url(hub: Hub, row: StagedRelease) -> str:
-    """The page on which a staged release is looked at."""
+    """Return the URL of a staged release's review page."""
     return f"{hub.url}{staging.path_of(row)}"
 
 
 def shown(hub: Hub, view: View, row: StagedRelease) -> dict[str, object]:
-    """A staged release as the API lists it."""
+    """Render a staged release."""
     made = row.docs_provenance if row.docs_only else row.release.provenance
     return {
         "repository": row.repository,
@@ -64,7 +64,7 @@ def shown(hub: Hub, view: View, row: StagedRelease) -> dict[str, object]:
 
 @routes.get("/repos/{repository}/staged", allow=access.READER)
 async def index(call: Call) -> StreamResponse:
-    """What waits for approval, of the packages that the caller may publish."""
+    """List staged releases of the packages that the caller may publish."""
     where = repository(call)
     with call.hub.store.view() as view:
         permissions.require_credentials(call.actor)
@@ -81,7 +81,7 @@ async def approve(call: Call) -> StreamResponse:
     path, where = call.path, repository(call)
     checksums = (call.parameter("checksum"), call.parameter("docs_checksum"))
     _require(call)
-    done = await call.hub.store.revoke(  # no member may still say that it is not there
+    done = await call.hub.store.revoke(  # waits for all members, so that none returns a 404
         staging.approve,
         call.origin,
         where,
@@ -116,14 +116,14 @@ async def reject(call: Call) -> StreamResponse:
 
 
 def _require(call: Call) -> None:
-    """Check who asks: a full owner, who shows a second factor."""
+    """Require a full owner with a valid two-factor code."""
     path, where = call.path, repository(call)
     with call.hub.store.view() as view:
         permissions.require_credentials(call.actor)
         try:
             permissions.require_owner(view, call.actor, where, path["name"], "full")
         except NotFound:
-            # Who publishes the package knows of the release, and is told why others decide.
+            # A maintainer can already see the release, so explain the refusal.
             if staging.waits(view, call.actor, where, path["name"], path["version"]):
                 raise Forbidden(staging.BY_OWNERS) from None
             raise

@@ -63,7 +63,7 @@ def _texts(call: Call, name: str, default: list[str]) -> tuple[str, ...]:
 
 @routes.post("/oauth_client", allow=access.OPEN)
 async def put_client(call: Call) -> StreamResponse:
-    """Make or replace an OAuth client."""
+    """Create or replace an OAuth client."""
     client_id, name = call.parameter("client_id"), call.parameter("name")
     if not isinstance(client_id, str) or not clients.UUID.fullmatch(client_id.lower()):
         raise Invalid({"client_id": "is invalid"})
@@ -122,7 +122,7 @@ def _session(call: Call, user: User, client_id: str) -> Session:
 
 @routes.post("/oauth_device_authorize", allow=access.OPEN)
 async def authorize_device(call: Call) -> StreamResponse:
-    """Authorize a waiting client with all scopes that it asked for, without a person or a second factor."""
+    """Grant a pending device all requested scopes, without user interaction or 2FA."""
     hub, user = call.hub, _user(call)
     if user is None:
         return responses.plain(call, {"error": "User not found"}, status=400)
@@ -146,7 +146,7 @@ async def authorize_device(call: Call) -> StreamResponse:
 
 @routes.get("/oauth_device_pending", allow=access.OPEN)
 async def pending_device(call: Call) -> StreamResponse:
-    """The newest client that waits for authorization."""
+    """Return the newest pending device authorization."""
     with call.hub.store.view() as view:
         row = device_codes.newest_waiting(view, call.now)
     if row is None:

@@ -1,4 +1,4 @@
-"""Publishing from CI without a stored secret: the job's own token is exchanged for a short key."""
+"""Trusted publishing: exchanges a CI job's OIDC token for a short-lived API key."""
 
 from __future__ import annotations
 
@@ -33,13 +33,13 @@ NO_STORE = {"Cache-Control": "no-store", "Pragma": "no-cache"}
 
 @routes.get("/trusted-publishing/audience", allow=access.OPEN)
 async def audience(call: Call) -> StreamResponse:
-    """The audience that a job's token must be made for."""
+    """Return the audience that a job's OIDC token must have."""
     return responses.plain(call, {"audience": call.hub.url})
 
 
 @routes.post("/trusted-publishing/token", allow=access.OPEN)
 async def token(call: Call) -> StreamResponse:
-    """A key that publishes, for the token of a CI job."""
+    """Exchange a CI job's OIDC token for a publishing key."""
     presented = call.body.get("jwt")
     if not isinstance(presented, str) or not presented:
         raise BadRequest('jwt is missing: send {"jwt": "the token of your CI job"}')
@@ -61,13 +61,13 @@ async def end(call: Call) -> StreamResponse:
     """Revoke the caller's key, when its job is done."""
     key = call.actor.key
     if key is None or key.provenance is None:
-        raise NotFound("this is no key of trusted publishing")
+        raise NotFound("this key was not issued by trusted publishing")
     await call.hub.store.revoke(publishers.end, call.origin, key, call.now)
     return responses.empty()
 
 
 async def by_token_exchange(call: Call) -> Response:
-    """The same as OAuth 2.0 Token Exchange (RFC 8693). Raises OauthRefused."""
+    """Issue a publishing key through OAuth 2.0 Token Exchange (RFC 8693). Raises OauthRefused."""
     presented, kind = call.parameter("subject_token"), call.parameter("subject_token_type")
     if not isinstance(presented, str) or kind not in TOKEN_TYPES:
         raise OauthRefused("invalid_request", "subject_token must be the token (JWT) of a CI job")
@@ -89,7 +89,7 @@ async def by_token_exchange(call: Call) -> Response:
 
 
 async def _exchanged(call: Call, presented: str) -> tuple[str, Granted]:
-    """The secret of a new key. Raises BadRequest, Forbidden, Unavailable."""
+    """Verify the token and issue a key. Raises BadRequest, Forbidden, Unavailable."""
     hub, repository = call.hub, call.parameter("repository")
     if repository is not None and not isinstance(repository, str):
         raise BadRequest("repository must be the name of an organization, or hexpm")
@@ -98,13 +98,13 @@ async def _exchanged(call: Call, presented: str) -> tuple[str, Granted]:
         with hub.store.view() as view:
             issuer = issuers.by_url(view, name)
         if issuer is None:
-            raise BadToken("the token is of an issuer that this hub does not know")
+            raise BadToken("the token's issuer is not trusted; ask an administrator to add it")
         claims = await hub.issuers.get(issuer.url).verify(presented, hub.url)
     except BadToken as error:
         raise BadRequest(str(error)) from None
     except IssuerAway as error:
-        # Without its URL: that is for the operator, not for anybody who sends a token.
-        raise IssuerAway(f"the issuer {issuer.name if issuer else ''} does not answer") from error
+        # Omit the issuer's URL, because the caller is not authenticated.
+        raise IssuerAway(f"the issuer {issuer.name if issuer else ''} is unavailable") from error
     secret = hub.new_secret()
     try:
         outcome = await hub.store.transact(
@@ -125,8 +125,9 @@ async def _exchanged(call: Call, presented: str) -> tuple[str, Granted]:
 
 
 def _spent(issuer: str, presented: str, claims: openid.Claims) -> SpentToken:
-    """What identifies a used token: its id, or else its signed part, since one signature has several
-    encodings.
+    """Build the record that prevents replay of a token.
+
+    Uses `jti`, or else the signed part, because one signature has several encodings.
     """
     own = claims.get("jti")
     known = f"jti {own}" if isinstance(own, str) and own else presented.rpartition(".")[0]

@@ -1,6 +1,6 @@
-"""The API's answers from the upstream: packages and releases that are not published here, and search.
+"""API responses from the upstream: packages and releases not published here, and search.
 
-They are marked by `X-HexHub-Origin: upstream`, and state their age.
+They carry the headers `X-HexHub-Origin: upstream` and `Age`.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ SEARCH_LENGTH_MAX = 200
 
 
 def otherwise(path: Callable[[Call], str]) -> Callable[[Handler], Handler]:
-    """Wrap a handler: what it does not find is answered from the upstream, whose API has it at `path`."""
+    """Make a handler fall back to `path` in the upstream API when it raises NotFound."""
 
     def wrap(handler: Handler) -> Handler:
         @wraps(handler)
@@ -50,12 +50,12 @@ def otherwise(path: Callable[[Call], str]) -> Callable[[Handler], Handler]:
 
 
 def package(call: Call) -> str:
-    """The API path of the package that was asked for."""
+    """Return the upstream API path of the requested package."""
     return f"packages/{_name(call)}"
 
 
 def release(call: Call) -> str:
-    """The API path of the release that was asked for."""
+    """Return the upstream API path of the requested release."""
     version = releases.parse_version(call.path["version"])
     return f"{package(call)}/releases/{quote(str(version), safe='.-+')}"
 
@@ -83,7 +83,7 @@ async def _document(call: Call, mirror: Mirror, name: str, path: str) -> StreamR
 
 
 async def _named(call: Call, error: NotFound, *, docs: bool = False) -> NotFound:
-    """The error, saying what the upstream's package lacks. `http/missing.py` does so for ours."""
+    """Return a 404 that names the missing version or documentation of an upstream package."""
     mirror, name, version = call.hub.mirror, call.path["name"], call.path.get("version")
     if str(error) != NO_PAGE or mirror is None or version is None or repository(call) != PUBLIC:
         return error
@@ -101,8 +101,9 @@ async def _named(call: Call, error: NotFound, *, docs: bool = False) -> NotFound
 
 
 async def found_after(call: Call, ours: int, page: int, per_page: int) -> list[dict[str, object]]:
-    """Packages of the upstream that match the search, to fill the page after those published here. `ours` is
-    the number of matching packages here. Empty when the upstream cannot be asked.
+    """Return upstream search results to fill the page after the `ours` local matches.
+
+    Returns an empty list if the upstream is unavailable.
     """
     mirror, text = call.hub.mirror, str(call.parameter("search") or "").strip()
     room = min(per_page, page * per_page - ours)
@@ -148,7 +149,7 @@ async def download_docs(call: Call) -> StreamResponse:
 
 
 def _file(call: Call, ending: str) -> str:
-    """The file's path in the repository. Raises NotFound when the caller may not see the package."""
+    """Return the archive's file name. Raises NotFound if the caller lacks access."""
     version = releases.parse_version(call.path["version"])
     with call.hub.store.view() as view:
         if repository(call) != PUBLIC and not permissions.may_fetch(
@@ -159,7 +160,7 @@ def _file(call: Call, ending: str) -> str:
 
 
 def _saved_as(call: Call, file: str, response: StreamResponse) -> StreamResponse:
-    # Requests to the API count against rate limits: no cache may answer them.
+    # API requests are rate limited, so the response cache must not serve them.
     call.cache_terms = None
     response.headers["Content-Disposition"] = f'attachment; filename="{file}"'
     return response

@@ -20,7 +20,7 @@ routes = Routes(api)
 
 @routes.post("/users", allow=access.OPEN, group=AUTH)
 async def create(call: Call) -> StreamResponse:
-    """Register, where the operator has opened registration."""
+    """Register a user, if registration is open."""
     hub = call.hub
     if not hub.registration_open:
         raise Forbidden("registration is closed; ask an administrator")
@@ -68,10 +68,10 @@ def _address(call: Call) -> object:
 
 @routes.get("/users/me", allow=access.ACCOUNT)
 async def me(call: Call) -> StreamResponse:
-    """The caller; asked before every `mix hex.publish`, which crashes when `organizations` is missing.
+    """Return the current user. `mix hex.publish` calls this, and requires `organizations`.
 
-    The oldest organization comes first: people choose one by its number, which must not change when they
-    join another.
+    Organizations are sorted oldest first: users choose one by its number, which must not change
+    when they join another.
     """
     user = call.actor.user
     if user is None:
@@ -91,7 +91,7 @@ async def show(call: Call) -> StreamResponse:
 
 @routes.post("/users/{who}/reset", allow=access.OPEN, group=AUTH)
 async def reset(call: Call) -> StreamResponse:
-    """Mail a link to set a new password. The answer does not tell whether there is such a user."""
+    """Email a password reset link. The response does not reveal whether the user exists."""
     await account_mails.reset_password(call, call.path["who"])
     return responses.empty()
 

@@ -1,9 +1,8 @@
-"""HexDocs: the documentation of packages, as their authors uploaded it.
+"""HexDocs: serves uploaded package documentation.
 
-These pages are HTML and scripts of strangers, so they never share an origin with a session. On a host
-of its own (`DOCS_HOST`) they are served unchanged; on the hub's own host they run in a sandbox without an
-origin,
-which gets no cookies and cannot read other pages.
+These pages contain untrusted HTML and scripts, so they never share an origin with a session. On a
+separate host (`DOCS_HOST`) they need no sandbox. On the hub's host they run in a sandbox with an
+opaque origin, which receives no cookies and cannot read other pages.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ def routes(recognise: Recognise) -> Iterator[Route]:
 
 
 def host_router(recognise: Recognise) -> Router:
-    """Documentation on a host of its own."""
+    """Build the router for `DOCS_HOST`."""
     made = pages.routes(recognise)
     return Router(
         [

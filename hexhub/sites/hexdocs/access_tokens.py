@@ -1,8 +1,8 @@
-"""Decides who may read private documentation, and gives its pages addresses with tokens.
+"""Authorizes access to private documentation with tokens in URLs.
 
-A sandboxed page has no origin, so the browser sends no cookie for its style sheets and scripts, and
-a separate host does not see the hub's cookie. So private documentation is read at an address with a
-token (`…/~TOKEN/…`), which is valid for minutes, for one reader and one path.
+A sandboxed page has an opaque origin, so the browser sends no cookie for its assets, and a separate
+host never receives the hub's cookie. Private documentation URLs therefore contain a short-lived
+token (`…/~TOKEN/…`) that is bound to one session and one package version.
 """
 
 from __future__ import annotations
@@ -28,13 +28,13 @@ Recognise: TypeAlias = Callable[[Call], Awaitable[None]]
 
 GOOD_FOR = timedelta(minutes=15)
 STEP_S = 300
-"""Tokens made within this many seconds are equal, so that browsers can use their cache."""
+"""Tokens issued within this many seconds are identical, so that browser caching works."""
 MARK = "~"
 
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """The documentation of a package and a version; None for the newest."""
+    """Identifies a package's documentation. A `version` of None means the latest."""
 
     repository: str
     name: str
@@ -42,12 +42,12 @@ class Place:
 
 
 def is_open(call: Call, repository: str) -> bool:
-    """Whether anybody may read it."""
+    """Whether the repository's documentation allows anonymous access."""
     return repository == PUBLIC and call.hub.anonymous_read == "true"
 
 
 def may_read(call: Call, actor: Actor, repository: str) -> bool:
-    """Whether this actor may read it; a key or token needs permission for the repository or its docs."""
+    """Whether the actor may read the docs. A credential needs `repository` or `docs` permission."""
     if is_open(call, repository):
         return True
     if actor.anonymous:
@@ -73,16 +73,14 @@ async def by_header(call: Call) -> Actor:
 
 
 def token(call: Call, place: Place, session: Session) -> str:
-    """The token in URLs below this place. It is valid for minutes, and no longer than the session."""
+    """Issue a URL token. It expires within minutes, or with the session."""
     now = int(call.now.timestamp())
     until = (now + int(GOOD_FOR.total_seconds())) // STEP_S * STEP_S + STEP_S
     return _written(call, place, session, until)
 
 
 def passed_on(call: Call, place: Place, text: str, version: str) -> str:
-    """A token for another version of the same package, with the same reader and the same end. Empty when the
-    given one is not valid for its place.
-    """
+    """Derive a token for another version, with the same session and expiry; "" if invalid."""
     session = _session(call, place, text)
     if session is None:
         return ""
@@ -97,9 +95,7 @@ def _written(call: Call, place: Place, session: Session, until: int) -> str:
 
 
 def reader(call: Call, place: Place, text: str) -> Actor:
-    """The actor that a token was made for; anonymous when it is expired, for another place, or from an ended
-    session.
-    """
+    """Return a token's user, or NOBODY if it is expired, revoked or for other documentation."""
     session = _session(call, place, text)
     if session is None:
         return NOBODY
@@ -130,8 +126,10 @@ def cache_terms(call: Call, place: Place, text: str) -> CacheTerms | None:
 
 
 def _session(call: Call, place: Place, text: str) -> Session | None:
-    """The session that a token was made in, if it has not ended. The page's scripts can read the URL, so the
-    token does not name the session: a person has few, and each is tried.
+    """Return the active session that a token was issued for.
+
+    Page scripts can read the URL, so the token omits the session ID. A user has few sessions, and
+    each is tried.
     """
     until, _, rest = text.removeprefix(MARK).partition(".")
     name, _, mac = rest.partition(".")

@@ -127,7 +127,7 @@ async def file(
 
 
 def made(call: Call, place: Place, text: str) -> Response:
-    """Markdown that was made from a page, for programs that read."""
+    """Return a response with Markdown converted from an HTML page."""
     headers = walls(call, place) | {
         "Content-Type": TYPES["md"],
         "Cache-Control": f"{scope(call, place)}, max-age=60",

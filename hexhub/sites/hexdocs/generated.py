@@ -23,10 +23,10 @@ LEFT_OUT = ("404.html", "search.html")
 def docs_config(
     call: Call, place: Place, releases: list[Release], token: str | None
 ) -> StreamResponse:
-    """Every version that has documentation now, newest first.
+    """Generate `docs_config.js`, which lists the documented versions, newest first.
 
-    For a reader with a token the addresses contain tokens too: ExDoc asks with `fetch`, which sends
-    no cookie, whether another version has the current page.
+    If the request has a token, so do the URLs: ExDoc checks whether another version has the
+    current page with `fetch`, which sends no cookie.
     """
     newest = packages.latest(releases)
     base = urls.base(call, place.repository, place.name)

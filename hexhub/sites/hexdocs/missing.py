@@ -38,25 +38,25 @@ PAGE = Markup(
 
 
 def page(call: Call, message: str) -> Response:
-    """The response for an address below a package's documentation that does not exist."""
+    """Render the 404 page for a documentation URL."""
     repository, name = call.path.get("repository", PUBLIC), call.path.get("name", "")
     known, versions = _known(call, repository, name)
     title, text = "Page not found", message
     offer = package = Markup("")
     if not known:
-        title, text = "No such documentation", "The package may be private, or have another name."
+        title, text = "No such documentation", "The package is private or does not exist."
     elif not versions:
         title = f"{name} has no documentation"
-        text = "Its owners publish it with “mix hex.publish docs”."
+        text = "Package owners can publish documentation with “mix hex.publish docs”."
     elif message == "Page not found":
-        text = f"{name} has no documentation of this version. These are there:"
+        text = f"{name} has no documentation for this version. Available versions:"
     if known:
         address = package_links.package(call, Place(repository, name, None))
         package = Markup('<a href="{}">{}</a> · ').format(address, name)
     if versions:
         base = urls.base(call, repository, name)
         item = Markup('<li><a href="{}">{}</a></li>')
-        rows = [item.format(base, "newest")] + [
+        rows = [item.format(base, "latest")] + [
             item.format(f"{base}{quote(version, safe=urls.SAFE)}/", version)
             for version in versions[:OFFERED]
         ]

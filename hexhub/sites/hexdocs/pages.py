@@ -29,11 +29,11 @@ from hexhub.sites.hexdocs.access_tokens import Place, Recognise
 from hexhub.sites.repo_mirror import BRIEFLY_S
 from hexhub.sites.shared import docs_markdown
 
-ALLOW = Access("who may read the documentation")
+ALLOW = Access("callers with documentation access")
 
 
 def routes(recognise: Recognise) -> Routes:
-    """Documentation below a prefix that may hold `{repository}`."""
+    """Build the documentation routes. Their prefix may contain `{repository}`."""
 
     async def docs_pages(call: Call, handler: Handler) -> StreamResponse:
         try:
@@ -51,7 +51,7 @@ def routes(recognise: Recognise) -> Routes:
 
 
 def top_routes(recognise: Recognise) -> Routes:
-    """Other routes of a separate documentation host."""
+    """Build the `/` and `/robots.txt` routes of `DOCS_HOST`."""
 
     async def plain(call: Call, handler: Handler) -> StreamResponse:
         return await handler(call)
@@ -71,7 +71,7 @@ async def _robots(call: Call) -> StreamResponse:
 
 
 async def show(call: Call) -> StreamResponse:
-    """A page, another file, or a generated one."""
+    """Serve an uploaded or generated documentation file."""
     repository, name = call.path.get("repository", PUBLIC), call.path["name"]
     rest = [part for part in call.path.get("rest", "").split("/") if part]
     version = rest.pop(0) if rest and _is_version(rest[0]) else None
@@ -102,12 +102,10 @@ async def show(call: Call) -> StreamResponse:
 
 
 async def _admit(call: Call, place: Place, token: str | None, path: str) -> StreamResponse | None:
-    """None for a reader with permission; else a redirect to the
-    address with a token, or to the sign-in.
-    """
+    """Return None if access is granted, or a redirect to a token URL or the sign-in page."""
     path = _as_asked(call, path)
     if token is not None:
-        await auth.current(call)  # whether its session was ended elsewhere
+        await auth.current(call)  # the session may have been revoked on another node
         actor = access_tokens.reader(call, place, token)
         if access_tokens.may_read(call, actor, place.repository) and urls.is_right_host(call):
             call.cache_terms = access_tokens.cache_terms(call, place, token)
@@ -129,13 +127,13 @@ async def _admit(call: Call, place: Place, token: str | None, path: str) -> Stre
 
 
 def _as_asked(call: Call, path: str) -> str:
-    """A path with its last slash, which the router dropped."""
+    """Restore the trailing slash that the router dropped."""
     slash = call.request.raw_path.partition("?")[0].endswith("/")
     return f"{path}/" if path and slash else path
 
 
 def _release(call: Call, place: Place) -> tuple[Release, list[Release]]:
-    """The release whose documentation is at this place, and all releases that have some."""
+    """Return the requested release and all releases with documentation."""
     with call.hub.store.view() as view:
         releases = docs.versions_with_docs(view, place.repository, place.name)
         if place.version is None:

@@ -1,9 +1,8 @@
 """A replacement for the browser's storage in sandboxed pages.
 
-Such a page has no `localStorage`, and asking for it throws, which ends the scripts of ExDoc and of
-others. The replacement runs before the page's own scripts. It stores its values in the tab's `window.name`, so
-that a theme or an open menu survives the next page. Pages of another package find it empty, since their own
-replacement clears it first.
+Accessing `localStorage` in a sandbox throws, which stops ExDoc's scripts. The shim runs before them
+and stores values in the tab's `window.name`, so that a theme or an open menu survives navigation.
+Another package's pages cannot read the values, because their own shim clears them first.
 """
 
 from __future__ import annotations
@@ -40,7 +39,7 @@ _SCRIPT = (
 
 
 def script(base: str, theme: str) -> bytes:
-    """The replacement for pages below `base`, which start with the theme that was chosen for the hub."""
+    """Return the shim for pages under `base`, initialized with the hub's color theme."""
     return _script(base, theme if theme in THEMES else "")
 
 

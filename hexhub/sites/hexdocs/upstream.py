@@ -1,4 +1,4 @@
-"""Documentation of upstream packages; what is cached can be read while the upstream is down."""
+"""Documentation of upstream packages. Cached archives remain readable during an outage."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ TRIED_MAX = 5
 
 
 async def find(call: Call, place: Place) -> tuple[Release, list[Release]]:
-    """The release at a place and all releases of its package, as if published here. Raises NotFound."""
+    """Return the requested upstream release and all others as unsaved rows. Raises NotFound."""
     mirror = call.hub.mirror
     if mirror is None or place.repository != PUBLIC or not place.name.isascii():
         raise NotFound

@@ -1,4 +1,4 @@
-"""The addresses of documentation: on the hub's own host, or on a separate one."""
+"""Builds documentation URLs, on the hub's host or on `DOCS_HOST`."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ def origin(call: Call, *, here: bool = False) -> str:
 
 
 def address(call: Call, place: Place, token: str | None, path: str, *, here: bool = False) -> str:
-    """The full address of a page, with the query of the request."""
+    """Return a page's absolute URL, with the request's query string."""
     version = f"{quote(place.version, safe=SAFE)}/" if place.version else ""
     secret = f"{token}/" if token else ""
     _, mark, query = call.request.raw_path.partition("?")

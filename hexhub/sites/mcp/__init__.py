@@ -1,6 +1,6 @@
 """The Model Context Protocol at `/mcp`: assistants read packages, documentation and rules.
 
-It stands above the other sites and shows what they show, so it may import them.
+This site presents the data of the other sites, so it may import them.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from hexhub.sites.mcp import authorization, endpoint, overview
 
 
 def routes() -> Iterator[Route]:
-    """The endpoint, and what tells clients how to sign in."""
+    """Yield the MCP, OAuth discovery and `/llms.txt` routes."""
     yield from endpoint.routes.under("")
     yield from authorization.routes.under("")
     yield from overview.routes.under("")

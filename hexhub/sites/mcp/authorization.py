@@ -25,7 +25,7 @@ routes = Routes(_open)
 
 
 def challenge(hub: Hub, path: str) -> str:
-    """The header of a refusal, by which clients find the rest."""
+    """Return the `WWW-Authenticate` value that starts OAuth discovery."""
     return f'Bearer resource_metadata="{hub.url}{RESOURCE}{path}", scope="{scopes.ASSISTANT}"'
 
 
@@ -33,7 +33,7 @@ def challenge(hub: Hub, path: str) -> str:
 @routes.get(f"{RESOURCE}/mcp", allow=ANYONE)
 @routes.get(RESOURCE + clients.MCP_OAUTH_PATH, allow=ANYONE)
 async def resource(call: Call) -> StreamResponse:
-    """What `/mcp` asks for, and who gives it."""
+    """Return the protected resource metadata (RFC 9728)."""
     url = call.hub.url
     return _json(
         {
@@ -48,7 +48,7 @@ async def resource(call: Call) -> StreamResponse:
 
 @routes.get(SERVER, allow=ANYONE)
 async def server(call: Call) -> StreamResponse:
-    """Where people let applications in, and where these get tokens."""
+    """Return the authorization server metadata (RFC 8414)."""
     url = call.hub.url
     return _json(
         {

@@ -1,4 +1,4 @@
-"""Tools about documentation: searched, and read as Markdown."""
+"""MCP tools that search documentation and return it as Markdown."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ EDOC_MODULES = "modules-frame"
 
 
 async def search(call: Call, given: Mapping[str, str]) -> str:
-    """What matches in all documentation that the caller may read."""
+    """Search the documentation that the caller may read."""
     with call.hub.store.view() as view:
         visible = [each for each in visibility.repositories(view, call) if _opens(call, each)]
     package = None
@@ -80,7 +80,7 @@ async def read(call: Call, given: Mapping[str, str]) -> str:
 
 
 async def _release(call: Call, repository: str, name: str, version: str | None) -> Release:
-    """The release whose documentation is meant, here or at the upstream. Raises NotFound."""
+    """Find the requested release, locally or upstream. Raises NotFound."""
     with call.hub.store.view() as view:
         found = docs.versions_with_docs(view, repository, name)
         newest = docs.latest_with_docs(view, repository, name)
@@ -90,7 +90,7 @@ async def _release(call: Call, repository: str, name: str, version: str | None) 
     try:
         return (await upstream.find(call, Place(repository, name, version)))[0]
     except NotFound:
-        there = ", ".join(each.version for each in found[:10])
-        hint = f"; there is documentation of {there}" if there else ""
-        said = f"{name} {version}" if version else name
-        raise NotFound(f"there is no documentation of {said[:200]}{hint}") from None
+        versions = ", ".join(each.version for each in found[:10])
+        hint = f"; available versions: {versions}" if versions else ""
+        requested = f"{name} {version}" if version else name
+        raise NotFound(f"there is no documentation for {requested[:200]}{hint}") from None

@@ -1,4 +1,4 @@
-"""`POST /mcp`: one message in, one answer out. Nothing is remembered, so any node answers."""
+"""`POST /mcp`: a stateless JSON-RPC endpoint, so any node can serve any request."""
 
 from __future__ import annotations
 
@@ -21,11 +21,11 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.sites.mcp import authorization, tools
 
-WHO = Access("who may read packages")
+WHO = Access("callers with read access")
 INSTRUCTIONS = (
-    "This is the team's own package registry for Elixir, Erlang and Gleam. Look here before you use "
-    "a private package or suggest a version: it has the documentation of private packages, and "
-    "serves only releases that the rules of the company allow."
+    "This is the team's package registry for Elixir, Erlang and Gleam. Consult it before you use "
+    "a private package or suggest a version: it hosts the documentation of private packages, and "
+    "serves only releases that the company's rules allow."
 )
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9 ._/-]{0,39}")
 CLIENTS_MAX = 30
@@ -33,7 +33,7 @@ INFO = {"name": "hexhub", "title": "HexHub", "version": __version__}
 
 
 async def _mcp(call: Call, handler: Handler) -> StreamResponse:
-    """Check where a request comes from and who asks; errors before a message is read are HTTP's."""
+    """Check the origin and authenticate. Failures here are HTTP errors, not JSON-RPC errors."""
     try:
         _check_origin(call)
         if auth.header(call) is not None:
@@ -52,10 +52,10 @@ routes = Routes(_mcp, group=READ)
 
 
 def _check_origin(call: Call) -> None:
-    """A page of another site must not speak for somebody in this network."""
+    """Reject cross-origin requests, which could reach the hub through a user's browser."""
     origin = call.request.headers.get("Origin")
     if origin is not None and urlsplit(origin).netloc != urlsplit(call.hub.url).netloc:
-        raise Forbidden("this origin may not ask here")
+        raise Forbidden("cross-origin requests are not allowed")
 
 
 def _require_reader(call: Call) -> None:
@@ -79,7 +79,7 @@ def _count(call: Call) -> None:
 @routes.post("/mcp", allow=WHO)
 @routes.post(clients.MCP_OAUTH_PATH, allow=WHO)
 async def receive(call: Call) -> StreamResponse:
-    """Answer a message."""
+    """Handle one JSON-RPC message."""
     message = dict(call.body)
     headers = {name.lower(): value for name, value in call.request.headers.items()}
     id = message.get("id")
@@ -89,7 +89,7 @@ async def receive(call: Call) -> StreamResponse:
             raise Refused(mcp.INVALID_REQUEST, "the body must be one JSON-RPC request")
         stateless = mcp.stateless(message, headers)
         if id is None:
-            return Response(status=202)  # notifications: there is nothing to notify
+            return Response(status=202)  # notifications need no action
         _note_client(call, mcp.client_name(message))
         result = await answer(call, message, stateless=stateless)
     except Refused as error:
@@ -102,7 +102,7 @@ async def receive(call: Call) -> StreamResponse:
 
 
 def _note_client(call: Call, name: str) -> None:
-    """Count a request by what the client calls itself; few names are told apart."""
+    """Count a request by client name, bounding the number of distinct names."""
     known, name = call.hub.assistants, name if NAME.fullmatch(name) else "other"
     known[name if name in known or len(known) < CLIENTS_MAX else "other"] += 1
 
@@ -112,12 +112,12 @@ def _note_client(call: Call, name: str) -> None:
 @routes.delete("/mcp", allow=WHO)
 @routes.delete(clients.MCP_OAUTH_PATH, allow=WHO)
 async def no_stream(call: Call) -> StreamResponse:
-    """There is no stream to listen to and no session to end; clients know this status for it."""
+    """Return 405, which signals that event streams and sessions are unsupported."""
     return Response(status=405, headers={"Allow": "POST"})
 
 
 async def answer(call: Call, message: dict[str, Any], *, stateless: bool) -> dict[str, Any]:
-    """The result of a request. Raises Refused."""
+    """Run a JSON-RPC method and return its result. Raises Refused."""
     method, params = message["method"], message.get("params")
     params = params if isinstance(params, dict) else {}
     capabilities: dict[str, Any] = {"tools": {}}
@@ -156,7 +156,7 @@ def _instructions(call: Call) -> str:
 
 
 def _fresh(seconds: int) -> dict[str, Any]:
-    """How long a client may keep a result."""
+    """Return the fields that let a client cache a result."""
     return {"ttlMs": seconds * 1000, "cacheScope": "public"}
 
 

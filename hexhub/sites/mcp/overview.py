@@ -1,4 +1,4 @@
-"""`/llms.txt`: what this hub is and where its texts are, for programs that read."""
+"""`/llms.txt`: an overview of the hub for language models."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ routes = Routes(pages.web)
 
 @routes.get("/llms.txt", allow=pages.READER)
 async def llms(call: Call) -> StreamResponse:
-    """The hub in short, with its most used packages."""
+    """Return a summary of the hub and its most downloaded public packages."""
     hub = call.hub
     with hub.store.view() as view:
         visible = [each for each in visibility.repositories(view, call) if each == PUBLIC]
@@ -33,13 +33,13 @@ async def llms(call: Call) -> StreamResponse:
             "",
             "> The package registry of a team that uses Elixir, Erlang and Gleam.",
             "",
-            f"Assistants ask the tools at {hub.url}/mcp (Model Context Protocol). The documentation "
-            f"of a package is at {hub.url}/docs/NAME/VERSION/; each page is there as Markdown, too, "
-            "with .md in place of .html, and `llms.txt` lists them where ExDoc wrote one.",
+            f"Model Context Protocol tools are available at {hub.url}/mcp. Package documentation "
+            f"is at {hub.url}/docs/NAME/VERSION/. Replace .html with .md to get a page as "
+            "Markdown. If ExDoc generated an `llms.txt`, it lists the pages.",
             "",
             "## Packages published here",
             "",
-            *(listed or ["None that everybody may see."]),
+            *(listed or ["No public packages."]),
             "",
         ]
     )

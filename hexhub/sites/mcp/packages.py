@@ -1,4 +1,4 @@
-"""Tools about packages: what there is, what may be used, what changed."""
+"""MCP tools for package search, allowed versions, changes and lock file checks."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def split(given: str) -> tuple[str, str]:
 
 
 def require_files(call: Call, repository: str) -> None:
-    """Raise NotFound unless the credential opens the files of a private repository, too."""
+    """Raise NotFound unless the credential may read the repository's files."""
     if repository == PUBLIC or any(
         permissions.allows(call.actor, *each)
         for each in (
@@ -48,7 +48,7 @@ def _name(repository: str, name: str) -> str:
 
 
 async def search(call: Call, given: Mapping[str, str]) -> str:
-    """Packages that match, the best first."""
+    """Search packages, ordered by relevance."""
     hub, text = call.hub, given["query"][:200]
     with hub.store.view() as view:
         visible = visibility.repositories(view, call)
@@ -78,12 +78,12 @@ def _description(document: Mapping[str, object]) -> str:
 
 
 async def _find(call: Call, repository: str, name: str) -> visibility.Shown:
-    """The package. Raises NotFound, in the same words for what the caller may not see."""
+    """Find a package. Raises the same NotFound for a missing and an inaccessible one."""
     try:
         return await visibility.find(call, repository, name)
     except NotFound as error:
         what = _name(repository, name)[:100]
-        raise NotFound(f"there is no package {what}, or you may not see it") from error
+        raise NotFound(f"there is no package {what}, or you do not have access") from error
 
 
 async def describe(call: Call, given: Mapping[str, str]) -> str:
@@ -109,7 +109,7 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
         lines += ["", "No version may be used here."]
     lines += [
         "",
-        f"## {'Version asked for' if 'version' in given else 'Versions, newest first'}",
+        f"## {'Requested version' if 'version' in given else 'Versions, newest first'}",
         "",
     ]
     with call.hub.store.view() as view:
@@ -143,7 +143,7 @@ async def explain(call: Call, given: Mapping[str, str]) -> str:
     verdict = await rule_verdicts.verdict(call.hub, repository, name, release.version)
     what = f"{_name(repository, name)} {release.version}"
     if not verdict.refused:
-        return f"{what} may be used here: {verdict.why or 'no rule is about it'}."
+        return f"{what} may be used here: {verdict.why or 'no rule applies'}."
     rule = f"the rule '{verdict.rule.id}'" if verdict.rule else "a rule"
     until = f" It may be used from {verdict.until:%Y-%m-%d %H:%M} UTC on." if verdict.until else ""
     return f"{what} is refused by {rule}: {verdict.why}.{until}"
@@ -170,7 +170,7 @@ async def changes(call: Call, given: Mapping[str, str]) -> str:
         [
             f"# {_name(repository, name)} {before.version} to {after.version}",
             "",
-            *((log,) if log else ("The changelog says nothing of it.", "")),
+            *((log,) if log else ("No changelog entries for these versions.", "")),
             f"{len(differing)} files differ: {call.hub.url}{path}",
             "",
             *listed,
@@ -179,7 +179,7 @@ async def changes(call: Call, given: Mapping[str, str]) -> str:
 
 
 async def check_lock(call: Call, given: Mapping[str, str]) -> str:
-    """What is wrong with the releases in a lock file."""
+    """Check a lock file and return its findings as text."""
     try:
         report = await project_locks.check(call, given["lock"].encode())
     except (BadRequest, TooLarge) as error:

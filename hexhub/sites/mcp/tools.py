@@ -1,4 +1,4 @@
-"""The tools: what each takes, and how answers are bounded and marked."""
+"""MCP tool definitions, argument validation and result pagination."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ Work = Callable[[Call, Mapping[str, str]], Awaitable[str]]
 
 @dataclass(frozen=True, slots=True)
 class Tool:
-    """`takes` are its parameters, all texts; those in `needs` have to be there."""
+    """A tool. `takes` describes its string parameters, and `needs` lists the required ones."""
 
     title: str
     description: str
@@ -30,7 +30,7 @@ class Tool:
 
 
 PACKAGE = "The name, such as `jason`, or `acme/core` for a private package."
-VERSION = "Such as 1.4.1; the newest allowed one where it is left out."
+VERSION = "A version, such as 1.4.1. Defaults to the latest version with documentation."
 TOOLS: Mapping[str, Tool] = {
     "search_packages": Tool(
         "Search packages",
@@ -41,22 +41,22 @@ TOOLS: Mapping[str, Tool] = {
     ),
     "package": Tool(
         "Package",
-        "What a package is, which versions may be used here, who maintains it, its advisories. Ask "
-        "this before you write a dependency into mix.exs, rebar.config or gleam.toml.",
-        {"package": PACKAGE, "version": "Only this one."},
+        "Get a package's description, allowed versions, maintainers and advisories. Call this "
+        "before you add a dependency to mix.exs, rebar.config or gleam.toml.",
+        {"package": PACKAGE, "version": "Limit the result to this version."},
         ("package",),
         packages.describe,
     ),
     "search_docs": Tool(
         "Search documentation",
         "Find modules, functions and guides in the documentation of all packages, or of one.",
-        {"query": "Words or the name of a function.", "package": "Only in this package."},
+        {"query": "Words or the name of a function.", "package": "Search only this package."},
         ("query",),
         docs.search,
     ),
     "read_docs": Tool(
         "Read documentation",
-        "A page of a package's documentation, or one function of it, for the version asked for.",
+        "Read a documentation page or a single function for a package version.",
         {
             "package": PACKAGE,
             "page": "A module, a page from search_docs, or a function, callback or type: "
@@ -69,8 +69,8 @@ TOOLS: Mapping[str, Tool] = {
     ),
     "explain": Tool(
         "Explain a refusal",
-        "Whether a release may be used here, and which rule decides.",
-        {"package": PACKAGE, "version": "Such as 1.4.5."},
+        "Check whether a release is allowed, and which rule applies.",
+        {"package": PACKAGE, "version": "A version, such as 1.4.5."},
         ("package", "version"),
         packages.explain,
         quotes_packages=False,
@@ -84,18 +84,18 @@ TOOLS: Mapping[str, Tool] = {
     ),
     "check_lock": Tool(
         "Check a lock file",
-        "What is wrong with the releases in a mix.lock, rebar.lock or manifest.toml, and which "
+        "Check the releases in a mix.lock, rebar.lock or manifest.toml for problems, and suggest "
         "versions to update to.",
-        {"lock": "The text of the file."},
+        {"lock": "The contents of the lock file."},
         ("lock",),
         packages.check_lock,
     ),
 }
-CURSOR = "Where to go on, as the end of the last answer says."
+CURSOR = "The pagination cursor from the end of the previous result."
 
 
 def listed() -> list[dict[str, Any]]:
-    """The tools as clients read them."""
+    """Return the tool definitions for `tools/list`."""
     return [
         {
             "name": name,
@@ -116,7 +116,7 @@ def listed() -> list[dict[str, Any]]:
 
 
 async def call(call: Call, name: object, arguments: object) -> dict[str, Any]:
-    """The result of a tool. What goes wrong in it is a text that an assistant can act on.
+    """Run a tool. Its failures are returned as text that an assistant can act on.
 
     Raises Refused for a tool that does not exist.
     """
@@ -131,7 +131,7 @@ async def call(call: Call, name: object, arguments: object) -> dict[str, Any]:
         if each in known and isinstance(value, str | int | float) and str(value).strip()
     }
     if unknown := [str(each)[:60] for each, value in given.items() if each not in known and value]:
-        return _text(f"{name} takes no {unknown[0]}, but {', '.join(known)}", wrong=True)
+        return _text(f"{name} has no parameter {unknown[0]}; use {', '.join(known)}", wrong=True)
     if missing := [each for each in tool.needs if each not in values]:
         return _text(f"{missing[0]} is missing: {tool.takes[missing[0]]}", wrong=True)
     try:
@@ -139,14 +139,14 @@ async def call(call: Call, name: object, arguments: object) -> dict[str, Any]:
     except Unauthenticated:
         raise
     except HubError as error:
-        return _text(str(error) or "this is not possible", wrong=True)
+        return _text(str(error) or "the tool call failed", wrong=True)
     part = _part(text, values.get("cursor", ""))
     # Marked here, so that no tool and no page after a cursor can omit the notice.
     return _text(f"{marks.FROM_PACKAGES}\n{part}" if tool.quotes_packages else part)
 
 
 def _part(text: str, cursor: str) -> str:
-    """What fits an answer, from a cursor on, cut at the end of a line."""
+    """Return one page of text from the cursor, cut at a line break."""
     data = text.encode()
     start = marks.start(cursor)
     rest = data[start:]
@@ -156,7 +156,7 @@ def _part(text: str, cursor: str) -> str:
     while rest[cut : cut + 1] and rest[cut] & 0xC0 == 0x80:  # not within a character
         cut -= 1
     shown = rest[:cut].decode("utf-8", "ignore")
-    return f"{shown}\n[More follows: ask again with cursor {start + cut}]"
+    return f"{shown}\n[More follows: call again with cursor {start + cut}]"
 
 
 def _text(text: str, *, wrong: bool = False) -> dict[str, Any]:

@@ -1,7 +1,7 @@
-"""SCIM 2.0 (RFC 7643, 7644): the company's directory tells who works there, and in which groups.
+"""SCIM 2.0 (RFC 7643, 7644): user and group provisioning from an identity provider.
 
-The protocol is a library's. It is imported at the first request, and works on threads of its own:
-neither its import nor a group of thousands may hold the event loop.
+A library implements the protocol. It is imported on the first request and runs on worker threads,
+so that neither the import nor a large group blocks the event loop.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.sites.scim.asked import Answer, Asked
 
-DIRECTORY = Access("who has the token of hexhub sso scim-token", credentials=True)
+DIRECTORY = Access("the holder of the SCIM token", credentials=True)
 MEDIA_TYPE = "application/scim+json"
 ERROR = "urn:ietf:params:scim:api:messages:2.0:Error"
 
@@ -32,7 +32,7 @@ _threads = ThreadPoolExecutor(2, thread_name_prefix="scim")
 
 
 async def _scim(call: Call, handler: Handler) -> StreamResponse:
-    """Errors are objects of SCIM. Nothing is here without a provider whose claim tells accounts."""
+    """Authenticate, and render SCIM errors. Requires SSO, whose claims identify the accounts."""
     try:
         if call.hub.provider.settings is None:
             raise NotFound
@@ -46,7 +46,7 @@ async def _scim(call: Call, handler: Handler) -> StreamResponse:
 
 
 async def _authenticate(call: Call) -> None:
-    """Raises Unauthenticated, and TooManyRequests for who guesses."""
+    """Verify the SCIM token. Raises Unauthenticated, or TooManyRequests after repeated failures."""
     await auth.current(call)
     kind, _, token = (auth.header(call) or "").partition(" ")
     with call.hub.store.view() as view:
@@ -57,14 +57,17 @@ async def _authenticate(call: Call) -> None:
     counted = call.hub.limits.count(call.ip, None, None, call.now, group=AUTH)
     if counted is not None and counted.exceeded:
         raise TooManyRequests(counted.message)
-    raise Unauthenticated("show the token of hexhub sso scim-token", 'Bearer realm="SCIM"')
+    raise Unauthenticated(
+        "missing or invalid SCIM token; generate one with hexhub sso scim-token",
+        'Bearer realm="SCIM"',
+    )
 
 
 routes = Routes(_scim)
 
 
 async def _serve(call: Call) -> StreamResponse:
-    """Have the library answer, on a thread."""
+    """Handle a SCIM request on a worker thread."""
     provider = call.hub.provider.settings
     if provider is None:
         raise NotFound

@@ -1,4 +1,4 @@
-"""A request of the directory, on its way to a thread, and the way back from there to the tables."""
+"""SCIM requests and responses as passed between the event loop and a worker thread."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from hexhub.hub import Hub
 T = TypeVar("T")
 
 PATIENCE_S = 30.0
-"""Longer than any change of the tables takes: a thread must not wait for a loop that has ended."""
+"""Longer than any transaction. Stops a thread from waiting forever on a stopped event loop."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -22,7 +22,7 @@ class Asked:
     hub: Hub
     loop: asyncio.AbstractEventLoop
     issuer: str
-    """Of the provider whose claim tells which account is somebody's."""
+    """The SSO issuer whose claims identify accounts."""
     origin: Origin
     method: str
     path: str
@@ -31,13 +31,13 @@ class Asked:
     body: bytes
 
     def do(self, work: Coroutine[Any, Any, T]) -> T:
-        """Have the event loop do something, since tables are read and written there alone."""
+        """Run a coroutine on the event loop, which performs all database access."""
         future = asyncio.run_coroutine_threadsafe(work, self.loop)
         try:
             return future.result(PATIENCE_S)
         except TimeoutError as error:
             future.cancel()
-            raise Unavailable("the tables do not answer") from error
+            raise Unavailable("the database request timed out; try again") from error
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Answers the directory: the library speaks SCIM, and members of groups have a way of their own."""
+"""Passes SCIM requests to the library, with a fast path for group membership changes."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ from hexhub.sites.scim.asked import Answer, Asked
 from hexhub.sites.scim.tables import Tables
 
 TRIES = 5
-"""How often a change is tried again when somebody else changed the same meanwhile."""
+"""Attempts for an update that conflicts with a concurrent one."""
 ONE_MEMBER = re.compile(r'members\[value eq "([^"\\]+)"\]', re.IGNORECASE)
 _STRING = r'"(?:[^"\\]|\\.)*+"?'
 JSON_VALUES_MAX = 300_000
@@ -36,7 +36,7 @@ MANAGER_OR_STRING = re.compile(rf"(?<![^\s(])(manager(?:\.value)? eq )?{_STRING}
 
 
 def answer(asked: Asked) -> Answer:
-    """The answer to a request. Raises HubError and ClusterError where the tables cannot be used."""
+    """Handle a request. Raises HubError or ClusterError if the database is unavailable."""
     bounded_json.check_size(asked.body, JSON_VALUES_MAX)
     service = _service(asked.hub.url)
     request = ScimRequest(
@@ -74,17 +74,17 @@ def _handle(handler: _Handler, request: ScimRequest) -> ScimResponse:
     for _ in range(TRIES - 1):
         try:
             return handler.handle(request)
-        except PreconditionFailedException:  # rows have versions, and clients know none of them
+        except PreconditionFailedException:  # row versions are internal, so retry for the client
             continue
     return handler.handle(request)
 
 
 class _Handler(ScimHandler):
-    """Adds and removes members without reading all the others, which a large group is filled by."""
+    """Adds and removes members without loading the whole group, so large groups fill quickly."""
 
     storage: Tables
     whole = False
-    """Whether the answer shows the resource."""
+    """Whether the response includes the resource."""
 
     def patch_resource(
         self,
@@ -104,7 +104,7 @@ class _Handler(ScimHandler):
 
 
 def _members(operation: PatchOperation[Any]) -> tuple[list[str], list[str]] | None:
-    """Who is added and who is removed, if an operation does nothing else."""
+    """Return the IDs to add and remove, or None if the operation does anything else."""
     path, value = str(operation.path or ""), operation.value
     if operation.op == PatchOperation.Op.remove and value is None:
         found = ONE_MEMBER.fullmatch(path)

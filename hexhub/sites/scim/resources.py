@@ -1,4 +1,4 @@
-"""Users and groups as SCIM shows them, and as the tables hold them."""
+"""SCIM user and group resources, and their conversion to and from rows."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ from hexhub.schema import ScimGroup, ScimUser
 RESULTS_MAX = 200
 TEXT_LENGTH_MAX = 255
 ATTRIBUTES_SIZE_MAX = 16 * 1024
-"""Bytes that may be said of somebody beside their name."""
+"""Maximum size in bytes of a user's optional attributes."""
 SURROGATE = re.compile("[\ud800-\udfff]")
 """JSON can hold half of a surrogate pair, which UTF-8 cannot encode."""
 KEPT = ("name", "displayName", "emails")
@@ -48,7 +48,7 @@ KEPT = ("name", "displayName", "emails")
 
 class Name(ComplexAttribute):
     formatted: str | None = None
-    """The full name, as it is shown."""
+    """The full name, formatted for display."""
     family_name: str | None = None
     """The family name."""
     given_name: str | None = None
@@ -57,28 +57,28 @@ class Name(ComplexAttribute):
 
 class Email(ComplexAttribute):
     value: str | None = None
-    """The address. Those of internal domains count, too."""
+    """The email address. Internal domains are accepted."""
     type: str | None = None
     """Such as work or home."""
     primary: bool | None = None
-    """Whether it is the preferred one."""
+    """Whether this is the primary email address."""
 
 
 class User(Resource[Any]):
-    """Somebody who works at the company."""
+    """A user account."""
 
     __schema__ = URN("urn:ietf:params:scim:schemas:core:2.0:User")
 
     user_name: Annotated[str | None, Uniqueness.server, Required.true] = None
-    """What the directory calls the person. A new account is named after it."""
+    """The username in the identity provider. A new account's name is derived from it."""
     name: Name | None = None
     """The parts of the person's name."""
     display_name: str | None = None
-    """The name as it is shown."""
+    """The user's display name."""
     active: bool | None = None
     """False suspends the account with its keys."""
     emails: list[Email] | None = None
-    """E-mail addresses."""
+    """Email addresses."""
 
 
 class GroupMember(ComplexAttribute):
@@ -87,24 +87,24 @@ class GroupMember(ComplexAttribute):
     ref: Annotated[Reference[User] | None, Mutability.immutable] = Field(
         None, serialization_alias="$ref", validation_alias="$ref"
     )
-    """The address of the user."""
+    """The URI of the user."""
     display: str | None = None
-    """What the directory calls the user; not kept."""
+    """The member's display name. Not stored."""
 
 
 class Group(Resource[Any]):
-    """A group of people."""
+    """A group of users."""
 
     __schema__ = URN("urn:ietf:params:scim:schemas:core:2.0:Group")
 
     display_name: Annotated[str | None, Required.true] = None
-    """The name, by which `hexhub sso map` knows the group."""
+    """The group name, as used by `hexhub sso map`."""
     members: list[GroupMember] | None = None
-    """The users in it."""
+    """The group's members."""
 
 
 def provider(url: str) -> ScimProvider:
-    """What this hub says of itself, and what it takes that the standard would not: Entra ID sends it."""
+    """Describe the service's capabilities, and tolerate Entra ID's nonstandard requests."""
     config = ServiceProviderConfig(
         documentation_uri=Reference(f"{url}/help"),
         patch=Patch(supported=True),
@@ -134,7 +134,7 @@ def provider(url: str) -> ScimProvider:
 
 
 def user(row: ScimUser) -> User:
-    """Somebody as SCIM shows them."""
+    """Convert a row to a SCIM user."""
     return User.model_validate(
         {
             **row.attributes,
@@ -149,7 +149,7 @@ def user(row: ScimUser) -> User:
 
 
 def group(row: ScimGroup, members: Iterable[str] | None) -> Group:
-    """A group as SCIM shows it; None: without its members."""
+    """Convert a row to a SCIM group. Members are omitted if `members` is None."""
     shown = None if members is None else [{"value": id, "$ref": f"Users/{id}"} for id in members]
     return Group.model_validate(
         {
@@ -177,16 +177,16 @@ def version(number: int) -> str:
 
 
 def number(version: str | None) -> int:
-    """The version that a row has to have; 0: none."""
+    """Parse the expected row version from an ETag; 0 if there is none."""
     return int(version[3:-1]) if version else 0
 
 
 def user_row(shown: User, id: str, version: int, now: datetime, created_at: datetime) -> ScimUser:
-    """Somebody as the tables hold them. Raises InvalidValueException."""
+    """Convert a SCIM user to a row. Raises InvalidValueException."""
     dumped = shown.model_dump()
     attributes = {name: dumped[name] for name in KEPT if name in dumped}
     if len(msgspec.msgpack.encode(attributes)) > ATTRIBUTES_SIZE_MAX:
-        raise InvalidValueException(detail="this is too much about one person")
+        raise InvalidValueException(detail=f"user attributes exceed {ATTRIBUTES_SIZE_MAX} bytes")
     return ScimUser(
         id=id,
         user_name=_required("userName", shown.user_name),
@@ -202,7 +202,7 @@ def user_row(shown: User, id: str, version: int, now: datetime, created_at: date
 def group_row(
     shown: Group, id: str, version: int, now: datetime, created_at: datetime
 ) -> ScimGroup:
-    """A group as the tables hold it. Raises InvalidValueException."""
+    """Convert a SCIM group to a row. Raises InvalidValueException."""
     return ScimGroup(
         id=id,
         display_name=_required("displayName", shown.display_name),
@@ -226,7 +226,7 @@ def _required(name: str, value: str | None) -> str:
 
 
 def _text(name: str, value: str | None) -> str | None:
-    """One line that fits; an empty one counts as missing."""
+    """Validate a single-line string. An empty one counts as missing."""
     if not value:
         return None
     if len(value) > TEXT_LENGTH_MAX or has_controls(value) or SURROGATE.search(value):

@@ -1,4 +1,4 @@
-"""The tables, as the library asks for users and groups."""
+"""Implements the SCIM library's storage interface on the hub's tables."""
 
 from __future__ import annotations
 
@@ -40,25 +40,25 @@ Row = ScimUser | ScimGroup
 AT_ONCE = 500
 """Rows that are read in one step of the event loop."""
 CHANGED_AT_ONCE = 50
-"""People whose rights change in one transaction."""
+"""Users whose permissions change in one transaction."""
 MEMBERS_MAX = 20_000
-"""Members of all groups on one page of a list, after which it ends."""
+"""A page of groups is cut off after this many members in total."""
 INDEXES: Mapping[type[Row], Mapping[str, str]] = {
     ScimUser: {"username": "name", "externalid": "external", "id": "id"},
     ScimGroup: {"displayname": "name", "externalid": "external", "id": "id"},
 }
-"""The indexes of attributes that directories look somebody up by."""
+"""Maps filter attributes to table indexes."""
 
 
 class Tables(ScimStorage):
-    """Works on a thread; each step with the tables is done by the event loop."""
+    """Runs on a worker thread, and schedules each database operation on the event loop."""
 
     def __init__(self, asked: Asked) -> None:
         self._asked = asked
         self._store = asked.hub.store
 
     def _do(self, work: Coroutine[Any, Any, T]) -> T:
-        """Do a step, and tell its errors in the words of SCIM."""
+        """Run a database operation and translate its errors to SCIM exceptions."""
         try:
             return self._asked.do(work)
         except NotFound as error:
@@ -76,7 +76,7 @@ class Tables(ScimStorage):
         with self._store.view() as view:
             return work(view, *args, **kwargs)
 
-    # What is there
+    # Reads
 
     def get(
         self,
@@ -108,7 +108,7 @@ class Tables(ScimStorage):
         *,
         position: Any = None,
     ) -> SearchPage:
-        """One page; a list of groups is shorter than was asked for when these have many members."""
+        """Return one page, which can be shorter than requested if its groups are large."""
         count = search_request.count
         start = (search_request.start_index or 1) - 1
         stop = start + (resources.RESULTS_MAX if count is None else count)
@@ -128,7 +128,7 @@ class Tables(ScimStorage):
         return resources.group(row, None if bare else self._members(row.id))
 
     def _matching(self, kind: ResourceType, wanted: ScimFilter[Any] | None) -> Iterator[Row]:
-        """Rows that a filter lets through: names and `externalId` are looked up, others tried."""
+        """Yield the rows that match a filter, using an index for names and IDs."""
         record: type[Row] = ScimUser if kind.name == "User" else ScimGroup
         model: Any = User if record is ScimUser else Group
         bound = None if wanted is None else ScimFilter[model](str(wanted))
@@ -181,7 +181,7 @@ class Tables(ScimStorage):
             [one for one in there if one not in wanted],
         )
         if (row.display_name, row.external_id) != (before.display_name, before.external_id):
-            # The row comes last: when this breaks off, the directory says it again.
+            # Write the group last, so that the provider's retry repeats an interrupted update.
             for some in _parts(wanted):
                 self._give(provisioning.apply_groups, self._asked.issuer, some, now, row)
         return resources.group(self._revoke(provisioning.put_group, row, now), wanted)
@@ -208,10 +208,10 @@ class Tables(ScimStorage):
     def change_members(
         self, group: str, add: Collection[str], remove: Collection[str], *, ends: bool = True
     ) -> None:
-        """Let people into a group and out of it, some in each transaction.
+        """Add and remove group members in batches.
 
-        `ends` is False where the whole group goes: directories make one again that they lost touch
-        with, which must not lock everybody out.
+        `ends=False` skips suspensions when the whole group is deleted. Providers recreate groups
+        that they lose track of, which must not lock out every user.
         """
         asked, change = self._asked, provisioning.change_members
         for some in _parts(add):
@@ -222,7 +222,7 @@ class Tables(ScimStorage):
                 self._leave(group, some)
 
     def _leave(self, group: str, ids: Collection[str]) -> None:
-        """Suspend who was in the group without which nobody gets in."""
+        """Suspend users who were removed from the group required for sign-in."""
         hub, row = self._asked.hub, self._do(self._read(provisioning.find_group, group))
         settings = hub.provider.settings
         if settings is None or settings.required_group is None:
@@ -242,12 +242,12 @@ class Tables(ScimStorage):
         *args: P.args,
         **kwargs: P.kwargs,
     ) -> None:
-        """Change what people have by their groups; administrators hear of seats that are missing."""
+        """Update group-based memberships, and report seat shortages to administrators."""
         note, now = self._asked.hub.provider.failures.note, self._asked.hub.now()
         for username, full in self._revoke(work, *args, **kwargs).items():
             for name in full:
-                cause = f"{name} has no seat left for a member by a group"
-                event = "a group gives no membership"
+                cause = f"{name} has no seat left for a member of a mapped group"
+                event = "SSO group membership not granted"
                 self._asked.loop.call_soon_threadsafe(
                     partial(note, cause, now, username, event=event)
                 )
@@ -255,11 +255,11 @@ class Tables(ScimStorage):
     def _revoke(
         self, work: Callable[Concatenate[Transaction, P], T], *args: P.args, **kwargs: P.kwargs
     ) -> T:
-        """Change the tables, by what may take rights away: afterwards they are gone on every node."""
+        """Run a transaction that may revoke permissions, and wait for all nodes to apply it."""
         return self._do(self._store.revoke(work, *args, **kwargs))
 
     def _known(self, group: Group) -> dict[str, None]:
-        """The ids of those who are to be in a group, all of whom have to be there."""
+        """Return the group's member IDs, after checking that each user exists."""
         wanted = resources.members_of(group)
         for some in _parts(wanted, AT_ONCE):
             self._do(self._read(provisioning.check_users, some))
@@ -284,14 +284,14 @@ def _parts(ids: Collection[str], size: int = CHANGED_AT_ONCE) -> Iterator[tuple[
 
 
 def _without_members(asked: ResponseParameters[Any]) -> bool:
-    """Whether the members of groups are not to be shown, as Entra ID asks."""
+    """Whether the request excludes group members, as Entra ID does."""
     if asked.attributes:
         return not any("members" in str(path).lower() for path in asked.attributes)
     return any(str(path).lower().endswith("members") for path in asked.excluded_attributes or ())
 
 
 def _equal(indexes: Mapping[str, str], wanted: ScimFilter[Any] | None) -> tuple[str, str] | None:
-    """The index and the value that a filter such as `userName eq "mara"` asks for."""
+    """Return the index and value for an equality filter such as `userName eq "mara"`."""
     node = wanted.ast if wanted is not None else None
     if not isinstance(node, Comparison) or node.op != CompareOperator.eq:
         return None
