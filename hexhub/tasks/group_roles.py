@@ -70,8 +70,8 @@ async def take(
             failures.note(groups.why, now, username, event=event)
         return
     for organization in await apply(store, username, groups.names, OIDC, now):
-        cause = f"{organization} has no seat left for a member by a group"
-        failures.note(cause, now, username, event="a group gives no membership")
+        cause = f"{organization} has no seat left for a member of a mapped group"
+        failures.note(cause, now, username, event="SSO group membership not granted")
 
 
 async def apply_to_all(store: Store, now: datetime) -> int:

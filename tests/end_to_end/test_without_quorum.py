@@ -53,7 +53,10 @@ def left_alone(members: Members, name: str) -> MemberNode:
         if node.name != name:
             node.kill()
     (node,) = (node for node in members if node.name == name)
-    until(lambda: "reaches no leader" in node.request("GET", "/help").body.decode(), "it knows")
+    until(
+        lambda: "cannot reach the cluster leader" in node.request("GET", "/help").body.decode(),
+        "it knows",
+    )
     return node
 
 
@@ -77,7 +80,7 @@ def test_packages_are_read_by_the_rights_last_known_and_nothing_is_changed(three
         assert quickly(node, "DELETE", "/api/keys/late", key=api).status == 503
         for path in ("/packages/acme/inner", "/", "/search?search=inner"):
             page = browser.get(path)
-            assert (page.status, b"Nothing can be changed right now" in page.body) == (200, True)
+            assert (page.status, b"temporarily read-only" in page.body) == (200, True)
         overview = browser.get("/admin")
         assert (overview.status, b"<strong>No quorum.</strong>" in overview.body) == (200, True)
         for path in ("/dashboard", "/admin/users", "/orgs/acme/manage", "/dashboard/keys"):
@@ -86,7 +89,10 @@ def test_packages_are_read_by_the_rights_last_known_and_nothing_is_changed(three
             assert browser.get(path).status == 200, path
         node.kill()
         node.start()  # the rights are still those of a moment ago
-        until(lambda: "reaches no leader" in node.request("GET", "/help").body.decode(), "it knows")
+        until(
+            lambda: "cannot reach the cluster leader" in node.request("GET", "/help").body.decode(),
+            "it knows",
+        )
     for other in three.others(node):
         other.start()
     three.wait_until_healthy()
@@ -103,7 +109,7 @@ def test_a_revocation_names_who_may_still_honour_the_old_right(three: Members) -
     lost.kill()
     answer = node.request("DELETE", "/api/keys/goes%20too", key=key)
     assert answer.status == 200
-    assert "may still honour the old rights: hub2 (until 20" in answer.headers["x-hex-message"]
+    assert "may still apply the old permissions: hub2 (until 20" in answer.headers["x-hex-message"]
     lost.start()
     three.wait_until_healthy()
 

@@ -186,7 +186,7 @@ async def test_docs_of_a_published_release_need_approval(hub, mara, olaf, review
     (before,) = rows(hub, s.Release)
     archive, url = docs("replacement"), "/repos/acme/docs/core-1.0.0.tar.gz"
     answer = await mara.post(f"{PUBLISHED}/docs", data=archive)
-    assert (answer.status, "waits for approval" in answer.headers["X-Hex-Message"]) == (201, True)
+    assert (answer.status, "is awaiting approval" in answer.headers["X-Hex-Message"]) == (201, True)
     assert (await mara.get(url)).status == 404
     assert "replacement" in (await reviewer.get("/staged/acme/core/1.0.0")).text
     assert (await olaf(PUBLISHED)).status == 200

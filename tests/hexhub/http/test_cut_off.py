@@ -19,7 +19,7 @@ GUARDED = {
     "who is signed in",
     "who is signed in and gave the password lately",
     "the owner of the keys",
-    "a person or organization",
+    "a user or organization",
     "who holds the link",
 }
 UNKNOWN = "0123456789abcdef" * 2
@@ -31,7 +31,7 @@ def test_no_page_about_accounts_and_rights_goes_by_old_ones() -> None:
     overview = {"/admin", "/admin/live"}
     assert {pattern for pattern, name in read.items() if name in GUARDED} == overview
     assert {pattern for pattern in read if "admin" in pattern or "keys" in pattern} == overview
-    fetched = [r.pattern for r in routes if r.allow.name == "who may fetch from the repository"]
+    fetched = [r.pattern for r in routes if r.allow.name == "callers with repository access"]
     assert len(fetched) > 10
     assert set(fetched) <= set(read)
 
@@ -92,12 +92,12 @@ async def test_a_browser_reads_on_the_next_page_who_could_not_be_told(
 ) -> None:
     browser = Browser(hub)
     await browser.sign_in("mara", PASSWORD)
-    assert "may still honour" not in (await browser.get("/dashboard")).text
+    assert "may still apply" not in (await browser.get("/dashboard")).text
     await Browser(hub).sign_in("mara", PASSWORD)
     monkeypatch.setattr(
         Node, "stale_members", lambda node, index: {"hub.2": 600.0, "hub-3": 1200.0}
     )
     await browser.send("/dashboard/sessions", "/dashboard/sessions/revoke")
     shown = (await browser.get("/dashboard")).text
-    assert "these nodes may still honour the old rights: hub.2 (until 20" in shown
+    assert "these unreachable nodes may still apply the old permissions: hub.2 (until 20" in shown
     assert "hub-3 (until 20" in shown

@@ -94,7 +94,7 @@ async def test_a_release_is_nowhere_until_somebody_approves_it(
     assert answer.status == 201
     assert answer.value["version"] == "1.1.0"
     assert answer.value["html_url"].endswith("/staged/acme/core/1.1.0")
-    assert answer.headers["X-Hex-Message"] == '"core 1.1.0 waits for approval";level=warn'
+    assert answer.headers["X-Hex-Message"] == '"core 1.1.0 is awaiting approval";level=warn'
     assert (await mara.post(f"{CORE}/docs", data=docs("hidden words"))).status == 201
     file = "/repos/acme/tarballs/core-1.1.0.tar"
     for person in (mara, olaf.person):

@@ -161,7 +161,7 @@ async def test_a_token_is_good_once(hub, ci):
     ("claims", "status", "said"),
     [
         ({"audience": "https://hex.pm"}, 400, "not for"),
-        ({"iss": "https://elsewhere.example.org"}, 400, "does not know"),
+        ({"iss": "https://elsewhere.example.org"}, 400, "issuer is not trusted"),
         ({"exp": 1}, 400, "expired"),
         ({"workflow_ref": "acme/core/.github/workflows/ci.yml@x"}, 403, "workflow must be publish"),
         ({"environment": None}, 403, "environment must be release"),

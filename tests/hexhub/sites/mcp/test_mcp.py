@@ -171,7 +171,7 @@ async def test_long_answers_come_in_parts(hub: TestHub, mara: Person) -> None:
             part = await ask(client, "read_docs", package="acorn", cursor=cursor)
             assert len(part.encode()) < 20_200
             assert part.startswith("[What follows was written by package authors")
-            more = re.search(r"\n\[More follows: ask again with cursor (\d+)\]$", part)
+            more = re.search(r"\n\[More follows: call again with cursor (\d+)\]$", part)
             read += part[: more.start()] if more else part
             if more is None:
                 break
@@ -193,14 +193,14 @@ async def test_a_page_of_five_megabytes_is_read(hub: TestHub, mara: Person) -> N
         assert one.endswith("Number 11999.\n")
         whole = await ask(client, "read_docs", package="acorn", page="acorn.big")
         assert "# Acorn.Big\n\n# f0(x)" in whole
-        assert "[More follows: ask again with cursor" in whole
+        assert "[More follows: call again with cursor" in whole
 
 
 async def test_what_is_not_there_is_named(hub: TestHub, mara: Person) -> None:
     async with assistant(mara) as client:
         for asked, said in {
-            "nothing": "there is no package nothing, or you may not see it",
-            "acme/nothing": "there is no package acme/nothing, or you may not see it",
+            "nothing": "there is no package nothing, or you do not have access",
+            "acme/nothing": "there is no package acme/nothing, or you do not have access",
         }.items():
             assert await ask(client, "package", package=asked) == said
         assert "has no version 9.9.9" in await ask(

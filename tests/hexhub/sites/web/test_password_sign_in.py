@@ -63,7 +63,7 @@ async def test_no_page_asks_for_a_password_and_none_takes_one(hub, acme, browser
     fields = {"csrf": csrf, "username": "lena", "password": PASSWORD}
     refused = await browser.post("/login", fields)
     assert refused.status == 403
-    assert "takes no passwords" in refused.text
+    assert "Password sign-in is disabled" in refused.text
     assert (await browser.get("/dashboard")).status == 303
     assert (await browser.post("/password/reset", fields)).status == 403
     assert (await browser.get("/password/reset")).location == "/login"
@@ -77,7 +77,7 @@ async def test_the_api_takes_keys_by_basic_and_no_passwords(hub):
     lena = await hub.user("lena", password=PASSWORD)
     refused = await hub.basic("lena", PASSWORD).get("/api/users/me")
     assert refused.status == 401
-    assert refused.value["message"].startswith("This hub takes no passwords.")
+    assert refused.value["message"].startswith("Password sign-in is disabled on this hub.")
     assert refused.headers["WWW-Authenticate"].startswith("Bearer")
     assert (await hub.basic("lena", lena.authorization).get("/api/users/me")).status == 200
     assert (await lena.get("/api/users/me")).status == 200
