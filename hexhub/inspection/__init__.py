@@ -1,8 +1,8 @@
-"""Reads small packages that are being published, in a process of its own.
+"""Validates and scans small package tarballs in a worker process during a publish.
 
-Reading strictly and searching for credentials take longer than the rest of a publish, and would hold up
-everything else on the event loop. Packages that arrive together go there together, so that both sides are
-woken once for all of them. A package that has no answer (None) is read and searched in another way.
+Validation and secret scanning take longer than the rest of a publish and would block the event
+loop. Concurrent uploads are batched, so each process wakes up once per batch. If the worker returns
+no result for a tarball, the caller falls back to validating and scanning it separately.
 """
 
 from __future__ import annotations
@@ -20,19 +20,19 @@ from hexhub.rendering.worker import Attached, NotStarted, OutOfTime, Worker
 from hexhub.secret_scan import Scanned, scanned
 
 TOGETHER_MAX = 256 * 1024
-"""Bytes of packages that are sent together, or one that is larger."""
+"""Maximum batch size in bytes. A larger tarball is sent alone."""
 TIME_S = 0.25
-"""The most processor time for them. One that needs longer does not keep the next ones waiting."""
+"""CPU time limit per batch, so that a slow tarball does not delay later ones."""
 AGAIN_S = 60.0
-"""How long nothing is sent after the process could not be started."""
+"""Backoff after the worker process fails to start."""
 
 
 @dataclass(frozen=True, slots=True)
 class Inspected:
-    """What a package contains.
+    """The result of validating and scanning a tarball.
 
-    With a `problem` it cannot be published: `tarball` is only its metadata then, or None when not even these
-    can be read, and nothing was searched.
+    If `problem` is set, the tarball cannot be published and was not scanned. `tarball` then holds
+    only the metadata, or is None if the metadata is also invalid.
     """
 
     tarball: Tarball | None
@@ -47,55 +47,55 @@ class _Waiting:
 
 
 class Inspection:
-    """The process, and the packages that wait for it in the order of their arrival."""
+    """Queues tarballs in arrival order and sends them to the worker process in batches."""
 
     def __init__(self) -> None:
-        self._worker = Worker(stays=True, module="hexhub.inspection.process")
+        self._worker = Worker("hexhub.inspection.process", keep_alive=True)
         self._waiting: deque[_Waiting] = deque()
         self._running: asyncio.Task[None] | None = None
         self._not_before = 0.0
 
     async def read(self, data: bytes) -> Inspected | None:
-        """What this package contains; None when the process cannot tell."""
+        """Validate and scan a tarball. Return None if the worker produced no result."""
         loop = asyncio.get_running_loop()
         if loop.time() < self._not_before:
             return None
-        mine = _Waiting(data, loop.create_future())
-        self._waiting.append(mine)
+        request = _Waiting(data, loop.create_future())
+        self._waiting.append(request)
         if self._running is None:
             self._running = asyncio.create_task(self._run())
-        return await mine.answer
+        return await request.answer
 
     async def _run(self) -> None:
-        together: list[_Waiting] = []
+        batch: list[_Waiting] = []
         try:
-            while together := self._next():
-                for each, answer in zip(together, await self._ask(together), strict=True):
+            while batch := self._next():
+                for each, answer in zip(batch, await self._ask(batch), strict=True):
                     if not each.answer.done():
                         each.answer.set_result(answer)
         finally:
             self._running = None
-            self._give_up(together)
+            self._give_up(batch)
 
     def _next(self) -> list[_Waiting]:
-        """Those that wait, without who has gone meanwhile."""
-        together: list[_Waiting] = []
+        """Dequeue the next batch, skipping canceled requests."""
+        batch: list[_Waiting] = []
         size = 0
         while self._waiting:
             each = self._waiting[0]
             size += len(each.data)
-            if together and size > TOGETHER_MAX:
+            if batch and size > TOGETHER_MAX:
                 break
             self._waiting.popleft()
             if not each.answer.done():
-                together.append(each)
-        return together
+                batch.append(each)
+        return batch
 
-    async def _ask(self, together: list[_Waiting]) -> list[Inspected | None]:
-        data = b"".join(each.data for each in together)
+    async def _ask(self, batch: list[_Waiting]) -> list[Inspected | None]:
+        data = b"".join(each.data for each in batch)
         work: dict[str, object] = {
             "kind": "inspect",
-            "sizes": [len(each.data) for each in together],
+            "sizes": [len(each.data) for each in batch],
         }
         attached = Attached(len(data), partial(_once, data))
         try:
@@ -106,21 +106,21 @@ class Inspection:
             answers = None
             self._not_before = asyncio.get_running_loop().time() + AGAIN_S
         if answers is None:
-            return [None] * len(together)
+            return [None] * len(batch)
         return [None if answer is None else _inspected(answer) for answer in answers]
 
-    def _give_up(self, together: list[_Waiting]) -> None:
-        for each in (*together, *self._waiting):
+    def _give_up(self, batch: list[_Waiting]) -> None:
+        for each in (*batch, *self._waiting):
             if not each.answer.done():
                 each.answer.set_result(None)
         self._waiting.clear()
 
     async def close(self) -> None:
-        """End the process; whoever still waits gets no answer."""
+        """Stop the worker process. Pending requests return None."""
         if self._running is not None:
             self._running.cancel()
             await asyncio.gather(self._running, return_exceptions=True)
-        self._give_up([])  # of a task that had not begun
+        self._give_up([])  # A task canceled before it starts never runs its `finally` block.
         await self._worker.close()
 
 

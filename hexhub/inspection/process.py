@@ -1,4 +1,4 @@
-"""The process that reads packages while they are published."""
+"""Entry point of the worker process that validates and scans uploaded tarballs."""
 
 from __future__ import annotations
 
@@ -13,11 +13,11 @@ from hexhub.secret_scan import search
 from hexhub.secret_scan.process import scan
 
 Answer: TypeAlias = tuple[bytes | None, str | None, dict[str, Any] | None]
-"""A tarball, why it cannot be published, and what the search found in it."""
+"""The encoded Tarball, the validation error, and the secret scan result."""
 
 
 def inspect(sizes: list[int], data: bytes) -> list[Answer | None]:
-    """Read and search the packages of these sizes; None for one that this process cannot describe."""
+    """Validate and scan concatenated tarballs. A result that cannot be encoded is None."""
     answers, end = [], 0
     for size in sizes:
         begin, end = end, end + size
@@ -35,7 +35,7 @@ def _inspect(data: bytes) -> Answer | None:
         return None
     try:
         return packed, None, scan(data)
-    except Malformed:  # the other search says why
+    except Malformed:  # The fallback scan reports the error.
         return packed, None, None
 
 
@@ -49,7 +49,7 @@ def _metadata_alone(data: bytes, problem: str) -> Answer | None:
 
 
 def _packed(read: tarball.Tarball) -> bytes | None:
-    """A tarball as bytes; None where it would come out changed: msgpack has no tuples and no large numbers."""
+    """Encode a Tarball, or return None if it has tuples or big integers, which msgpack lacks."""
     if _has_tuple(read.metadata):
         return None
     try:
@@ -70,5 +70,5 @@ def _has_tuple(value: object) -> bool:
 
 
 if __name__ == "__main__":
-    search.compiled()  # before the first task, whose time is counted
+    search.compiled()  # Compile now, so that it does not count toward a task's time limit.
     task_loop.run({"inspect": inspect})

@@ -1,33 +1,35 @@
-"""Renders texts of strangers as HTML, in separate processes that can be killed at any moment.
+"""Renders untrusted text as HTML in worker processes that can be killed at any time.
 
-The libraries for Markdown, highlighting and differences can take very long on hostile input, and a thread
-cannot be stopped. The processes have no secrets and no data.
-
-Short tasks never wait for long ones: each is first tried for a moment, and one that needs longer is moved to a
-second process with a queue of its own.
+The Markdown, highlighting and diff libraries can be very slow on hostile input, and a thread cannot
+be interrupted. The workers receive no secrets and no data other than their tasks.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections import Counter, OrderedDict
+from collections import Counter
 from typing import Any
 
 import msgspec.msgpack
 import structlog
+from cachetools import LRUCache
 
-from hexhub.rendering.worker import NotStarted, OutOfTime, Starved, Worker
+from hexhub.rendering.pool import WorkerPool
+from hexhub.rendering.worker import NotStarted, OutOfTime, Starved
 
 PATIENCE_S = 1.0
 """How long a page waits for rendered text by default."""
 QUICK_S = 0.4
 TIME_S = 4.0
-"""The most processor time for one task."""
+"""CPU time limit per task."""
 SIZE_MAX = 4_000_000
 WAITING_MAX = 64
 ACCOUNT_WAITING_MAX = 16
-"""The most waiting tasks for packages of one account."""
+"""Maximum number of pending tasks per publishing account."""
 MEMORY_MAX = 32 * 1024 * 1024
+"""Cache size in bytes. It must exceed the largest result that a worker can return."""
+_LIMIT_EXCEEDED = (None, 100)
+"""The cache entry of a task that exceeded its limits: no result, and a nominal size."""
 
 
 class TooMuch(Exception):
@@ -39,16 +41,15 @@ class NotYet(TooMuch):
 
 
 class Rendering:
-    """The cache of rendered texts, the running tasks, and the processes."""
+    """Runs rendering tasks in a worker pool and caches their results."""
 
     def __init__(self) -> None:
-        self._quick = Worker(stays=True)
-        self._slow = Worker(stays=False)
-        self._making: dict[tuple[str, ...], asyncio.Task[Any]] = {}
+        self._pool = WorkerPool("hexhub.rendering.process")
+        self._running: dict[tuple[str, ...], asyncio.Task[Any]] = {}
         self._waiting: Counter[str] = Counter()
-        self._kept: OrderedDict[tuple[str, ...], Any] = OrderedDict()
-        self._sizes: dict[tuple[str, ...], int] = {}
-        self._size = 0
+        self._cache: LRUCache[tuple[str, ...], tuple[Any, int]] = LRUCache(
+            MEMORY_MAX, getsizeof=lambda entry: entry[1]
+        )
 
     async def work(
         self,
@@ -59,22 +60,21 @@ class Rendering:
         patience_s: float | None = None,
         **values: object,
     ) -> Any:
-        """The result of a task; `key` is its key in the cache.
+        """Return the result cached under `key`, running a task of this `kind` on a miss.
 
-        `account` is the publisher of the text. Raises TooMuch when the task exceeds its limits, which is
-        remembered, and NotYet when it is not done after `patience_s`.
+        `account` is the publisher of the text. Raises RenderLimitExceeded, which is also cached,
+        and RenderPending if the task has not finished after `patience_s`.
         """
-        if key in self._kept:
-            self._kept.move_to_end(key)
+        if key in self._cache:
             return self._answer(key)
-        task = self._making.get(key)
+        task = self._running.get(key)
         if task is None:
-            if self._waiting[account] >= ACCOUNT_WAITING_MAX or len(self._making) >= WAITING_MAX:
+            if self._waiting[account] >= ACCOUNT_WAITING_MAX or len(self._running) >= WAITING_MAX:
                 raise NotYet("too many pages are being rendered")
             self._waiting[account] += 1
-            # One task for all who ask, which goes on when they disconnect.
+            # Concurrent requests share one task, which continues if their clients disconnect.
             task = asyncio.ensure_future(self._make(key, account, {"kind": kind, **values}))
-            self._making[key] = task
+            self._running[key] = task
         try:
             async with asyncio.timeout(PATIENCE_S if patience_s is None else patience_s):
                 await asyncio.shield(task)
@@ -83,49 +83,40 @@ class Rendering:
         return self._answer(key)
 
     def _answer(self, key: tuple[str, ...]) -> Any:
-        if key not in self._kept:
+        if key not in self._cache:
             raise NotYet("the rendering process is not running")
-        if self._kept[key] is None:
+        result, _ = self._cache[key]
+        if result is None:
             raise TooMuch("this takes too long to render")
-        return self._kept[key]
+        return result
 
     async def _make(self, key: tuple[str, ...], account: str, work: dict[str, object]) -> None:
         try:
-            answer, size = await self._drawn(account, work)
-            self._keep(key, answer, size)
+            self._cache[key] = await self._drawn(account, work)
         except NotStarted as error:
-            structlog.get_logger().warning("nothing can be rendered", error=repr(error.__cause__))
+            structlog.get_logger().warning(
+                "rendering worker is unavailable", error=repr(error.__cause__)
+            )
         finally:
             self._waiting[account] -= 1
-            self._waiting += Counter()  # without accounts that have no tasks
-            del self._making[key]
+            self._waiting += Counter()  # Drops accounts with a count of zero.
+            del self._running[key]
 
     async def _drawn(self, account: str, work: dict[str, object]) -> tuple[Any, int]:
         if len(msgspec.msgpack.encode(work)) > SIZE_MAX:
-            return None, 100
+            return _LIMIT_EXCEEDED
         try:
-            return await self._quick.do(account, work, min(QUICK_S, TIME_S))
-        except OutOfTime:
-            pass
-        try:
-            return await self._slow.do(account, work, TIME_S)
+            return await self._pool.run_task(account, work, quick_s=QUICK_S, slow_s=TIME_S)
         except Starved as error:
+            # The input may be fine, so this failure must not be cached.
             raise NotStarted from error
         except OutOfTime:
-            return None, 100
-
-    def _keep(self, key: tuple[str, ...], answer: Any, size: int) -> None:
-        self._kept[key], self._sizes[key] = answer, size
-        self._size += size
-        while self._size > MEMORY_MAX:
-            old, _ = self._kept.popitem(last=False)
-            self._size -= self._sizes.pop(old)
+            return _LIMIT_EXCEEDED
 
     async def close(self) -> None:
-        """End the processes and their tasks."""
-        making = list(self._making.values())
-        for task in making:
+        """Cancel running tasks and stop the worker processes."""
+        running = list(self._running.values())
+        for task in running:
             task.cancel()
-        await asyncio.gather(*making, return_exceptions=True)
-        await self._quick.close()
-        await self._slow.close()
+        await asyncio.gather(*running, return_exceptions=True)
+        await self._pool.close()

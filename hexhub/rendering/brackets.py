@@ -1,7 +1,7 @@
-"""Bounds the time for brackets that begin no link.
+"""Limits the time that the Markdown parser spends on unmatched brackets.
 
-For each `[` the parser looks for its end, through all that may stand in between. Texts have a few without one;
-thousands would take seconds.
+For each `[`, the parser scans ahead for the closing bracket. Real documents have a few unmatched
+brackets, but thousands would take seconds.
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ from markdown_it.helpers import parseLinkLabel
 from markdown_it.rules_inline import StateInline
 
 OPEN_MAX = 500
-"""Brackets without an end in a whole text. Behind more of them every bracket is text."""
+"""After this many unmatched brackets in a document, all brackets are literal text."""
 COUNTED = "hexhub open brackets"
 
 
 def plugin(markdown: MarkdownIt) -> None:
-    """Have this parser give up in time."""
+    """Install the limit on unmatched brackets in a parser."""
     known = markdown.helpers
     markdown.helpers = SimpleNamespace(  # type: ignore[assignment]
         parseLinkLabel=_end,
@@ -29,7 +29,7 @@ def plugin(markdown: MarkdownIt) -> None:
 
 
 def _end(state: StateInline, start: int, disableNested: bool = False) -> int:
-    """Where the bracket at `start` ends; -1 without an end, and once there were too many without."""
+    """Return the position of the closing bracket, or -1 if unmatched or past the limit."""
     count = state.env.get(COUNTED, 0)
     if count >= OPEN_MAX:
         return -1
@@ -40,7 +40,7 @@ def _end(state: StateInline, start: int, disableNested: bool = False) -> int:
 
 
 def _open_note(state: StateInline, silent: bool) -> bool:
-    """Take the `^` of a note as text where the rule for notes would look for an end in vain."""
+    """Consume the `^` of an unclosed inline footnote, so that the footnote rule skips it."""
     if state.src[state.pos : state.pos + 2] != "^[" or _end(state, state.pos + 1) >= 0:
         return False
     if not silent:

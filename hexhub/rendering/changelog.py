@@ -1,4 +1,4 @@
-"""Changelogs as people write them: their sections by version, and what is new between two releases."""
+"""Splits a changelog into sections by version and renders the changes between two releases."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from hexhub.formats.version import SortKey, Version
 from hexhub.rendering import readme
 
 SHOWN_MAX = 30_000
-"""Characters of a changelog on one page; it is cut where a section begins."""
+"""Maximum characters per page. Longer changelogs are truncated at a section boundary."""
 LINE_MAX = 200
-"""A heading is no longer."""
+"""Longer lines are not treated as headings."""
 _ATX = re.compile(r" {0,3}(#{1,6})[ \t]+(.+)")
 _UNDERLINE = re.compile(r" {0,3}(=+|-+)[ \t]*")
 _PLAIN = re.compile(r"[\[*v]{0,4}\d+\.\d+\.\d+\b")
@@ -24,7 +24,7 @@ _FENCE = re.compile(r" {0,3}(```|~~~)")
 
 
 class Section(NamedTuple):
-    """The lines from `start` to `end`; without a version before the first one and in between."""
+    """The lines from `start` to `end`. `version` is None if no heading gives one."""
 
     version: SortKey | None
     start: int
@@ -32,7 +32,7 @@ class Section(NamedTuple):
 
 
 class Drawn(NamedTuple):
-    """A changelog, or a part of it, as HTML; `whole` is false where the page ends before it does."""
+    """A changelog or an excerpt as HTML. `whole` is false if it was truncated."""
 
     html: str
     whole: bool
@@ -41,9 +41,9 @@ class Drawn(NamedTuple):
 def draw(
     text: str, path: str, files: str, raw: str, old: str = "", new: str = "", earlier: str = ""
 ) -> Drawn:
-    """A changelog at `path`. With two versions, what is new after `old` up to `new`.
+    """Render the changelog at `path`, or only the changes after `old` up to `new`.
 
-    `earlier` is the changelog of the old one, for those whose headings name no versions.
+    `earlier` is the changelog of `old`. It is diffed when no heading has a matching version.
     """
     whole = text
     if new:
@@ -51,13 +51,13 @@ def draw(
     shown = _cut(text)
     if not shown.strip():
         return Drawn("", whole=True)
-    # Versions in headings are often links, whose addresses stand at the end of the file.
+    # Headings often use reference links, which are defined at the end of the file.
     addresses = "" if shown == whole else "\n\n" + "\n".join(_ADDRESS.findall(whole))
     return Drawn(readme.draw(shown + addresses, path, files, raw).html, len(shown) == len(text))
 
 
 def between(text: str, old: str, new: str, earlier: str) -> str:
-    """The sections after one version up to another."""
+    """Return the sections after version `old`, up to and including `new`."""
     first, last = Version.parse(old).sort_key, Version.parse(new).sort_key
     if last <= first:
         return ""
@@ -69,7 +69,7 @@ def between(text: str, old: str, new: str, earlier: str) -> str:
 
 
 def _added(lines: list[str], before: list[str]) -> str:
-    """The lines between a common beginning and a common end."""
+    """Return the lines between the common prefix and the common suffix."""
     start, most = 0, min(len(lines), len(before))
     while start < most and lines[start] == before[start]:
         start += 1
@@ -80,10 +80,10 @@ def _added(lines: list[str], before: list[str]) -> str:
 
 
 def sections(lines: list[str]) -> list[Section]:
-    """The sections that headings with versions begin.
+    """Split a changelog at its version headings.
 
-    Headings of other depths may name versions too, such as `Deprecated since 1.2.0`: those of the commonest depth
-    count.
+    Subheadings can also contain versions, as in `Deprecated since 1.2.0`, so the split uses the
+    most common level of version heading.
     """
     headings = list(_headings(lines))
     depths = Counter(depth for _, depth, version in headings if version)
@@ -98,7 +98,7 @@ def sections(lines: list[str]) -> list[Section]:
 
 
 def _headings(lines: list[str]) -> Iterator[tuple[int, int, SortKey | None]]:
-    """Where headings are, how deep, and the version that each names."""
+    """Yield the line index, level and version of each heading."""
     fence, blank = "", True
     for at, line in enumerate(lines):
         if mark := _FENCE.match(line):
@@ -125,7 +125,7 @@ def _version(text: str) -> SortKey | None:
 
 
 def _cut(text: str) -> str:
-    """As many sections as a page shows; a longer first one is cut at a paragraph."""
+    """Keep the sections that fit on a page. An oversized first one is cut at a paragraph."""
     if len(text) <= SHOWN_MAX:
         return text
     lines, shown = text.split("\n"), 0

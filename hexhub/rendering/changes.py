@@ -1,4 +1,4 @@
-"""The differences between two texts, as hunks of lines, and these lines highlighted."""
+"""Computes and highlights line diffs."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from hexhub.rendering import highlight
 CONTEXT = 3
 LINES_MAX = 20_000
 COLOURS_S = 0.15
-"""How long each of the two texts is highlighted: what comes later is plain."""
+"""CPU time limit for highlighting each side. Remaining lines are plain text."""
 
 Lines = dict[int, str]
 
@@ -17,17 +17,17 @@ Lines = dict[int, str]
 def coloured(
     old: str, new: str, name: str, before: list[int], after: list[int]
 ) -> tuple[Lines, Lines]:
-    """Some lines of both texts as HTML, by their numbers."""
+    """Highlight the given lines of both sides. Return their HTML by line number."""
     was = highlight.chosen(old, name, frozenset(before), COLOURS_S)
     return was, highlight.chosen(new, name, frozenset(after), COLOURS_S)
 
 
 def hunks(old: str, new: str) -> list[dict[str, object]]:
-    """Hunks with a `head` and `lines` of (sign, old number, new number, text); 0 for no number.
+    """Return diff hunks, each with a `head` and `lines` of (sign, old number, new number, text).
 
-    Raises ValueError for texts with too many lines.
+    A missing line number is 0. Raises ValueError if the input has too many lines.
     """
-    # Lines as in editors: Python's splitlines would also split at other characters.
+    # Match an editor's line numbers: `splitlines` also splits at other control characters.
     before, after = (text.removesuffix("\n").split("\n") if text else [] for text in (old, new))
     if len(before) + len(after) > LINES_MAX:
         raise ValueError("too many lines")

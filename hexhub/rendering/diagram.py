@@ -1,4 +1,4 @@
-"""Mermaid diagrams as pictures, where the library that draws them is installed."""
+"""Renders Mermaid diagrams as SVG images if the optional merman library is installed."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 SOURCE_MAX = 20_000
 PICTURE_MAX = 400_000
 DRAWN_MAX = 20
-"""The most diagrams of one text."""
+"""Maximum number of diagrams per document."""
 OPTIONS = {"resources": {"profile": "constrained"}, "svg": {"pipeline": "readable"}}
 _BOX = re.compile(r'viewBox="[-\d.]+ [-\d.]+ ([\d.]+) ([\d.]+)"')
 
@@ -29,19 +29,19 @@ class Picture(NamedTuple):
 def _engine() -> Any:
     try:
         import merman
-    except ImportError:  # there are no builds for every system
+    except ImportError:  # Wheels are not available for every platform.
         return None
     return merman.MermanEngine(options_json=json.dumps(OPTIONS), services=None)
 
 
 def picture(source: str) -> Picture | None:
-    """A diagram as a picture; None when it cannot be drawn."""
+    """Render a diagram as SVG. Return None if it is invalid or too large, or without merman."""
     engine = _engine() if len(source) <= SOURCE_MAX else None
     if engine is None:
         return None
     try:
         svg = str(engine.render_svg(source, None))
-    except Exception:  # the library has an error of its own for each thing that people write
+    except Exception:  # The library raises many exception types for invalid input.
         return None
     size = _BOX.search(svg[:2000])
     if size is None or len(svg) > PICTURE_MAX:
@@ -50,15 +50,15 @@ def picture(source: str) -> Picture | None:
 
 
 def html(source: str) -> str:
-    """A diagram on a page, with its text: a picture in an `img` runs no script and loads nothing."""
+    """Render a diagram and its source. SVG in an `img` cannot run scripts or load resources."""
     text = f'<pre tabindex="0"><code>{escape(source)}</code></pre>'
     drawn = picture(source)
     if drawn is None:
-        said = "A Mermaid diagram, as text"
-        return f'<figure class="diagram">{text}<figcaption>{said}</figcaption></figure>'
+        caption = "Mermaid diagram source"
+        return f'<figure class="diagram">{text}<figcaption>{caption}</figcaption></figure>'
     kind = escape(re.sub(r"\W.*", "", source.strip(), flags=re.DOTALL)[:40] or "Mermaid")
     return (
         f'<figure class="diagram"><img src="data:image/svg+xml;base64,{b64encode(drawn.svg.encode()).decode()}" '
-        f'alt="Diagram ({kind}); its text follows" width="{drawn.width}" height="{drawn.height}">'
-        f"<details><summary>Text of the diagram</summary>{text}</details></figure>"
+        f'alt="Diagram ({kind}); source below" width="{drawn.width}" height="{drawn.height}">'
+        f"<details><summary>Diagram source</summary>{text}</details></figure>"
     )

@@ -1,4 +1,4 @@
-"""Pages of documentation as Markdown, for readers that are programs."""
+"""Converts documentation pages from HTML to Markdown for programmatic clients."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ CONTROLS = (
     ".icon-action, .hover-link, .detail-link, .view-source, .sr-only, .navbar, .member-source"
 )
 SPANS = re.compile(r"</?span\b[^<>]*+>")
-"""Most tags of a page colour its code."""
+"""Syntax highlighting spans, which make up most of a page's tags."""
 DETAIL = '<section class="detail"'
-"""How ExDoc begins the part about a function."""
+"""The start of a function entry in ExDoc."""
 PIECE_SIZE = 150_000
-"""Characters of a page that are read in one go, which takes some tenths of a second."""
+"""Characters converted per task, which takes a few tenths of a second."""
 CUTS = (DETAIL, "<h2", "<h3", "<section", "<p", "<li", "<tr", "<")
-"""Before what a large page is cut, the best first."""
+"""Markup before which a large page can be split, in order of preference."""
 
 
 def pieces(page: str) -> list[str]:
@@ -33,7 +33,7 @@ def pieces(page: str) -> list[str]:
 
 def markdown(page: str) -> str:
     """Convert a page or a fragment to Markdown, without its navigation."""
-    # Imported with the first page: the other tasks of this process do not need them.
+    # Imported lazily, because the worker's other tasks do not need these libraries.
     from bs4 import BeautifulSoup
     from markdownify import markdownify
 
@@ -50,7 +50,7 @@ def markdown(page: str) -> str:
 
 
 def _language(block: object) -> str:
-    """ExDoc names the language of a block as a class of its code."""
+    """Return a code block's language, which ExDoc stores as a class of the `code` element."""
     code = getattr(block, "code", None)
     classes = code.get("class") if code is not None else None
     known = [

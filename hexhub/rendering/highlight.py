@@ -1,4 +1,4 @@
-"""Syntax highlighting: HTML with spans and short class names, and nothing else."""
+"""Syntax highlighting. The output contains only escaped text and spans with short class names."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from pygments.token import STANDARD_TYPES
 from pygments.util import ClassNotFound
 
 HIGHLIGHTED_MAX = 400_000
-"""Longer texts, in characters, are shown without colours."""
+"""Text with more characters than this is not highlighted."""
 
 BY_NAME = {
     "rebar.config": "erlang",
@@ -48,7 +48,7 @@ def lexer(name: str) -> Lexer | None:
 
 
 def by_language(language: str) -> Lexer | None:
-    """The lexer for the word after a code fence; None for an unknown one."""
+    """Return the lexer for a fenced code block's language, or None if it is unknown."""
     try:
         return get_lexer_by_name(language)
     except (ClassNotFound, ValueError):
@@ -56,14 +56,14 @@ def by_language(language: str) -> Lexer | None:
 
 
 def coloured(text: str, with_lexer: Lexer | None) -> str:
-    """A text as HTML; no span contains a line end."""
+    """Highlight text as HTML. No span crosses a line break."""
     if with_lexer is None or len(text) > HIGHLIGHTED_MAX:
         return escape(text)
     return "\n".join(_each_line(text, with_lexer))
 
 
 def _each_line(text: str, with_lexer: Lexer) -> Iterator[str]:
-    """The lines as HTML, each made when it is asked for."""
+    """Lazily yield each line as HTML."""
     with_lexer.stripnl = False
     with_lexer.ensurenl = False
     parts: list[str] = []
@@ -80,7 +80,7 @@ def _each_line(text: str, with_lexer: Lexer) -> Iterator[str]:
 
 
 def chosen(text: str, name: str, wanted: Collection[int], seconds: float) -> dict[int, str]:
-    """Some lines of a file as HTML, by their numbers. Those are missing for which the time is too short."""
+    """Highlight the `wanted` lines, by number. Lines not reached within `seconds` are omitted."""
     with_lexer, found = lexer(name), dict[int, str]()
     if with_lexer is None or not wanted or len(text) > HIGHLIGHTED_MAX:
         return found
@@ -94,6 +94,6 @@ def chosen(text: str, name: str, wanted: Collection[int], seconds: float) -> dic
 
 
 def lines(text: str, name: str) -> list[str]:
-    """The lines of a file, each as HTML."""
+    """Highlight a file and return the HTML of each line."""
     found = coloured(text, lexer(name)).split("\n")
     return found[:-1] if found and found[-1] == "" else found

@@ -1,4 +1,4 @@
-"""Markdown as GitHub and ExDoc read it: what both render is rendered here too."""
+"""A Markdown parser with the GitHub and ExDoc extensions."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from mdit_py_plugins.tasklists import tasklists_plugin
 from hexhub.rendering import brackets
 
 NESTING_MAX = 30
-"""Markdown nested deeper is shown as plain text: the time for each bracket grows with the depth."""
+"""Deeper nesting is shown as plain text, because the cost of each bracket grows with the depth."""
 EMOJI = re.compile(r":([a-z0-9_+-]{1,60}):")
 ATTRIBUTES = re.compile(r"(?<![ \t])[ \t]*\{:([^{}\n]{1,200})\}[ \t]*$")
-"""What ExDoc reads behind a heading, such as `{: .info}`. Elixir's `{:ok}` looks like it."""
+"""An ExDoc attribute list after a heading, such as `{: .info}`. Elixir's `{:ok}` also matches."""
 ATTRIBUTE = re.compile(r"[.#][\w-]+|[\w-]+=.*")
 BOXES = {
     "info": "note",
@@ -29,27 +29,27 @@ BOXES = {
     "warning": "warning",
     "error": "caution",
 }
-"""ExDoc's kinds of boxes, and GitHub's that look like them."""
+"""Maps ExDoc admonition classes to GitHub alert types."""
 
 
 def parser(highlight: Callable[[str, str, str], str]) -> MarkdownIt:
-    """A parser; `highlight` makes HTML of a code block from its text and its language."""
-    made = MarkdownIt(
+    """Create a parser. `highlight` renders a code block as HTML, given its text and language."""
+    md = MarkdownIt(
         "commonmark",
         {"html": True, "maxNesting": NESTING_MAX, "highlight": highlight, "alerts": True},
     )
-    made.enable(["table", "strikethrough"])
-    made.use(footnote_plugin).use(tasklists_plugin).use(gfm_autolink_plugin)
-    made.use(brackets.plugin)
-    made.core.ruler.push("attributes", _attributes)
-    made.use(anchors_plugin, max_level=6)
-    # After the anchors, which are made of the names: `:rocket: Start` is `#rocket-start`.
-    made.core.ruler.push("emoji", _emoji)
-    return made
+    md.enable(["table", "strikethrough"])
+    md.use(footnote_plugin).use(tasklists_plugin).use(gfm_autolink_plugin)
+    md.use(brackets.plugin)
+    md.core.ruler.push("attributes", _attributes)
+    md.use(anchors_plugin, max_level=6)
+    # Must run after the anchors, which use shortcodes: `:rocket: Start` is `#rocket-start`.
+    md.core.ruler.push("emoji", _emoji)
+    return md
 
 
 def _attributes(state: StateCore) -> None:
-    """Take attributes off the text that they follow; a quote whose heading has them is a box."""
+    """Strip attribute lists, and convert ExDoc admonitions to alerts."""
     for at, token in enumerate(state.tokens):
         last = token.children[-1] if token.type == "inline" and token.children else None
         found = ATTRIBUTES.search(last.content) if last and last.type == "text" else None
@@ -64,7 +64,7 @@ def _attributes(state: StateCore) -> None:
 
 
 def _box(tokens: list[Token], at: int, kind: str) -> None:
-    """Make a box of the quote whose first heading has its text at `at`."""
+    """Convert a blockquote to an alert. `at` is the index of its heading's inline token."""
     quote, opened, closed = tokens[at - 2], tokens[at - 1], tokens[at + 1]
     for token in tokens[at:]:
         if token.type == "blockquote_close" and token.level == quote.level:
@@ -77,7 +77,7 @@ def _box(tokens: list[Token], at: int, kind: str) -> None:
 
 
 def _emoji(state: StateCore) -> None:
-    """Put pictures for their names, such as `:tada:`."""
+    """Replace shortcodes such as `:tada:` with emoji."""
     for token in state.tokens:
         for child in token.children or ():
             if child.type == "text":
@@ -90,8 +90,8 @@ def _pictured(found: re.Match[str]) -> str:
 
 @cache
 def _names() -> dict[str, str]:
-    """Every emoji by its names at GitHub and by its English one."""
-    # Read when first needed: it takes longer than most READMEs.
+    """Map GitHub shortcodes and English names to emoji."""
+    # Imported lazily, because the import takes longer than rendering most READMEs.
     import emoji
 
     found: dict[str, str] = {}

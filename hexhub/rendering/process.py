@@ -1,4 +1,4 @@
-"""The process that renders text."""
+"""Entry point of the rendering worker process."""
 
 from __future__ import annotations
 

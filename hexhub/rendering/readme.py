@@ -1,8 +1,8 @@
-"""Renders a README as HTML that is safe on a page of the hub, whatever its author wrote.
+"""Renders an untrusted README as sanitized HTML.
 
-Markdown becomes HTML, relative links become paths of the package's files, and a sanitizer with a short list of
-allowed elements comes last. Pictures come from the package itself. Those on other hosts are fetched by the hub
-or become links, so that these hosts never see who reads a page.
+Markdown is converted to HTML, relative links are resolved to package files, and an allowlist
+sanitizer runs last. External images are proxied by the hub or replaced with links, so that other
+hosts cannot track readers.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from pygments.token import STANDARD_TYPES
 from hexhub.rendering import diagram, highlight, markdown
 
 ELEMENTS_MAX = 100
-"""The deepest nesting of elements; the sanitizer's time grows with its square."""
+"""Maximum element nesting depth. The sanitizer's running time is quadratic in the depth."""
 
 _TAGS = (
     "a abbr b blockquote br caption code dd del details div dl dt em figcaption figure h1 h2 h3 h4 "
@@ -51,38 +51,38 @@ ALIGNED = re.compile(r"text-align:\s*(left|center|right)")
 SCHEMES = {"http", "https", "mailto"}
 VOID = {"br", "hr", "img", "input"}
 REPEATED = {"p", "li", "dt", "dd", "tr", "td", "th", "thead", "tbody", "tfoot", "option"}
-"""Elements that end where the next one of the same kind begins."""
+"""Elements that the next sibling with the same tag closes implicitly."""
 HOLDING = {"ul", "ol", "dl", "table", "blockquote", "div", "details", "section"}
-"""Elements inside which such elements are independent of those outside."""
+"""Containers that limit the scope of implicit closing."""
 PICTURES_MAX = 100
-"""The most pictures from other hosts on one page; further ones become links."""
+"""Maximum number of external images per page. Additional images become links."""
 MARKDOWN = {".md", ".markdown", ".livemd", ""}
 
 
 class Drawn(NamedTuple):
-    """A README as HTML, and the addresses of its pictures on other hosts, by their number in it."""
+    """A README as HTML, and the URLs of its external images in proxy index order."""
 
     html: str
     pictures: list[str]
 
 
 class _Diagrams:
-    """The diagrams of a text, which are drawn once the rest of it is clean."""
+    """Replaces diagrams with placeholders, and renders them after sanitization."""
 
     def __init__(self) -> None:
-        # Nobody who writes a README knows this word.
+        # Random, so that a README cannot forge a placeholder.
         self._word = secrets.token_hex(8)
         self._sources: list[str] = []
 
     def code(self, text: str, language: str, _: str) -> str:
-        """The HTML of a code block, which is a placeholder for a diagram."""
+        """Return a highlighted code block, or a placeholder if it is a diagram."""
         if language == "mermaid" and len(self._sources) < diagram.DRAWN_MAX:
             self._sources.append(text)
             return f"<pre>{self._word}{len(self._sources) - 1}</pre>"
         return highlight.coloured(text, highlight.by_language(language) if language else None)
 
     def put(self, html: str) -> str:
-        """HTML with the diagrams in their places."""
+        """Replace the placeholders with rendered diagrams."""
         found = re.compile(rf"<pre[^>]*>{self._word}(\d+)</pre>")
         return found.sub(lambda place: diagram.html(self._sources[int(place[1])]), html)
 
@@ -126,9 +126,7 @@ class _Home(HTMLParser):
             self.handle_endtag(tag)
 
     def _enters(self, tag: str) -> bool:
-        """Whether an element may begin here. Elements that are nested too deep are left out, but their text
-        stays.
-        """
+        """Track a start tag. Return False if it is too deep, which drops the tag but not its text."""
         if tag in REPEATED:
             for at in range(len(self._open) - 1, -1, -1):
                 if self._open[at] == tag:
@@ -213,20 +211,20 @@ def _is_web(address: str) -> bool:
 
 
 def draw(text: str, path: str, files: str, raw: str, pictures: str | None = None) -> Drawn:
-    """A README at `path`; `files` and `raw` are where its package's files are shown.
+    """Render the README at `path`. `files` and `raw` are the base URLs for links and images.
 
-    `pictures` is the path that serves pictures of other hosts by number; without it they become links.
+    `pictures` is the base URL of the image proxy. Without it, external images become links.
     """
     diagrams = _Diagrams()
     if PurePosixPath(path).suffix.lower() in MARKDOWN:
         html = markdown.parser(diagrams.code).render(text)
     else:
         html = f"<pre>{escape(text)}</pre>"
-    home = _Home(str(PurePosixPath(path).parent), files, raw, pictures)
-    home.feed(_without_declarations(html))
-    home.close()
+    rewriter = _Home(str(PurePosixPath(path).parent), files, raw, pictures)
+    rewriter.feed(_without_declarations(html))
+    rewriter.close()
     cleaned = nh3.clean(
-        "".join(home.parts),
+        "".join(rewriter.parts),
         tags=TAGS,
         clean_content_tags={"script", "style", "svg", "math", "iframe", "object", "template"},
         attributes={tag: set(names) for tag, names in ATTRIBUTES.items()},
@@ -235,12 +233,13 @@ def draw(text: str, path: str, files: str, raw: str, pictures: str | None = None
         link_rel="nofollow noopener noreferrer ugc",
         strip_comments=True,
     )
-    return Drawn(diagrams.put(_accessible(cleaned)), home.outside)
+    return Drawn(diagrams.put(_accessible(cleaned)), rewriter.outside)
 
 
 def _without_declarations(html: str) -> str:
-    """HTML without declarations and the like, which browsers never show: for each, the parser searches all of
-    the rest for its end.
+    """Strip declarations, processing instructions and unclosed comments.
+
+    Browsers never show them, and the parser can scan the rest of the input for the end of each.
     """
     html = re.sub(r"<(?:\?|!(?!--))[^<>]*>?", "", html)
     ended = html.rfind("-->") + 1
@@ -249,7 +248,7 @@ def _without_declarations(html: str) -> str:
 
 
 def _accessible(html: str) -> str:
-    """Name the checkboxes of task lists, give blocks the direction of their text, and move headings one level down."""
+    """Label task checkboxes, set text direction and keyboard focus, and demote headings."""
     html = html.replace('<input type="checkbox"', '<input aria-label="task" type="checkbox"')
     html = re.sub(r"<input (?![^>]*aria-label)", '<input aria-label="task" ', html)
     for scrolling in ("pre", "table"):

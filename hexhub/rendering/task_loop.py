@@ -1,4 +1,4 @@
-"""The loop of a process that works on texts of strangers: length-prefixed msgpack in and out, one task at a time."""
+"""The main loop of a worker process: one task at a time, as length-prefixed msgpack over stdio."""
 
 from __future__ import annotations
 
@@ -14,17 +14,17 @@ import msgspec.msgpack
 
 ADDRESS_SPACE_MAX = 2 * 1024**3
 AFTER_IMPORT_S = 0.05
-"""When a task whose time ended during an import is looked at again."""
+"""Delay before the next attempt to interrupt a task that timed out during an import."""
 
 Work: TypeAlias = Mapping[str, Callable[..., Any]]
 
 
 class _OutOfTime(BaseException):
-    """Raised inside a task when its time is over. Not an Exception, so that no library catches it."""
+    """Interrupts a task at its time limit. Not an Exception, so that libraries do not catch it."""
 
 
 def run(work: Work) -> None:
-    """Do tasks of these kinds until the input ends."""
+    """Run tasks until standard input closes. `work` maps task kinds to handlers."""
     resource.setrlimit(resource.RLIMIT_AS, (ADDRESS_SPACE_MAX, ADDRESS_SPACE_MAX))
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     signal.signal(signal.SIGPROF, _end)
@@ -38,7 +38,7 @@ def run(work: Work) -> None:
 
 
 def _do(work: Work, task: dict[str, Any]) -> tuple[bool, Any]:
-    """Whether the time was sufficient, and the result; None for a task that failed."""
+    """Run a task. Return whether it finished in time, and its result (None if it failed)."""
     answer, in_time = None, False
     with contextlib.suppress(_OutOfTime):
         signal.setitimer(signal.ITIMER_PROF, task.pop("seconds"))
@@ -52,7 +52,7 @@ def _do(work: Work, task: dict[str, Any]) -> tuple[bool, Any]:
 
 
 def _end(_: int, frame: FrameType | None) -> None:
-    """End the task; but for an import, which would leave half a module for all tasks that follow."""
+    """Interrupt the task, but not during an import: later tasks would see a partial module."""
     while frame is not None:
         if frame.f_code.co_filename.startswith("<frozen importlib"):
             signal.setitimer(signal.ITIMER_PROF, AFTER_IMPORT_S)
@@ -62,7 +62,7 @@ def _end(_: int, frame: FrameType | None) -> None:
 
 
 def _read(source: BinaryIO) -> dict[str, Any] | None:
-    """The next task; bytes that are attached to it come behind it and become its `data`."""
+    """Read the next task. An attachment follows the task and becomes its `data` argument."""
     head = source.read(4)
     if len(head) < 4:
         return None

@@ -1,4 +1,4 @@
-"""One process for texts of strangers, and its queue, in which accounts take turns."""
+"""A worker process for untrusted input, with a round-robin queue across accounts."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ class OutOfTime(Exception):
 
 
 class Starved(OutOfTime):
-    """A task that got no processor on a busy machine; the task itself may be fine."""
+    """A task timed out for lack of CPU on a busy machine. The task itself may be fine."""
 
 
 class NotStarted(Exception):
@@ -35,18 +35,18 @@ class NotStarted(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Attached:
-    """Bytes that a task works on, read piece by piece while they are sent."""
+    """Binary task input that is streamed to the worker in chunks."""
 
     size: int
     pieces: Callable[[], AsyncIterator[bytes]]
 
 
 class Worker:
-    """A process that is started when first needed and can be ended at any moment."""
+    """A subprocess that starts on first use and can be killed at any time."""
 
-    def __init__(self, *, stays: bool, module: str = "hexhub.rendering.process") -> None:
-        """`stays`: the process keeps running when there are no tasks. `module` is what it runs."""
-        self._stays = stays
+    def __init__(self, module: str, *, keep_alive: bool) -> None:
+        """The process runs `module`. Without `keep_alive`, it is stopped when it becomes idle."""
+        self._keep_alive = keep_alive
         self._module = module
         self._process: asyncio.subprocess.Process | None = None
         self._busy = False
@@ -59,27 +59,28 @@ class Worker:
         seconds: float,
         attached: Attached | None = None,
     ) -> tuple[Any, int]:
-        """The result of a task and its size; None for a task that failed.
+        """Return the task's result (None if it failed) and the result's encoded size.
 
-        Raises OutOfTime when it takes more than `seconds` of processor time, and NotStarted.
+        Raises TaskTimeout after `seconds` of CPU time, and WorkerUnavailable.
         """
         async with self._turn(account):
             try:
                 return await self._ask(work | {"seconds": seconds}, seconds, attached)
             finally:
-                if not self._stays and not self._waiting:
+                if not self._keep_alive and not self._waiting:
                     await self.close()
 
     @contextlib.asynccontextmanager
     async def _turn(self, account: str) -> AsyncIterator[None]:
-        """Wait for a turn: one task runs at a time, and each account's first one before the second of any."""
+        """Acquire exclusive use of the process. Accounts are served round-robin."""
         if self._busy:
-            mine = asyncio.get_running_loop().create_future()
-            self._waiting.setdefault(account, deque()).append(mine)
+            waiter = asyncio.get_running_loop().create_future()
+            self._waiting.setdefault(account, deque()).append(waiter)
             try:
-                await mine
+                await waiter
             except asyncio.CancelledError:
-                if mine.done() and not mine.cancelled():
+                # Canceled after being granted the turn: pass it on, or the queue would stall.
+                if waiter.done() and not waiter.cancelled():
                     self._next()
                 raise
         self._busy = True
@@ -89,7 +90,7 @@ class Worker:
             self._next()
 
     def _next(self) -> None:
-        """Start the task of the account that has waited longest; its other tasks go to the end of the queue."""
+        """Wake the next task of the first account, and move that account to the back."""
         self._busy = False
         while self._waiting:
             account, queue = self._waiting.popitem(last=False)
@@ -115,7 +116,7 @@ class Worker:
             raise NotStarted from error
         before_s = _processor_s(process.pid)
         try:
-            # The process ends the task itself; one that cannot is killed. The limit is processor time.
+            # The process enforces the CPU limit. This wall-clock timeout kills one that is stuck.
             async with asyncio.timeout(1 + 3 * seconds):
                 assert process.stdin is not None
                 assert process.stdout is not None
@@ -132,11 +133,13 @@ class Worker:
         except (TimeoutError, ConnectionError, asyncio.IncompleteReadError) as error:
             late = isinstance(error, TimeoutError)
             starved = late and _processor_s(process.pid) - before_s < seconds
-            structlog.get_logger().warning("a task is given up", kind=str(work["kind"]))
+            structlog.get_logger().warning(
+                "worker task failed; stopping the worker", kind=str(work["kind"])
+            )
             await self.close()
             raise (Starved if starved else OutOfTime) from None
         except BaseException:
-            # Cancelled half-way: the next output of this process would belong to this task.
+            # After a cancellation, the next task would otherwise read this task's result.
             await self.close()
             raise
         in_time, answer = msgspec.msgpack.decode(body)
@@ -165,7 +168,7 @@ class Worker:
         return self._process
 
     async def close(self) -> None:
-        """End the process; the next task starts another."""
+        """Kill the process. The next task starts a new one."""
         process, self._process = self._process, None
         if process is None:
             return
@@ -180,9 +183,9 @@ class Worker:
 
 
 def _processor_s(pid: int) -> float:
-    """The processor time that a process has used; infinite where the system does not tell."""
+    """Return the CPU seconds used by a process, or infinity if /proc is unavailable."""
     try:
-        told = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     except OSError:
         return math.inf
-    return (int(told[11]) + int(told[12])) / os.sysconf("SC_CLK_TCK")
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

@@ -1,7 +1,6 @@
-"""Finds credentials in packages, in processes with bounds of time and memory.
+"""Scans packages for credentials in worker processes with time and memory limits.
 
-A search that did not end says so: `Scanned.why_not`. It never counts as one that found nothing. As in
-`rendering`, a search that takes long goes on in a second process, so that no other publish waits for it.
+An incomplete scan sets `ScanResult.why_not` and is never reported as clean.
 """
 
 from __future__ import annotations
@@ -11,20 +10,21 @@ from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from hexhub.rendering.worker import Attached, NotStarted, OutOfTime, Worker
+from hexhub.rendering.pool import WorkerPool
+from hexhub.rendering.worker import Attached, NotStarted, OutOfTime
 
 QUICK_S = 0.25
 TIME_S = 6.0
-"""The most processor time for one package."""
+"""CPU time limit per package."""
 PATIENCE_S = 20.0
-"""The longest wait, with that for others."""
+"""Wall-clock timeout per scan, including time in the queue."""
 
 Pieces = Callable[[], AsyncIterator[bytes]]
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """Where something looks like a credential, and like which kind. `line` is 0 for the whole file."""
+    """The location and kind of a suspected credential. `line` is 0 for the whole file."""
 
     file: str
     line: int
@@ -47,41 +47,37 @@ class Scanned:
 
 
 def scanned(answer: Mapping[str, Any]) -> Scanned:
-    """What a process answered."""
+    """Convert a worker's response to a ScanResult."""
     found = tuple(Finding(file, line, kind) for file, line, kind in answer["found"])
     why_not = "too many strings have the form of an API key" if answer["overflowed"] else None
     return Scanned(found, tuple(answer["ignore"]), answer["ignored"], why_not, answer["candidates"])
 
 
 class SecretSearch:
-    """The processes that search."""
+    """Runs secret scans in a worker pool."""
 
     def __init__(self) -> None:
-        module = "hexhub.secret_scan.process"
-        self._quick = Worker(stays=True, module=module)
-        self._slow = Worker(stays=False, module=module)
+        self._pool = WorkerPool("hexhub.secret_scan.process")
 
     async def scan(
         self, size: int, pieces: Pieces, account: str, ignore: Sequence[str] = ()
     ) -> Scanned:
-        """Search a tarball; `pieces` reads it from its beginning. `account`: whose turn it takes."""
+        """Scan a tarball, queued under `account`. Each call of `pieces` streams it from the start."""
         work: dict[str, object] = {"kind": "scan", "ignore": list(ignore)}
         attached = Attached(size, pieces)
         try:
             async with asyncio.timeout(PATIENCE_S):
-                try:
-                    answer, _ = await self._quick.do(account, work, QUICK_S, attached)
-                except OutOfTime:
-                    answer, _ = await self._slow.do(account, work, TIME_S, attached)
+                answer, _ = await self._pool.run_task(
+                    account, work, attached, quick_s=QUICK_S, slow_s=TIME_S
+                )
         except (OutOfTime, TimeoutError):
             return Scanned(why_not="it took too long")
         except (NotStarted, OSError):
-            return Scanned(why_not="the search could not be started")
+            return Scanned(why_not="the scanner could not be started")
         if answer is None:
             return Scanned(why_not="the files could not be read")
         return scanned(answer)
 
     async def close(self) -> None:
-        """End the processes."""
-        await self._quick.close()
-        await self._slow.close()
+        """Stop the worker processes."""
+        await self._pool.close()

@@ -1,6 +1,6 @@
-"""Which files a package exempts from the search: `secret_scan: [ignore: ["test/fixtures/**"]]` in its metadata.
+"""Scan exemptions in package metadata: `secret_scan: [ignore: ["test/fixtures/**"]]`.
 
-Hex writes the key from 2.5.2 on. Older clients write it below `extra`, which every version sends.
+Hex 2.5.2 and later send this key. With older clients, put it under `extra`, which all send.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ _PARTS = re.compile(r"\*\*/?|\*|\?|\{[^{}/]*\}|.", re.DOTALL)
 
 
 def patterns(metadata: Mapping[str, object]) -> tuple[str, ...]:
-    """The patterns that a package's metadata names, if they can be read."""
+    """Return the valid ignore patterns in a package's metadata."""
     extra = metadata.get("extra")
     found: list[str] = []
-    for said in (metadata.get("secret_scan"), _get(extra, "secret_scan")):
-        listed = _get(said, "ignore")
+    for options in (metadata.get("secret_scan"), _get(extra, "secret_scan")):
+        listed = _get(options, "ignore")
         if isinstance(listed, str):
             listed = [listed]
         if isinstance(listed, list | tuple):
@@ -29,7 +29,7 @@ def patterns(metadata: Mapping[str, object]) -> tuple[str, ...]:
 
 
 def _get(value: object, name: str) -> object:
-    """A value by name, from a map or a list of pairs: clients write either."""
+    """Look up a key in a map or a list of pairs. Clients send either form."""
     if isinstance(value, Mapping):
         return value.get(name)
     if isinstance(value, list | tuple):
@@ -39,7 +39,10 @@ def _get(value: object, name: str) -> object:
 
 
 def expression(globs: Sequence[str]) -> str | None:
-    """One expression for all patterns: `**` is any folders, `*` and `?` stay inside one, `{a,b}` is either."""
+    """Translate globs to one regular expression, or None if there are none.
+
+    `**` crosses directories, `*` and `?` do not, and `{a,b}` matches either alternative.
+    """
     return "|".join(map(_translated, globs)) or None
 
 
@@ -47,19 +50,19 @@ def _translated(glob: str) -> str:
     glob = glob.removeprefix("./")
     if glob.endswith("/"):
         glob += "**"
-    said = ""
+    regex = ""
     for part in _PARTS.findall(glob):
         match part:
             case "**/":
-                said += "(?:.*/)?"
+                regex += "(?:.*/)?"
             case "**":
-                said += ".*"
+                regex += ".*"
             case "*":
-                said += "[^/]*"
+                regex += "[^/]*"
             case "?":
-                said += "[^/]"
+                regex += "[^/]"
             case _ if len(part) > 1:
-                said += f"(?:{'|'.join(map(re.escape, part[1:-1].split(',')))})"
+                regex += f"(?:{'|'.join(map(re.escape, part[1:-1].split(',')))})"
             case _:
-                said += re.escape(part)
-    return f"(?:{said})"
+                regex += re.escape(part)
+    return f"(?:{regex})"

@@ -1,4 +1,4 @@
-"""The process that searches packages for credentials."""
+"""Entry point of the secret scanning worker process."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from hexhub.rendering import task_loop
 from hexhub.secret_scan import exempt, search
 
 SIZE_MAX = 1 << 30
-"""Bytes of a package's contents; more than any publish may have."""
+"""Maximum uncompressed size in bytes, which is above every publishing limit."""
 
 
 def scan(data: bytes, ignore: Sequence[str] = ()) -> dict[str, Any]:
@@ -55,10 +55,10 @@ def scan(data: bytes, ignore: Sequence[str] = ()) -> dict[str, Any]:
 def _exempted(config: bytes) -> tuple[str, ...]:
     try:
         return exempt.patterns(parse_config(config, unique=True))
-    except Malformed:  # a package of an older hub; nothing is exempt then
+    except Malformed:  # Accepted by an older hub. No file is exempt.
         return ()
 
 
 if __name__ == "__main__":
-    search.compiled()  # before the first task, whose time is counted
+    search.compiled()  # Compile now, so that it does not count toward a task's time limit.
     task_loop.run({"scan": scan})

@@ -1,7 +1,7 @@
-"""What credentials look like, after what their makers say of them. Linear-time expressions (RE2) over bytes.
+"""Credential patterns, based on vendors' documented formats. RE2 matches them in linear time.
 
-A rule is tried only in a text that has one of its keywords: short expressions in any letter case, which are
-all looked for at once. Its value is the first group of the expression, or all of it.
+A rule runs only near one of its keywords: short, case-insensitive expressions that are all matched
+in one pass. The credential is the pattern's first group, or the whole match if it has no group.
 """
 
 from __future__ import annotations
@@ -10,9 +10,9 @@ import re
 from dataclasses import dataclass
 
 ENTROPY = 2.8
-"""Bits for each character: what is random has more, `xxxxxxxx` and `12341234` have less."""
+"""Default threshold in bits per character. It excludes values like `xxxxxxxx` and `12341234`."""
 RANDOM = 3.5
-"""For values that only their name tells from other text."""
+"""For values that are recognizable only by the name they are assigned to."""
 GENERIC = 4.2
 """For values with a generic name, such as `password`."""
 CHOSEN = 1.5
@@ -34,7 +34,7 @@ _FALLBACK = (
 _QUOTE = r"""(?:["']|"{3}\s*|<<\s*"|~[sScCbB]?(?:["'(\[{|<]|"{3}\s*))"""
 """Opens a string, a heredoc, a binary or a sigil."""
 BINDS_STRING = rf"{_NAME_END}(?:\s*{_OPERATOR}\s*|[ \t]+){_FALLBACK}{_QUOTE}"
-"""What stands between a name and its string in Elixir, Erlang, Gleam and configuration files."""
+"""The syntax that assigns a string to a name in Elixir, Erlang, Gleam and configuration files."""
 BINDS = rf"""(?:{BINDS_STRING}|["']?[ \t]*(?:=>|:=|=|:|,)[ \t]*)"""
 """The same, or an unquoted value on the same line."""
 _STRING_END = r"""(?:["')\]}|>]|\s+"{3})"""
@@ -42,7 +42,7 @@ _STRING_END = r"""(?:["')\]}|>]|\s+"{3})"""
 
 @dataclass(frozen=True, slots=True)
 class Rule:
-    """One kind of credential. `entropy` is the least that its value has."""
+    """Detects one kind of credential. `entropy` is the minimum entropy of the value."""
 
     kind: str
     keywords: tuple[str, ...]
@@ -52,21 +52,21 @@ class Rule:
 
 @dataclass(frozen=True, slots=True)
 class FileRule:
-    """Files that hold credentials by their name alone."""
+    """Detects a credential file by its path."""
 
     kind: str
     path: re.Pattern[str]
 
 
 def _prefixed(kind: str, body: str, *prefixes: str) -> Rule:
-    """A value that begins with a word of its own."""
+    """Build a rule for tokens with a distinctive prefix."""
     either = "|".join(re.escape(prefix) for prefix in prefixes)
     keyword = rf"(?-i:\b(?:{either})[0-9A-Za-z_./+=$-]{{14}})"
     return Rule(kind, (keyword,), rf"\b((?:{either})(?:{body}))(?:[^0-9A-Za-z_]|$)")
 
 
 def _named(kind: str, body: str, *names: str, entropy: float = RANDOM) -> Rule:
-    """A value without a mark of its own, behind a name that tells what it is."""
+    """Build a rule for tokens without a prefix that are assigned to one of `names`."""
     either = "|".join(re.escape(name).replace("_", "[_. -]?") for name in names)
     return Rule(
         kind,
@@ -77,7 +77,7 @@ def _named(kind: str, body: str, *names: str, entropy: float = RANDOM) -> Rule:
 
 
 def _address(kind: str, *schemes: str) -> Rule:
-    """A user and a password in an address. Hosts of this machine and words for a password are no secret."""
+    """Build a rule for passwords in URLs. `plausibility` excludes local hosts and placeholders."""
     either = "|".join(re.escape(scheme) for scheme in schemes)
     return Rule(
         kind,

@@ -1,7 +1,7 @@
 """Searches the files of a package for credentials. A finding never contains the value.
 
-Small files are searched together and large ones in windows that overlap, so that memory stays the same
-whatever a package contains.
+Small files are scanned together and large files in overlapping windows, so memory use does not
+depend on the package's contents.
 """
 
 from __future__ import annotations
@@ -20,25 +20,25 @@ from hexhub.secret_scan.plausibility import is_embedded, is_plausible
 from hexhub.secret_scan.rules import FILES, GENERIC_KIND, RULES, Rule
 
 WINDOW = 1 << 20
-"""Bytes that are searched at once."""
+"""Size of a scan window in bytes."""
 OVERLAP = 8 << 10
 """Bytes that two windows of a file share: more than any expression can match."""
 FINDINGS_MAX = 100
-"""What one package shows; who has more has to look at all files anyway."""
+"""Maximum number of findings reported. A package with more needs a full review anyway."""
 STEP = 8 << 10
-"""Bytes that are looked through for keywords at once: only around those that are there rules are tried."""
+"""Block size of the keyword prefilter. A rule runs only around blocks that contain its keyword."""
 KEYWORD_MAX = 200
 AROUND = 2 << 10
-"""More than any expression needs before or behind its keyword."""
+"""Context in bytes: more than any pattern needs before or after its keyword."""
 DFA_SIZE = 64 << 20
 BETWEEN = b"\n\0\n"
-"""Between two files, so that nothing matches over an end."""
+"""Separates files in the buffer, so that no match spans two files."""
 _HEAD = 16
 
 
 @dataclass(frozen=True, slots=True, order=True)
 class Found:
-    """Where something looks like a credential. `line` is 0 for a file that is one by its name."""
+    """The location of a suspected credential. `line` is 0 if the file name matched."""
 
     file: str
     line: int
@@ -46,7 +46,7 @@ class Found:
 
 
 class Search:
-    """Takes files one after the other and gathers what is found in them."""
+    """Scans a sequence of files and collects the findings."""
 
     def __init__(self, *, keys_only: bool = False) -> None:
         """`keys_only` skips the rules, for files that are exempt from them."""
@@ -57,7 +57,7 @@ class Search:
         self._parts: list[_Part] = []
 
     def take(self, path: str, pieces: Iterable[bytes | memoryview]) -> None:
-        """Search a file, given in pieces."""
+        """Scan a file, given as chunks."""
         for rule in () if self._keys_only else FILES:
             if rule.path.fullmatch(path):
                 self.found.add(Found(path, 0, rule.kind))
@@ -72,14 +72,14 @@ class Search:
         self._buffer += BETWEEN
 
     def done(self) -> tuple[Found, ...]:
-        """All findings, in order of their places."""
+        """Scan the remaining buffer and return the findings, sorted by file and line."""
         self._search()
         specific = (each for each in self.found if each.kind != GENERIC_KIND)
         duplicates = {Found(each.file, each.line, GENERIC_KIND) for each in specific}
         return tuple(sorted(self.found - duplicates))[:FINDINGS_MAX]
 
     def _slide(self) -> None:
-        """Keep the end of the file that goes on, since a value may stand across it."""
+        """Keep the tail of the current file, because a credential can span two windows."""
         part = self._parts[-1]
         kept = max(len(self._buffer) - OVERLAP, part.start)
         lines = part.lines + self._buffer.count(b"\n", part.start, kept)
@@ -110,7 +110,7 @@ class Search:
 
 @dataclass(frozen=True, slots=True)
 class _Part:
-    """Where a file begins in the buffer, and how many of its lines came before that."""
+    """A file's offset in the buffer, and the number of its lines in earlier windows."""
 
     start: int
     path: str
@@ -130,7 +130,7 @@ def _narrowed(pieces: Iterable[bytes | memoryview]) -> Iterator[bytes | memoryvi
 
 @cache
 def compiled() -> tuple[Any, tuple[int, ...], tuple[Any, ...]]:
-    """The set of all keywords, which rule each belongs to, and the expressions."""
+    """Compile the rules. Return the keyword set, each keyword's rule index, and the patterns."""
     options = re2.Options()
     options.encoding = re2.Options.Encoding.LATIN1
     options.max_mem = DFA_SIZE
@@ -149,7 +149,7 @@ def compiled() -> tuple[Any, tuple[int, ...], tuple[Any, ...]]:
 
 
 def _wanted(text: bytes) -> Iterator[tuple[Rule, Any, int, int]]:
-    """The rules that have a keyword in this text, each with the parts of it that are worth a look."""
+    """Yield each rule whose keyword occurs in `text`, with its pattern and a span to scan."""
     keywords, owners, expressions = compiled()
     parts: dict[int, list[list[int]]] = {}
     for at in range(0, len(text), STEP):

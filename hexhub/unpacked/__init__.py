@@ -1,7 +1,7 @@
-"""Archives unpacked for reading: derived on each node, rebuilt when needed, limited in size.
+"""A node-local, size-limited disk cache of unpacked archives, rebuilt on demand.
 
-An archive becomes one pack file, named by what it was made from. File names of strangers never
-become names on this disk.
+Each archive becomes one pack file, named after the archive's checksum. Untrusted file names are
+never used as paths on disk.
 """
 
 from __future__ import annotations
@@ -28,18 +28,16 @@ SIZE_MAX = 2 * 1000**3
 """Disk space for packs; the least recently opened are deleted first."""
 OPEN_MAX = 128
 PATIENCE_S = 60.0
-"""How long a request waits; unpacking goes on, and is done when it is asked for again."""
+"""How long a request waits. Unpacking continues after a timeout, so that a retry can succeed."""
 REFUSED_MAX = 1_000
 MANY_FILES = 1_000
-"""An archive with more files is unpacked when it is
-published, so that its first reader does not wait.
-"""
+"""Archives with more files are unpacked at publish time, so that the first request is fast."""
 
 __all__ = ["MANY_FILES", "PATIENCE_S", "File", "Kind", "Pack", "PackedFile", "Unpacked"]
 
 
 class Unpacked:
-    """Packs of docs archives and package contents, made when first asked for."""
+    """Caches docs archives and package contents as packs, built on first use."""
 
     def __init__(
         self,
@@ -56,14 +54,14 @@ class Unpacked:
         self._threads = threads
         self._size_max = size_max
         self._open: LRUCache[tuple[Kind, bytes], Pack] = LRUCache(OPEN_MAX)
-        self._making: dict[tuple[Kind, bytes], asyncio.Task[Pack]] = {}
+        self._unpacking: dict[tuple[Kind, bytes], asyncio.Task[Pack]] = {}
         self._refused: LRUCache[tuple[Kind, bytes], str] = LRUCache(REFUSED_MAX)
-        """Why archives cannot be read: their bytes will not change."""
+        """Errors of invalid archives. They are cached because archives are immutable."""
 
     async def get(self, kind: Kind, checksum: bytes, *, patience_s: float = PATIENCE_S) -> Pack:
-        """The pack of an archive.
+        """Return the pack of an archive, unpacking it if necessary.
 
-        Raises NotFound when it is not stored or cannot be read, Unavailable when that takes longer.
+        Raises NotFound if the archive is missing or invalid, and Unavailable after `patience_s`.
         """
         pack = self._open.get((kind, checksum))
         if pack is not None:
@@ -77,16 +75,16 @@ class Unpacked:
             raise Unavailable("The files are still being unpacked.") from None
 
     def begin(self, kind: Kind, checksum: bytes) -> asyncio.Task[Pack]:
-        """Unpack an archive, once for all who ask, whether or not they wait for it."""
-        task = self._making.get((kind, checksum))
+        """Start unpacking an archive in the background. Concurrent callers share one task."""
+        task = self._unpacking.get((kind, checksum))
         if task is None:
             task = asyncio.get_running_loop().create_task(self._make(kind, checksum))
-            self._making[kind, checksum] = task
+            self._unpacking[kind, checksum] = task
             task.add_done_callback(lambda done: self._made(kind, checksum, done))
         return task
 
     def _made(self, kind: Kind, checksum: bytes, task: asyncio.Task[Pack]) -> None:
-        del self._making[kind, checksum]
+        del self._unpacking[kind, checksum]
         if task.cancelled() or task.exception() is not None:
             return
         self._open[kind, checksum] = task.result()
@@ -99,7 +97,7 @@ class Unpacked:
         except (OSError, Malformed):
             pass
         try:
-            # a small file of the upstream is in memory before it is on the disk
+            # A small upstream file is cached in memory before it is written to storage.
             archive = self._small.get(checksum)
             if archive is None:
                 archive = await (await open_referenced(self._storage, checksum)).read()
@@ -131,12 +129,12 @@ class Unpacked:
 
     def close(self) -> None:
         """Close every pack."""
-        for task in self._making.values():
+        for task in self._unpacking.values():
             task.cancel()
         self._open.clear()
 
     def forget(self) -> None:
-        """Delete all packs; they are made again when asked for."""
+        """Delete all packs. They are rebuilt on demand."""
         self._open.clear()
         shutil.rmtree(self._folder, ignore_errors=True)
 

@@ -1,6 +1,6 @@
-"""The files in documentation archives and package tarballs, one after another.
+"""Iterates over the files in documentation archives and package tarballs.
 
-Archives were checked when they were published; nothing here relies on that.
+Archives are validated at publish time, but this module still treats them as untrusted.
 """
 
 from __future__ import annotations
@@ -16,18 +16,18 @@ from hexhub.unpacked.pack import File
 
 SIZE_MAX = 134_217_728
 FILES_MAX = 100_000
-"""What a release could contain when the limit for publishing was higher (formats/file_tree.py)."""
+"""Higher than the publishing limit (formats/file_tree.py), since older releases can exceed that."""
 PATH_MAX = 1024
 READ_SIZE = 65_536
 
 
 def docs(archive: bytes) -> Iterator[File]:
-    """The files of a documentation archive. Raises Malformed."""
+    """Iterate over the regular files of a documentation archive. Raises Malformed."""
     return (file for file in _files(archive) if not file.link)
 
 
 def package(archive: bytes) -> Iterator[File]:
-    """The files of a package's contents, symbolic links too. Raises Malformed."""
+    """Iterate over the files and symbolic links of a package tarball. Raises Malformed."""
     try:
         with tarfile.open(fileobj=io.BytesIO(archive), mode="r:") as outer:
             member = outer.next()
@@ -43,11 +43,11 @@ def package(archive: bytes) -> Iterator[File]:
 
 
 def _files(archive: bytes) -> Iterator[File]:
-    """Regular files and links with safe paths; of two with the same path the first counts."""
+    """Yield regular files and links with safe paths. For duplicate paths, the first entry wins."""
     seen: set[str] = set()
     left = SIZE_MAX
     try:
-        # inflated here, since tarfile copies the inflated data once more for each entry
+        # Decompress here, because tarfile would copy the decompressed data for every entry.
         inflated = GzipFile(fileobj=io.BytesIO(archive))
         with tarfile.open(fileobj=inflated, mode="r|", bufsize=READ_SIZE) as reader:
             for count, member in enumerate(reader):
@@ -72,7 +72,7 @@ def _files(archive: bytes) -> Iterator[File]:
 
 
 def _safe(name: str) -> str | None:
-    """A path without dots and double slashes; None for one that leaves its folder."""
+    """Normalize a path. Return None if it is invalid or escapes the archive root."""
     if len(name) > PATH_MAX or "\0" in name or "\\" in name or name.startswith("/"):
         return None
     try:

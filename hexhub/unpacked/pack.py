@@ -1,7 +1,6 @@
-"""A pack: many files in one, each compressed by itself where that helps, with an index at the end.
+"""The pack format: individually compressed files, followed by an index.
 
-It is read without unpacking: an entry is one `pread`. A deleted pack stays readable while it is
-open.
+Reading an entry takes one `pread`. A deleted pack remains readable while it is open.
 """
 
 from __future__ import annotations
@@ -27,7 +26,7 @@ _COMPRESSED = "png jpg jpeg gif webp avif ico woff woff2 gz zip epub mp4 webm br
 COMPRESSED_SUFFIXES = frozenset(_COMPRESSED.split())
 LEVEL = 6
 LINKS_MAX = 8
-"""Links that may be followed before a file is reached."""
+"""Limit on the length of a symbolic link chain."""
 
 
 class File(NamedTuple):
@@ -61,7 +60,7 @@ class PackedFile(msgspec.Struct, array_like=True, frozen=True):
 
 
 class Pack:
-    """An open pack. `entries` are sorted by path, `top` are those outside of folders."""
+    """An open pack. `entries` is sorted by path, and `top` lists the top-level files."""
 
     def __init__(self, descriptor: int, entries: list[PackedFile]) -> None:
         self._descriptor = descriptor
@@ -85,12 +84,12 @@ class Pack:
 
     @classmethod
     def empty(cls) -> Pack:
-        """A pack without files, to compare others with."""
+        """Return a pack without files, for use as the base of a diff."""
         return cls(os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC), [])
 
     @classmethod
     def write(cls, path: Path, files: Iterable[File]) -> Pack:
-        """Write a pack completely or not at all. Raises what `files` raises, and OSError."""
+        """Write a pack atomically. Raises OSError and propagates errors from `files`."""
         partial = path.with_suffix(f".{os.urandom(6).hex()}.partial")
         try:
             with partial.open("wb") as file:
@@ -122,7 +121,7 @@ class Pack:
         return None
 
     def below(self, folder: str, first: int, count: int) -> tuple[list[PackedFile], int, int]:
-        """Some files of a folder (empty: of all), how many it has, and their bytes."""
+        """Return a page of the files under `folder` ("" for all), and their total count and size."""
         start, end = 0, len(self._ordered)
         if folder:
             # paths are sorted, and `0` is the character after a slash
@@ -132,7 +131,7 @@ class Pack:
         return listed, end - start, self._sizes[end] - self._sizes[start]
 
     def read(self, entry: PackedFile) -> bytes:
-        """The bytes of a file."""
+        """Return a file's decompressed content."""
         data = self.stored(entry)
         return zlib.decompress(data, wbits=31) if entry.gzipped else data
 
@@ -156,7 +155,7 @@ def _index(descriptor: int) -> list[PackedFile]:
         start = int.from_bytes(os.pread(descriptor, TAIL, size - TAIL), "big")
         return _ROWS.decode(os.pread(descriptor, size - TAIL - start, start))
     except (OSError, ValueError, OverflowError, msgspec.DecodeError) as error:
-        raise Malformed("a pack that was cut short") from error
+        raise Malformed("the pack is truncated") from error
 
 
 _ROWS = msgspec.msgpack.Decoder(list[PackedFile])

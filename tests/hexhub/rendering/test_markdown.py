@@ -76,4 +76,4 @@ def test_what_cannot_be_drawn_stays_text(monkeypatch: pytest.MonkeyPatch) -> Non
     made = html("```mermaid\nflowchart LR\n  A --> B\n```\n")
     assert "<img" not in made
     assert "A --&gt; B" in made
-    assert "A Mermaid diagram, as text" in made
+    assert "Mermaid diagram source" in made

@@ -146,7 +146,7 @@ async def test_slow_work_is_not_waited_for_and_never_comes_before_others(
     drawn, _ = await rendering.work(("good",), "readme", account="mara", text="*a*", **VALUES)
     assert "<em>" in drawn
     # Of the seven no more than two had a turn before: one was begun, and one may have followed.
-    assert len(rendering._quick._waiting["evil"]) >= 4
+    assert len(rendering._pool._quick._waiting["evil"]) >= 4
 
 
 async def test_one_account_cannot_take_all_places(rendering: Rendering) -> None:
@@ -185,7 +185,7 @@ async def test_source_is_highlighted_line_by_line(rendering: Rendering) -> None:
 
 
 async def test_a_task_without_a_processor_is_not_taken_for_a_slow_one() -> None:
-    worker = Worker(stays=True)
+    worker = Worker("hexhub.rendering.process", keep_alive=True)
     task = {"kind": "readme", "text": "*a*", "path": "README.md", "files": "/f", "raw": "/r"}
     try:
         await worker.do("mara", task, 4.0)

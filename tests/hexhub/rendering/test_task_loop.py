@@ -44,7 +44,7 @@ async def test_an_import_is_never_left_half_way(
     (tmp_path / "takes_long.py").write_text(SLOW)
     (tmp_path / "loop_of_a_test.py").write_text(PROCESS.format(folder=str(tmp_path)))
     monkeypatch.setattr("hexhub.rendering.worker.ROOT", f"{Path.cwd()}:{tmp_path}")
-    worker = Worker(stays=True, module="loop_of_a_test")
+    worker = Worker("loop_of_a_test", keep_alive=True)
     try:
         with pytest.raises(OutOfTime):
             await worker.do("", {"kind": "work"}, 0.1)
