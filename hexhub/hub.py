@@ -1,4 +1,4 @@
-"""`Hub`: everything that a handler may use. Built once, in `node/app.py`."""
+"""`Hub`: the services and settings available to request handlers. Built in `node/app.py`."""
 
 from __future__ import annotations
 
@@ -61,38 +61,38 @@ def utc_now() -> datetime:
 
 @dataclass(kw_only=True)
 class AccessSettings:
-    """Settings about who may do what; they can change while the node runs."""
+    """Access control settings. Reloadable at runtime."""
 
     anonymous_read: str = "true"
     registration_open: bool = False
     basic_auth: bool = True
     password_sign_in: bool = True
-    """Whether passwords count. Without, people sign in at the provider, or by an operator's link."""
+    """If false, users sign in only through SSO or a link created by an operator."""
     require_two_factor: bool = False
-    """Whether changes through the API need an account with a second factor."""
+    """Whether API writes require an account with two-factor authentication."""
     confirm_addresses: bool = False
-    """Whether a new address has to be verified; only where mail can be sent."""
+    """Whether new email addresses must be verified. Requires email delivery."""
     dependency_check: str = "upstream"
     client_documents: bool = True
-    """Whether an application may be known by the document at its own address."""
+    """Whether OAuth clients may identify themselves with a client ID metadata document."""
     ca_file: Path | None = None
     """Additional certificate authorities for fetching those documents."""
     metrics: str = "open"
-    """Who may read the metrics: `open` is everybody, `token`, `loopback`."""
+    """Access to `/metrics`: `open`, `token` or `loopback`."""
     package_size: int = 16 << 20
-    """Bytes that a package or an archive of documentation may have."""
+    """Size limit of a package or docs archive, in bytes."""
     secret_scan: str = "warn"
-    """What happens to a release with credentials in it, unless its organization says otherwise."""
+    """Default action for a release that contains credentials. Organizations can override it."""
 
     def take(self, other: AccessSettings) -> None:
-        """Take the values of another one."""
+        """Copy all values from `other` in place."""
         for each in fields(self):
             setattr(self, each.name, getattr(other, each.name))
 
 
 @dataclass(frozen=True, slots=True)
 class Logo:
-    """The operator's picture; its address changes with its bytes."""
+    """A custom logo. Its URL changes with its content."""
 
     address: str
     body: bytes
@@ -101,31 +101,31 @@ class Logo:
 
 @dataclass(kw_only=True)
 class Branding:
-    """What this hub calls itself on its pages; it can change while the node runs."""
+    """The title and logo of the web UI. Reloadable at runtime."""
 
     title: str = "HexHub"
     logo: Logo | None = None
 
     def take(self, other: Branding) -> None:
-        """Take the values of another one."""
+        """Copy all values from `other` in place."""
         self.title, self.logo = other.title, other.logo
 
 
 @dataclass(kw_only=True)
 class SetUpFile:
-    """The file with the set-up of the hub that this node knows of, and what came of it."""
+    """The hub.yaml file that this node watches, and the result of applying it."""
 
     path: Path | None = None
     prune: bool = False
-    state: str = "it is not read yet"
+    state: str = "not read yet"
     level: str = "note"
-    """`ok`, `note` while somebody else has to do something, `bad`."""
+    """`ok`, `note` (waiting for another node or a user) or `bad`."""
     look: asyncio.Event = field(default_factory=asyncio.Event)
-    """Set when the file is to be read again now."""
+    """Set to reread the file immediately."""
     reloads: int = 0
 
     def take(self, path: Path | None, *, prune: bool) -> None:
-        """Go on with these settings."""
+        """Apply reloaded settings and trigger a reread."""
         self.path, self.prune = path, prune
         self.reloads += 1
         self.look.set()
@@ -141,7 +141,7 @@ class Reloaded:
 
 @dataclass(frozen=True, kw_only=True)
 class Hub:
-    """One node, as handlers see it. `url` is the public base, without a slash at the end."""
+    """The services of one node. `url` is the public base URL, without a trailing slash."""
 
     node: Node
     store: Store
@@ -154,11 +154,11 @@ class Hub:
     """Registry resources of organizations, without the releases that their rules block."""
     topics: TopicCounters
     package_objects: Memo[Any]
-    """Packages as the API shows them, encoded."""
+    """Cache of encoded API package objects."""
     mirror: Mirror | None = None
     """None without an upstream."""
     merged: MergedRepository | None = None
-    """Packages published here and the upstream's in one repository; None without a mirror."""
+    """Hosted and upstream packages in one repository; None without a mirror."""
     settings_override: SettingsOverride | None = None
     """Settings of the mirror that apply to all nodes; None without a mirror."""
     jobs: Jobs
@@ -177,28 +177,28 @@ class Hub:
     """Finds credentials in packages."""
     inspection: Inspection
     pictures: Pictures
-    """Pictures from other hosts, in READMEs."""
+    """Proxy for external README images."""
     issuers: Issuers
-    """The keys of OpenID issuers, whose tokens CI jobs and sign-ins show."""
+    """Signing keys of OIDC issuers, for trusted publishing and SSO."""
     provider: Provider
-    """Where people sign in with their company's account, if the settings name it."""
+    """Client of the SSO identity provider, if one is configured."""
     catalogue: Catalogue
     docs_search: DocsSearch
     unpacking: ThreadPoolExecutor
-    """Threads for work on whole archives; few, so that memory and processors stay bounded."""
+    """Thread pool for archive processing. Small, to bound memory and CPU use."""
     attempts: FailedAttempts
     retry_after: RetryAfter
     token_key: TokenKey
     sealing_key: bytes
-    """The key that encrypts the secrets of second factors."""
+    """The key that encrypts two-factor secrets."""
     hashing_key: bytes
     root: bytes = field(repr=False)
-    """The root secret, for backups and for replacing it."""
+    """The root secret, needed for backups and rotation."""
     public_key_pem: bytes
     fingerprint: str
     url: str
     docs_host: str | None = None
-    """The separate host of documentation, perhaps with a port."""
+    """The separate documentation host, with an optional port."""
     access_settings: AccessSettings = field(default_factory=AccessSettings)
     branding: Branding = field(default_factory=Branding)
     set_up_file: SetUpFile = field(default_factory=SetUpFile)
@@ -209,16 +209,16 @@ class Hub:
     first_run_until: datetime | None = None
     now: Callable[[], datetime] = field(default=utc_now)
     find_peer: Callable[[str], Awaitable[Peer]]
-    """Where `name@host[:port]` listens for members. Raises errors.Invalid."""
+    """Resolves `name@host[:port]` to a member's cluster address. Raises errors.Invalid."""
     assistants: Counter[str] = field(default_factory=Counter)
-    """Requests of assistants, by what they call themselves."""
+    """MCP requests by client name."""
     stopping: asyncio.Event = field(default_factory=asyncio.Event)
     """Set shortly before this node stops accepting connections."""
     reopen: asyncio.Event = field(default_factory=asyncio.Event)
-    """Set when this node's tables were replaced: everything that uses them is then built again."""
+    """Set when this node's database was replaced, to rebuild all services that use it."""
 
     reload: Callable[[], Awaitable[Reloaded]] | None = None
-    """Read the settings again. Raises errors.CannotStart; None: this hub was not started with any."""
+    """Reloads settings. Raises errors.CannotStart. None if there is no source to reload from."""
 
     @cached_property
     def tasks(self) -> TaskRunner:
@@ -237,12 +237,12 @@ class Hub:
 
     @property
     def package_size(self) -> int:
-        """Bytes that a package or an archive of documentation may have."""
+        """Size limit of a package or docs archive, in bytes."""
         return self.access_settings.package_size
 
     @property
     def registration_open(self) -> bool:
-        """Whether anybody may make an account, which has a password."""
+        """Whether users can sign up. Requires password sign-in."""
         return self.access_settings.registration_open and self.password_sign_in
 
     @property
@@ -268,7 +268,7 @@ class Hub:
 
     @property
     def lock_check(self) -> LockCheck:
-        """What is wrong with the releases of a lock file."""
+        """A new lock file checker, with an empty cache."""
         return LockCheck(self.store, self.filtered.rules, self.mirror)
 
     @property
@@ -276,7 +276,7 @@ class Hub:
         return f"{self.url}/api"
 
     def backup_source(self) -> Source:
-        """What a backup of this hub contains."""
+        """Return the inputs for a backup of this hub."""
         return Source(
             node=self.node,
             storage=self.storage,
@@ -286,7 +286,7 @@ class Hub:
         )
 
     def secret_hash(self, secret: str) -> str:
-        """The hash by which the tables know the secret of a key or the token of a link."""
+        """Return the keyed hash under which an API key or link token is stored."""
         return sealed.keyed_hash(self.hashing_key, secret)
 
     def new_secret(self) -> str:

@@ -1,4 +1,4 @@
-"""What this node did in the last hour, from counters that are read every half minute."""
+"""The last hour of request statistics for the admin dashboard, sampled every 30 seconds."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
-    from hexhub.metrics.page import Metrics
+    from hexhub.metrics.request_stats import Tallies
     from hexhub.repositories.mirror import Mirror
 
 EVERY_S = 30.0
@@ -21,8 +21,10 @@ SPAN_S = 3600.0
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """Counters at one moment; `seconds` is the total duration of `timed` requests, `hits` are those of
-    the `asked` files of the upstream that were cached.
+    """Cumulative counters at one point in time.
+
+    `seconds` is the total duration of `timed` requests. `asked` counts mirror requests, and `hits`
+    those served from the cache.
     """
 
     at: float
@@ -36,7 +38,7 @@ class Sample:
 
 @dataclass(frozen=True, slots=True)
 class Figures:
-    """What happened between two samples; None where nothing did that could be measured."""
+    """Rates between two samples. A value is None if there were no requests to measure."""
 
     rate: float
     errors: float
@@ -44,27 +46,22 @@ class Figures:
     hits: float | None
 
 
-def sample(metrics: Metrics, mirror: Mirror | None) -> Sample:
-    """The counters since the node started."""
-    requests = errors = seconds = timed = 0.0
-    for family in (metrics.requests, metrics.durations):
-        for metric in family.collect():
-            for each in metric.samples:
-                if each.name == "hexhub_http_requests_total":
-                    requests += each.value
-                    errors += each.value if each.labels["status"].startswith("5") else 0
-                elif each.name.endswith("_sum"):
-                    seconds += each.value
-                elif each.name.endswith("_count"):
-                    timed += each.value
+def sample(tallies: Tallies, mirror: Mirror | None) -> Sample:
+    """Read the counters accumulated since the node started."""
+    requests = errors = seconds = 0.0
+    for (_, _, status), times in tallies.sums.requests.items():
+        count = sum(times[:-1])
+        requests += count
+        errors += count if status >= 500 else 0
+        seconds += times[-1]
     answers = mirror.mirrored.answers if mirror is not None else {}
     asked = sum(answers.values())
     hits = asked - answers.get("miss", 0)
-    return Sample(time.monotonic(), requests, errors, seconds, timed, asked, hits)
+    return Sample(time.monotonic(), requests, errors, seconds, requests, asked, hits)
 
 
 def between(before: Sample, after: Sample) -> Figures:
-    """Errors are those of a minute, the rate is that of a second."""
+    """Compute requests per second, errors per minute, mean latency and the cache hit ratio."""
     elapsed = max(after.at - before.at, 0.001)
     timed, asked = after.timed - before.timed, after.asked - before.asked
     return Figures(
@@ -90,7 +87,7 @@ class History:
         return Task("metrics_history", step, EVERY_S, initial_delay_s=0)
 
     def figures(self, now: Sample) -> Iterator[tuple[float, Figures]]:
-        """The figures of each half minute, and how many seconds ago it ended."""
+        """Yield each interval's age in seconds and its rates."""
         for before, after in pairwise((*self.samples, now)):
             if after.at - before.at >= 1:
                 yield now.at - after.at, between(before, after)

@@ -1,4 +1,4 @@
-"""What the mirror tells Prometheus. Labels are bounded: kinds and states, never names."""
+"""Prometheus metrics of the mirror. Labels never contain package names, to bound cardinality."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ STATES = ("closed", "half-open", "open")
 
 
 class MirrorCollector(Collector):
-    """Reads the sums of a mirror whenever they are asked for."""
+    """Reads the mirror's counters on each scrape."""
 
     def __init__(self) -> None:
         self.mirror: Mirror | None = None
@@ -26,7 +26,7 @@ class MirrorCollector(Collector):
         for name, meaning, label, counts in (
             (
                 "answers",
-                "Files answered from the mirror, by state.",
+                "Files served by the mirror, by state.",
                 "state",
                 mirror.mirrored.answers,
             ),
@@ -38,14 +38,14 @@ class MirrorCollector(Collector):
                 family.add_metric([value], count)
             yield family
         circuit = GaugeMetricFamily(
-            "hexhub_mirror_circuit", "1 for the state of the circuit.", labels=["state"]
+            "hexhub_mirror_circuit", "1 for the current circuit breaker state.", labels=["state"]
         )
         for state in STATES:
             circuit.add_metric([state], float(mirror.upstream.circuit.state == state))
         yield circuit
         yield GaugeMetricFamily(
             "hexhub_mirror_removed_upstream",
-            "Cached tarballs of releases that the upstream removed.",
+            "Cached tarballs of releases that the upstream removed, perhaps as malware.",
             value=len(mirror.copies.removed),
         )
         yield GaugeMetricFamily(

@@ -1,4 +1,4 @@
-"""What a node tells Prometheus of itself: log, tables, members, objects, mails, backups."""
+"""Prometheus metrics for Raft, the database, membership, storage, email and backups."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ if TYPE_CHECKING:
 ROLES = ("leader", "follower", "candidate", "joining")
 SUMS_GOOD_FOR_S = 60.0
 SUMS_WAIT_S = 0.25
-"""How long a scrape waits for them; large tables take seconds."""
+"""How long a scrape waits for table totals. Scanning large tables takes seconds."""
 
 
 class Listening(Protocol):
-    """The public socket, as it is watched."""
+    """Statistics of the public HTTP server."""
 
     @property
     def connected(self) -> int:
@@ -44,12 +44,12 @@ class Listening(Protocol):
 
     @property
     def answered_hot(self) -> int:
-        """Requests answered before they were parsed."""
+        """Requests served from the response cache without full parsing."""
         ...
 
 
 class NodeCollector(Collector):
-    """Asks the hub at each scrape; sums over whole tables at most once a minute."""
+    """Reads node state on each scrape. Table totals are recomputed at most once a minute."""
 
     def __init__(self) -> None:
         self.hub: Hub | None = None
@@ -59,10 +59,10 @@ class NodeCollector(Collector):
         self._summed_at = float("-inf")
         self._summing: asyncio.Task[None] | None = None
         self.everything = False
-        """Whether packages of organizations count, which only some may know of."""
+        """Whether to include private packages, which requires an authorized scraper."""
 
     async def sum_up(self) -> None:
-        """Read the sums again when they are old; if that takes longer than a moment, use the old ones."""
+        """Recompute expired table totals. If that is slow, the scrape uses the previous ones."""
         old = time.monotonic() - self._summed_at > SUMS_GOOD_FOR_S
         if self.hub is not None and old and (self._summing is None or self._summing.done()):
             self._summing = asyncio.create_task(self._sum(self.hub))
@@ -73,7 +73,7 @@ class NodeCollector(Collector):
         self._sums, self._summed_at = await _sums(hub), time.monotonic()
 
     async def end(self) -> None:
-        """Read nothing more: the tables are about to be closed."""
+        """Cancel a running table scan. Call before the database is closed."""
         if self._summing is not None:
             self._summing.cancel()
             await asyncio.gather(self._summing, return_exceptions=True)
@@ -101,26 +101,24 @@ class NodeCollector(Collector):
             yield _assistants(self.hub)
 
     def _own(self, what: str) -> int:
-        """A sum over releases published here: over all, or the public ones."""
+        """Return a total over hosted releases, including private ones only if authorized."""
         return self._sums[what] + (self._sums[f"private {what}"] if self.everything else 0)
 
     def _objects(self) -> Iterator[Metric]:
         family = GaugeMetricFamily(
             "hexhub_storage_bytes",
-            "Bytes of stored objects in use: own tarballs, cached files of the upstream.",
+            "Bytes of stored objects in use: published tarballs and cached upstream files.",
             labels=["class"],
         )
         family.add_metric(["own"], self._own("bytes"))
         family.add_metric(["kept"], self._sums["kept"])
         yield family
         yield _gauge("hexhub_releases", "Releases published here.", self._own("releases"))
-        yield _gauge("hexhub_mails_waiting", "Mails to be sent.", self._sums["mails"])
-        yield _gauge("hexhub_mails_failed", "Mails that were given up.", self._sums["failed"])
+        yield _gauge("hexhub_mails_waiting", "Queued emails.", self._sums["mails"])
+        yield _gauge("hexhub_mails_failed", "Emails that failed permanently.", self._sums["failed"])
 
     def _queues(self, hub: Hub) -> Iterator[Metric]:
-        family = GaugeMetricFamily(
-            "hexhub_queue_length", "What waits for its turn, by kind.", labels=["queue"]
-        )
+        family = GaugeMetricFamily("hexhub_queue_length", "Items in each queue.", labels=["queue"])
         family.add_metric(["proposals"], hub.store.waiting[0])
         family.add_metric(["passwords"], hub.passwords.waiting)
         if self._summed:
@@ -142,7 +140,7 @@ def _membership(hub: Hub) -> Iterator[Metric]:
 def _assistants(hub: Hub) -> Metric:
     family = CounterMetricFamily(
         "hexhub_mcp_requests",
-        "Requests of assistants, by what they call themselves.",
+        "MCP requests, by reported client name.",
         labels=["client"],
     )
     for name, count in hub.assistants.items():
@@ -160,22 +158,22 @@ def _storage(hub: Hub) -> Iterator[Metric]:
     )
     yield from _garbage_collection(hub)
     repaired = CounterMetricFamily(
-        "hexhub_storage_repaired", "Damaged objects that gave way to a good copy."
+        "hexhub_storage_repaired", "Objects repaired from an intact copy."
     )
     repaired.add_metric([], hub.storage.repaired)
     yield repaired
     yield _gauge(
-        "hexhub_storage_behind", "Objects this node has still to fetch.", hub.storage.behind
+        "hexhub_storage_behind", "Objects awaiting replication to this node.", hub.storage.behind
     )
     if isinstance(hub.storage, HybridStorage):
         yield _gauge(
             "hexhub_storage_cache_bytes",
-            "Local copies of what is in the bucket.",
+            "Size of the local S3 cache.",
             hub.storage.cached_bytes,
         )
         reads = CounterMetricFamily(
             "hexhub_storage_cache_requests",
-            "Objects asked of the local copies.",
+            "Lookups in the local S3 cache.",
             labels=["result"],
         )
         reads.add_metric(["hit"], hub.storage.hits)
@@ -210,7 +208,7 @@ def _connections(listening: Listening) -> Iterator[Metric]:
     )
     family = CounterMetricFamily(
         "hexhub_http_hot_answers",
-        "Requests answered from memory in one step; they count as requests, and are never in flight.",
+        "Responses served from the response cache. Included in request totals, but not in the in-flight gauge.",
     )
     family.add_metric([], listening.answered_hot)
     yield family
@@ -236,24 +234,22 @@ def _raft(hub: Hub) -> Iterator[Metric]:
     yield _gauge("hexhub_raft_applied_index", "Last log entry applied.", state.applied)
     yield _gauge("hexhub_raft_commit_index", "Last log entry committed.", state.commit)
     yield _gauge("hexhub_raft_term", "Current term.", state.term)
-    yield _gauge("hexhub_raft_is_leader", "1 when this node leads.", state.role == "leader")
-    yield _gauge("hexhub_raft_has_quorum", "1 when writes are taken.", state.quorum)
+    yield _gauge("hexhub_raft_is_leader", "1 if this node is the leader.", state.role == "leader")
+    yield _gauge("hexhub_raft_has_quorum", "1 if the node has a quorum for writes.", state.quorum)
     role = GaugeMetricFamily("hexhub_raft_role", "1 for the role of this node.", labels=["role"])
     for each in ROLES:
         role.add_metric([each], state.role == each)
     yield role
     yield _gauge("hexhub_raft_members", "Members of the cluster.", len(state.members))
     reachable = sum(member.reachable for member in state.members)
-    yield _gauge("hexhub_raft_members_reachable", "Members that answer.", reachable)
+    yield _gauge("hexhub_raft_members_reachable", "Reachable members.", reachable)
     lag = GaugeMetricFamily(
-        "hexhub_raft_lag_entries", "How far each member is behind, in entries.", labels=["member"]
+        "hexhub_raft_lag_entries", "Replication lag, in log entries.", labels=["member"]
     )
     for member in state.members:
         lag.add_metric([member.name], member.lag)
     yield lag
-    yield _gauge(
-        "hexhub_disk_free_bytes", "What may still be written on the data disk.", state.disk_free
-    )
+    yield _gauge("hexhub_disk_free_bytes", "Available space on the data disk.", state.disk_free)
 
 
 def _disk(hub: Hub) -> Iterator[Metric]:
@@ -273,19 +269,17 @@ def _disk(hub: Hub) -> Iterator[Metric]:
 
 
 def _figures(figures: Figures) -> Iterator[Metric]:
-    yield _gauge("hexhub_lmdb_used_bytes", "Pages of the tables, in LMDB.", figures.tables)
-    yield _gauge(
-        "hexhub_lmdb_map_bytes", "The map that LMDB has for the tables; it grows.", figures.map
-    )
-    yield _gauge("hexhub_log_entries", "Entries that the log still holds.", figures.entries)
-    yield _gauge("hexhub_queue_bytes", "Bytes of proposals that wait.", figures.waiting_bytes)
+    yield _gauge("hexhub_lmdb_used_bytes", "Size of the LMDB pages in use.", figures.tables)
+    yield _gauge("hexhub_lmdb_map_bytes", "LMDB map size, which grows automatically.", figures.map)
+    yield _gauge("hexhub_log_entries", "Entries retained in the Raft log.", figures.entries)
+    yield _gauge("hexhub_queue_bytes", "Size of queued Raft proposals.", figures.waiting_bytes)
     if figures.syncs is None:
         return
     bounds = [str(bound) for bound in figures.syncs.BOUNDS] + ["+Inf"]
     counts = accumulate(list(figures.syncs.counts))
     yield HistogramMetricFamily(
         "hexhub_log_fsync_duration_seconds",
-        "How long the disk took to make log entries durable.",
+        "Raft log fsync latency.",
         buckets=list(zip(bounds, map(float, counts), strict=True)),
         sum_value=figures.syncs.seconds,
     )
@@ -295,7 +289,7 @@ def _backups(schedule: Schedule) -> Iterator[Metric]:
     last = schedule.last.timestamp() if schedule.last else 0.0
     yield _gauge(
         "hexhub_backup_last_success_timestamp_seconds",
-        "When the newest scheduled backup was begun; 0: never.",
+        "Start time of the last successful scheduled backup; 0: never.",
         last,
     )
     failures = CounterMetricFamily("hexhub_backup_failures", "Scheduled backups that failed.")

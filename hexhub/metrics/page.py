@@ -1,4 +1,4 @@
-"""Metrics of one node, for Prometheus. Labels are bounded: patterns of routes, never paths."""
+"""The Prometheus registry of a node. Labels use route patterns, not paths, to bound cardinality."""
 
 from __future__ import annotations
 
@@ -27,25 +27,25 @@ CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 
 OF_ORGANIZATIONS = re.compile(r"\{(repository|organization)\}|^/orgs\b")
-"""Routes whose counts would tell when something private is fetched or published."""
+"""Routes whose counts would reveal activity in private repositories."""
 TOGETHER = "organizations"
-"""The `route` under which they are counted for those who may not know."""
+"""The `route` label that aggregates those routes for unauthorized scrapers."""
 
 
 class RequestFigures(Collector):
-    """What is made from the requests; `everything` is set for who may know of private things."""
+    """Base class of request collectors. Private routes are aggregated unless `everything`."""
 
     def __init__(self, tallies: Tallies) -> None:
         self._tallies = tallies
         self.everything = False
 
     def requests(self) -> Iterator[tuple[tuple[str, str, str], list[float]]]:
-        """Route, method and status, and the times of these requests."""
+        """Yield each (route, method, status) with its duration histogram."""
         found: dict[tuple[str, str, str], list[float]] = {}
         for (route, method, status), times in self._tallies.sums.requests.items():
             kind = (route, method, str(status))
             if not self.everything and OF_ORGANIZATIONS.search(route):
-                # Failures stay what they are, for whoever has to know that there are some.
+                # Preserve error statuses so that alerts still work.
                 kind = (TOGETHER, "any", str(status) if status >= 400 else "200")
             summed = found.get(kind)
             found[kind] = times if summed is None else _sum(summed, times)
@@ -59,7 +59,7 @@ def _sum(one: list[float], two: list[float]) -> list[float]:
 class RequestCounts(RequestFigures):
     def collect(self) -> Iterator[Metric]:
         family = CounterMetricFamily(
-            "hexhub_http_requests", "Requests answered.", labels=("route", "method", "status")
+            "hexhub_http_requests", "Completed requests.", labels=("route", "method", "status")
         )
         for kind, times in self.requests():
             family.add_metric(kind, sum(times[:-1]))
@@ -70,7 +70,7 @@ class RequestDurations(RequestFigures):
     def collect(self) -> Iterator[Metric]:
         family = HistogramMetricFamily(
             "hexhub_http_request_duration_seconds",
-            "From the request's head to the end of the answer.",
+            "Time from the request headers to the end of the response.",
             labels=("route",),
         )
         routes: dict[str, list[float]] = {}
@@ -84,7 +84,7 @@ class RequestDurations(RequestFigures):
 
 
 class Processes(Protocol):
-    """Reader processes, as they are watched."""
+    """The pool of reader processes."""
 
     @property
     def running(self) -> int: ...
@@ -101,12 +101,10 @@ class ProcessFigures(Collector):
     def collect(self) -> Iterator[Metric]:
         if self.readers is None:
             return
-        yield GaugeMetricFamily(
-            "hexhub_readers", "Reader processes beside the main one.", value=self.readers.running
-        )
+        yield GaugeMetricFamily("hexhub_readers", "Reader processes.", value=self.readers.running)
         yield CounterMetricFamily(
             "hexhub_reader_restarts",
-            "Reader processes that ended by themselves and were replaced.",
+            "Reader processes restarted after an unexpected exit.",
             value=self.readers.restarts,
         )
 
@@ -143,7 +141,7 @@ class Metrics:
         self.registry.register(self.durations)
         self.in_flight = 0
         Gauge(
-            "hexhub_http_requests_in_flight", "Requests being answered.", registry=self.registry
+            "hexhub_http_requests_in_flight", "Requests in progress.", registry=self.registry
         ).set_function(lambda: self.in_flight)
         self.processes = ProcessFigures()
         self.registry.register(self.processes)
@@ -164,13 +162,13 @@ class Metrics:
         self.tallies.add(route, method, status, seconds)
 
     async def collect(self) -> None:
-        """Have what other processes counted added, and sums over tables read."""
+        """Refresh table totals and merge the counters of the reader processes."""
         await self.node.sum_up()
         if self.processes.readers is not None:
             await self.processes.readers.collect()
 
     def render(self, *, everything: bool) -> bytes:
-        """The text that Prometheus scrapes; `everything`: with what tells of private things."""
+        """Render the Prometheus text format. `everything` includes private repository data."""
         for each in (self.requests, self.durations, self.node):
             each.everything = everything
         return generate_latest(self.registry)

@@ -1,4 +1,4 @@
-"""Sums over requests: how many of each kind, how long they took, what was downloaded."""
+"""Per-process counters of requests, request durations and downloads."""
 
 from __future__ import annotations
 
@@ -12,8 +12,10 @@ TIMES = len(BOUNDS) + 2
 
 
 class Sums(msgspec.Struct):
-    """`requests` by route, method and status: a count for each bucket, and last the sum of seconds;
-    `hits` by what was downloaded.
+    """Counter values, as sent between processes.
+
+    `requests` maps (route, method, status) to bucket counts followed by the total seconds.
+    `hits` counts downloads by resource.
     """
 
     requests: dict[tuple[str, str, int], list[float]] = {}
@@ -21,7 +23,7 @@ class Sums(msgspec.Struct):
 
 
 class Tallies:
-    """The sums of one process."""
+    """The request and download counters of one process."""
 
     def __init__(self) -> None:
         self.sums = Sums({}, {})
@@ -46,12 +48,12 @@ class Tallies:
         hits[what] = hits.get(what, 0) + 1
 
     def take_hits(self) -> dict[tuple[str, ...], int]:
-        """The downloads since the last call."""
+        """Return and reset the download counts."""
         hits, self.sums.hits = self.sums.hits, {}
         return hits
 
     def take(self) -> Sums | None:
-        """The sums since the last call; None when there are none."""
+        """Return and reset all counters; None if they are all zero."""
         sums = Sums({}, self.take_hits())
         for kind, times in self.sums.requests.items():
             if any(times):

@@ -1,4 +1,4 @@
-"""Where registry resources come from."""
+"""Registry sources: hosted packages, the upstream mirror, and the merged repository."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class SignedResource:
-    """A file of the registry as clients fetch it, and its strong ETag (quoted)."""
+    """A signed registry file and its strong ETag (quoted)."""
 
     body: bytes
     etag: str

@@ -1,6 +1,6 @@
-"""The current rules of every repository, and how often each kind blocked a release.
+"""Caches and enforces the release rules of each repository.
 
-A node has one instance: whatever serves a release asks it first.
+Each node has one instance. Every code path that serves a release must check it first.
 """
 
 from __future__ import annotations
@@ -27,13 +27,13 @@ class ActiveRules:
         self._sets: dict[str, RuleSet] = {}
         self.now = now
         self.changes = 0
-        """How often a rule, or an advisory that rules depend on, has changed."""
+        """Incremented when a rule or an advisory changes."""
         self.refused: Counter[str] = Counter()
         """Blocked requests, by the kind of the rule."""
         store.subscribe(self._changed)
 
     def of(self, repository: str) -> RuleSet:
-        """The rules of a repository, up to date before anyone learns that they were changed."""
+        """Return a repository's rules, including every change applied on this node."""
         known = self._sets.get(repository)
         if known is None:
             with self._store.view() as view:
@@ -43,7 +43,7 @@ class ActiveRules:
     def facts(
         self, repository: str, package: wire.RegistryPackage | None
     ) -> wire.RegistryPackage | None:
-        """A package as rules see it: with advisories of this hub beside the upstream's."""
+        """Add locally stored advisories to an upstream package if a rule needs them."""
         if package is None or repository != PUBLIC or not self.of(PUBLIC).asks_for_advisories:
             return package
         with self._store.view() as view:
@@ -54,7 +54,7 @@ class ActiveRules:
     ) -> None:
         """Raise RefusedByRule for a release that a rule of its repository blocks.
 
-        `package`: its registry entry, None when nothing is known.
+        `package` is the registry entry, or None if it is not available.
         """
         facts = self.facts(repository, package)
         verdict = self.of(repository).judge(name, version, facts, self.now())

@@ -1,7 +1,7 @@
-"""`builds/`: Elixir and OTP as hex.pm builds them, for setup-beam and version managers.
+"""Mirrors `builds/`: hex.pm's Elixir and OTP builds, used by setup-beam and version managers.
 
-Each folder has a list that gives the SHA-256 of every build in it. Builds of branches are made again
-every day under the same name, so a kept one is compared with the list whenever it is asked for.
+Each folder has a list with the SHA-256 of every build. Branch builds are replaced daily under the
+same name, so each request compares the cached build with the list.
 """
 
 from __future__ import annotations
@@ -10,49 +10,46 @@ import asyncio
 import re
 from datetime import timedelta
 from functools import lru_cache
-from typing import TYPE_CHECKING
 
 from hexhub.errors import BadUpstreamResponse, NotFound
 from hexhub.repositories.file_cache import CacheResult, Kind
 from hexhub.repositories.upstream import Fetched
+from hexhub.repositories.verified_files import VerifiedFiles
 from hexhub.schema import CachedFile
-
-if TYPE_CHECKING:
-    from hexhub.repositories.mirror import Mirror
 
 LIST = "builds.txt"
 _PART = r"[A-Za-z0-9][A-Za-z0-9._-]{0,63}"
 _FILE = re.compile(rf"(?:elixir|otp/{_PART}(?:/{_PART})?)/(?P<name>{_PART})")
-"""`elixir/v1.18.4-otp-27.zip`, `otp/amd64/ubuntu-24.04/OTP-27.3.tar.gz`, and the list beside."""
+"""Matches `elixir/v1.18.4-otp-27.zip`, `otp/amd64/ubuntu-24.04/OTP-27.3.tar.gz` and lists."""
 ENDINGS = (".zip", ".tar.gz")
 _LINE = re.compile(r"[A-Za-z0-9][^\s<>]*\s+[0-9a-f]{7,64}(?:\s|$)")
 _SUM = re.compile("[0-9a-f]{64}")
 LIST_SIZE_MAX = 4 * 1024 * 1024
 BUILD_SIZE_MAX = 512 * 1024 * 1024
 BUILD_WAIT_S = 300.0
-"""OTP is some 100 MB: whoever installs it waits longer than whoever resolves packages."""
+"""Longer than for packages, because an OTP build is about 100 MB."""
 HOUR = timedelta(hours=1)
 
 
-async def get(mirror: Mirror, file: str) -> CacheResult:
-    """A file below `builds/`. Raises NotFound for one that no list names."""
+async def get(files: VerifiedFiles, file: str) -> CacheResult:
+    """Return a file under `builds/`. Raises NotFound for an unlisted build."""
     path = f"builds/{file}"
     if _name(file) == LIST:
-        return await mirror.mirrored.get(path, LISTS)
-    wanted = await _sum(mirror, file)
-    row = mirror.copies.get(path)
+        return await files.cache.get(path, LISTS)
+    wanted = await _sum(files, file)
+    row = files.index.get(path)
     if row is not None and row.checksum != wanted:
-        mirror.mirrored.forget(path)
-    return await mirror.mirrored.get(path, _build(wanted))
+        files.cache.forget(path)
+    return await files.cache.get(path, _build(wanted))
 
 
-async def kind(mirror: Mirror, file: str) -> Kind:
-    """How a file below `builds/` is checked and kept. Raises NotFound, BadUpstreamResponse."""
-    return LISTS if _name(file) == LIST else _build(await _sum(mirror, file))
+async def kind(files: VerifiedFiles, file: str) -> Kind:
+    """Return the cache policy of a file under `builds/`. Raises NotFound, BadUpstreamResponse."""
+    return LISTS if _name(file) == LIST else _build(await _sum(files, file))
 
 
 def _name(file: str) -> str:
-    """The name of a list or build in its folder. Raises NotFound for a path that is neither."""
+    """Return the file name of a list or build. Raises NotFound for any other path."""
     match = _FILE.fullmatch(file)
     if match is None or not match["name"].endswith((LIST, *ENDINGS)):
         raise NotFound
@@ -60,28 +57,28 @@ def _name(file: str) -> str:
 
 
 def _build(wanted: bytes) -> Kind:
-    """The kind of a build that must have this SHA-256."""
+    """Return a cache policy that requires this SHA-256."""
 
     async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> None:
         if fetched.checksum != wanted:
-            raise BadUpstreamResponse(f"{path}: its checksum is not the one of the list")
+            raise BadUpstreamResponse(f"{path}: checksum does not match the build list")
 
     return Kind(
         site="builds", size_max=BUILD_SIZE_MAX, verify=verify, fresh=None, wait_s=BUILD_WAIT_S
     )
 
 
-async def _sum(mirror: Mirror, file: str) -> bytes:
-    """The SHA-256 that the list beside a build gives of it. Raises NotFound, BadUpstreamResponse."""
+async def _sum(files: VerifiedFiles, file: str) -> bytes:
+    """Look up a build's SHA-256 in its folder's list. Raises NotFound, BadUpstreamResponse."""
     folder, _, name = file.rpartition("/")
-    listed = await mirror.mirrored.get(f"builds/{folder}/{LIST}", LISTS)
-    body = await mirror.verified.read(listed.row)
-    sums = await mirror.verified.on_thread(lambda: _sums(body))
+    listed = await files.cache.get(f"builds/{folder}/{LIST}", LISTS)
+    body = await files.read(listed.row)
+    sums = await files.on_thread(lambda: _sums(body))
     found = sums.get(name.removesuffix(ENDINGS[0]).removesuffix(ENDINGS[1]))
     if found is None:
         raise NotFound
     if not _SUM.fullmatch(found):
-        raise BadUpstreamResponse(f"builds/{file}: the list gives no checksum of it")
+        raise BadUpstreamResponse(f"builds/{file}: the build list has no checksum for this file")
     return bytes.fromhex(found)
 
 
@@ -92,9 +89,9 @@ async def _verify_list(path: str, fetched: Fetched, old: CachedFile | None) -> N
 
 @lru_cache(maxsize=8)
 def _sums(body: bytes) -> dict[str, str]:
-    """The SHA-256 of each build of a list; nothing for text that is no list.
+    """Parse a build list into SHA-256 checksums by name. Malformed input gives an empty result.
 
-    A line has a name, a commit, a time and the checksum, which older ones lack: then it is empty.
+    Each line has a name, a commit, a time and a checksum. Older lines have an empty checksum.
     """
     try:
         lines = [line for line in body.decode("ascii").splitlines() if line.strip()]

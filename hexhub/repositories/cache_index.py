@@ -1,8 +1,7 @@
-"""The index of cached files: which ones there are, their bytes
-in storage, and when they were last used.
+"""Index of the mirror cache: each file's storage object and time of last use.
 
-Bytes are in storage before a row refers to them. Rows are written to the tables in batches a moment
-later; until then, and while the tables cannot be written, this node answers from memory.
+An object is stored before its row is written. Rows are written in batches shortly afterwards.
+Until then, and while the cluster rejects writes, this node serves them from memory.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ if TYPE_CHECKING:
 FLUSH_AFTER_S = 0.05
 AGAIN_AFTER_S = 5.0
 AGAIN_MAX = 720
-"""Attempts of one run; the next file begins another."""
+"""Retry limit of one flush task. The next write starts a new task."""
 WAITING_MAX = 20_000
 BATCH_MAX = 500
 USE_EVERY = timedelta(hours=1)
@@ -43,17 +42,17 @@ class CacheIndex:
         self._noted: LRUCache[str, datetime] = LRUCache(WAITING_MAX)
         self._flushing: asyncio.Task[None] | None = None
         self.removed: set[str] = set()
-        """Paths of cached tarballs that the upstream removed, once `survey` has read them."""
+        """Paths of cached tarballs that the upstream removed. Filled by `load_removed`."""
         self._surveyed = False
         self.on_change: Callable[[str], None] = lambda path: None
         """Called with the path of each file that is added, replaced or removed."""
         store.subscribe(self._changed)
 
     async def survey(self) -> None:
-        """Read which files are marked as removed, unless that is known."""
+        """Load the paths marked as removed, once per start or snapshot restore."""
         if self._surveyed:
             return
-        self._surveyed = True  # later changes are reported
+        self._surveyed = True  # set first: the subscription covers changes during the scan
         async for rows in table_scans.rows(self._store, CachedFile):
             self.removed.update(row.path for row in rows if row.removed_at is not None)
 
@@ -75,7 +74,7 @@ class CacheIndex:
                 (self.removed.add if marked else self.removed.discard)(path)
 
     def get(self, path: str) -> CachedFile | None:
-        """The row of a path."""
+        """Return the row for a path, including rows not yet written."""
         if path in self._arriving:
             return self._arriving[path][0]
         if path in self._waiting:
@@ -108,12 +107,12 @@ class CacheIndex:
         self._write(row.path, row)
 
     def arrive(self, row: CachedFile) -> None:
-        """Answer with a file from memory until `put` reports that its bytes are in storage."""
+        """Serve a file from memory until `put` reports that it is stored."""
         self._landed(row.path)
         self._arriving[row.path] = (row, asyncio.Event())
 
     def is_arriving(self, row: CachedFile) -> bool:
-        """Whether this very row still waits for its bytes: it may have been dropped meanwhile."""
+        """Whether this exact row is still being stored, rather than dropped or replaced."""
         arriving = self._arriving.get(row.path)
         return arriving is not None and arriving[0] is row
 
@@ -128,12 +127,12 @@ class CacheIndex:
             self._arriving.pop(path)[1].set()
 
     def vanish(self, row: CachedFile) -> None:
-        """The bytes of a file could not be stored."""
+        """Stop serving a row from memory after its storage write succeeded or failed."""
         if row.path in self._arriving and self._arriving[row.path][0] is row:
             self._landed(row.path)
 
     def drop(self, path: str) -> None:
-        """Remove a file; its bytes are deleted by the next sweep."""
+        """Remove a file from the index. Garbage collection deletes its object."""
         self._landed(path)
         self._write(path, None)
 
@@ -148,7 +147,7 @@ class CacheIndex:
     def _write(self, path: str, row: CachedFile | None) -> None:
         self.on_change(path)
         if len(self._waiting) >= WAITING_MAX:
-            # the tables could not be written for long: what is lost here is fetched again
+            # Bound memory during a long write outage. A dropped file is fetched again.
             self._waiting.pop(next(iter(self._waiting)))
         self._waiting.pop(path, None)
         self._waiting[path] = row
@@ -163,12 +162,9 @@ class CacheIndex:
             await asyncio.sleep(AGAIN_AFTER_S)
 
     async def flush(self) -> bool:
-        """Write the waiting rows.
-
-        Returns False when the tables cannot be written: they stay for later.
-        """
+        """Write pending rows. On a cluster error, keep them pending and return False."""
         try:
-            while self._waiting or self._uses:  # nothing else writes what comes meanwhile
+            while self._waiting or self._uses:  # also picks up rows added during a write
                 if batch := dict(list(self._waiting.items())[:BATCH_MAX]):
                     await self._store.transact(cached_files.write, batch)
                 for path, row in batch.items():
@@ -180,7 +176,7 @@ class CacheIndex:
                     if self._uses.get(use.path) is use:
                         del self._uses[use.path]
         except ClusterError as error:
-            structlog.get_logger().warning("cached files are recorded later", error=str(error))
+            structlog.get_logger().warning("cache index write failed; will retry", error=str(error))
             return False
         return True
 

@@ -1,8 +1,8 @@
-"""Builds `names` and `versions` from an encoded part for each package, joined in runs.
+"""Builds `names` and `versions` incrementally from one encoded chunk per package.
 
-A run is some hundred packages that are compressed together: a publish makes one package and its run
-again, not the whole registry. Where a run begins follows from the names alone, and it refers only
-to what lies before it, so every node makes the same bytes.
+A run is a few hundred chunks compressed together, so a publish rebuilds only one chunk and its run.
+Run boundaries depend only on package names, and compression refers only to preceding bytes, so
+every node produces identical output.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ RUN = 256
 """Approximate number of packages in a run."""
 
 ENCODING = 1
-"""Raised when a chunk of the same rows has other bytes: those in files are then made again."""
+"""Increment when the chunk encoding changes, to invalidate chunks saved on disk."""
 
 
 class Chunk(msgspec.Struct, frozen=True, gc=False):
@@ -63,7 +63,7 @@ class Chunks:
         self._compressed: dict[tuple[str, str], _Run] = {}
 
     def keep_in(self, path: Path) -> None:
-        """Begin with what an earlier run saved in this file."""
+        """Persist chunks in this file, and reuse those saved before a restart."""
         self.packages.keep_in(SavedValues(path, Chunk), _basis)
 
     async def fresh(self) -> None:
@@ -71,11 +71,11 @@ class Chunks:
         await self.packages.fresh()
 
     def entries(self, path: str) -> dict[str, bytes]:
-        """The encoded part of each package; call after `fresh`."""
+        """Return each package's encoded entry. Call `refresh` first."""
         return {key[1]: chunk.of(path) for key, chunk in self.packages.values.items()}
 
     def runs(self, path: str) -> list[tuple[str, bytes]]:
-        """Where each run begins, and its bytes in order; call after `fresh`."""
+        """Return each run's first name and bytes, in order. Call `refresh` first."""
         return [(start, self._run(path, at)) for at, start in enumerate(self._starts)]
 
     def _run(self, path: str, at: int) -> bytes:
@@ -109,16 +109,15 @@ class Chunks:
         self._forget_run(name)
 
     def _forget_run(self, name: str) -> None:
-        """Build the run of a name again."""
+        """Invalidate the run that contains a name."""
         start = self._starts[bisect_right(self._starts, name) - 1]
         for path in ("names", "versions"):
             self._joined.pop((path, start), None)
 
     def seal(self, path: str, runs: list[tuple[str, bytes]], key: RSAPrivateKey) -> bytes:
-        """The signed resource of these runs.
+        """Compress and sign the runs.
 
-        It takes long for a large registry, and may run on a thread: it touches only compressed
-        data.
+        Slow for a large registry. Safe on a thread, because it touches only the compression cache.
         """
         parts: list[tuple[bytes, bytes]] = []
         kept: dict[tuple[str, str], _Run] = {}
@@ -140,7 +139,7 @@ def _begins_run(name: str) -> bool:
 
 
 def _basis(view: View, key: Name) -> Basis:
-    """An advisory about a package changes the package's row too."""
+    """Return a chunk's input revisions. Advisory changes also update the package row."""
     return ENCODING, *view.revision(Package, *key), *view.revision(Release, *key)
 
 

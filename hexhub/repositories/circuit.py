@@ -1,4 +1,4 @@
-"""A circuit breaker: after several failures the upstream is not asked for a while, then tried once."""
+"""Circuit breaker that suspends upstream requests after repeated failures."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from hexhub.limits.retry_after import NOT_BY_ITSELF_S, WAITED_OUT
 State: TypeAlias = Literal["closed", "open", "half-open"]
 
 FAILURES_MAX = 5
-"""Failed requests in a row that open the circuit."""
+"""Consecutive failures that open the circuit."""
 OPEN_MIN = timedelta(seconds=5)
 OPEN_MAX = timedelta(seconds=60)
 HOLD_MAX = timedelta(seconds=300)
-"""The longest pause that the upstream can ask for."""
+"""Upper limit for the upstream's Retry-After."""
 
 
 class Circuit:
@@ -32,7 +32,7 @@ class Circuit:
         self._retry_after: datetime | None = None
         self.last_error: str | None = None
         self.last_answer: datetime | None = None
-        """When the upstream last answered."""
+        """Time of the last upstream response."""
 
     @property
     def state(self) -> State:
@@ -47,31 +47,32 @@ class Circuit:
         return self._until is not None and not paused
 
     def again_in(self, seconds: float) -> int:
-        """The seconds after which a client may try again (`hexhub/limits/retry_after.py`)."""
+        """Return the Retry-After seconds for a client (see `hexhub/limits/retry_after.py`)."""
         since = self._failing_since
         long = since is not None and self._now() - since > WAITED_OUT
         return max(NOT_BY_ITSELF_S if long else 1, round(seconds))
 
     def enter(self) -> None:
-        """Ask for permission to send a request. Raises Unreachable."""
+        """Admit a request. Raises Unreachable if the circuit is open or already being probed."""
         state = self.state
         if state == "open" or (state == "half-open" and self._probing):
             assert self._until is not None
             left = (self._until - self._now()).total_seconds()
             raise Unreachable(
-                f"the upstream is not asked at the moment: {self.last_error}", self.again_in(left)
+                f"upstream requests are suspended after a failure: {self.last_error}",
+                self.again_in(left),
             )
         self._probing = state == "half-open"
 
     def succeeded(self) -> None:
-        """The upstream answered, even if with a 404."""
+        """Close the circuit after an upstream response, including a 404."""
         self.last_answer = self._now()
         self._failures, self._until, self._probing = 0, None, False
         self._failing_since = None
         self._open_for, self.last_error = OPEN_MIN, None
 
     def failed(self, error: str) -> None:
-        """A request failed."""
+        """Count a failure, and open the circuit at the threshold or after a failed probe."""
         self._failures += 1
         self._failing_since = self._failing_since or self._now()
         self.last_error = error
@@ -79,16 +80,16 @@ class Circuit:
             self.open(error)
 
     def abandoned(self) -> None:
-        """A request was cancelled before its result was known."""
+        """Release the probe slot of a canceled request."""
         self._probing = False
 
     def try_now(self) -> None:
-        """Let the next request pass although the circuit is open: somebody wants to test it."""
+        """Make an open circuit half-open immediately, for a manual connection test."""
         if self._until is not None:
             self._until = min(self._until, self._now())
 
     def open(self, error: str, hold_s: float | None = None) -> None:
-        """Stop asking the upstream, for as long as it asked for or a time that doubles."""
+        """Open the circuit for `hold_s` (the upstream's Retry-After) or an exponential backoff."""
         self.last_error, self._probing = error, False
         self._failing_since = self._failing_since or self._now()
         if hold_s is not None:

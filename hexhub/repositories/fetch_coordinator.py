@@ -1,8 +1,7 @@
-"""Sends one request to the upstream for a whole cluster: one member asks for each package.
+"""Deduplicates upstream requests across the cluster: one member fetches each package.
 
-The member follows from the names of the reachable ones, so nothing has to be agreed on. When it
-does not answer, the others ask the upstream themselves: this saves requests, and nothing depends on
-it.
+Rendezvous hashing over the reachable members selects that member, so no consensus is needed. This
+is only an optimization: if the member does not respond, the others fetch the file themselves.
 """
 
 from __future__ import annotations
@@ -28,35 +27,35 @@ if TYPE_CHECKING:
 SERVICE = "mirror"
 WAIT_S = 10.0
 SHARED = ("names", "versions", "packages/", "tarballs/", "docs/", "installs/")
-"""Paths that one member requests for all; other paths are requested by whoever needs them."""
+"""Prefixes of coordinated paths. Each member fetches other paths directly."""
 
 ASKED_BY_PEER: ContextVar[bool] = ContextVar("asked_by_peer", default=False)
-"""Whether this runs for another member, and so must not ask a third one."""
+"""True while serving a peer's request, which must not be forwarded again."""
 
 
 class Ask(msgspec.Struct, frozen=True):
     path: str
     newer_than: datetime | None
     carried: dict[str, str] = {}
-    """Identifies the request that this belongs to."""
+    """Trace context of the client request."""
 
 
 class ValidatedFile(msgspec.Struct, frozen=True):
-    """A file in the storage of the answering member, and when the upstream last confirmed it."""
+    """A file stored on the responding member, and when it was last validated upstream."""
 
     row: CachedFile
     checked_at: datetime
 
 
 class FetchReply(msgspec.Struct, frozen=True):
-    """Neither `vouched` nor `missing` means: it failed, ask the upstream yourself."""
+    """If neither field is set, the fetch failed and the caller must fetch the file directly."""
 
     vouched: ValidatedFile | None = None
     missing: bool = False
 
 
 Get: TypeAlias = Callable[[str, datetime | None], Awaitable[ValidatedFile]]
-"""Make this node fetch a file from the upstream itself."""
+"""Fetches a file from the upstream on this node."""
 
 _ask = msgspec.msgpack.Decoder(Ask)
 _answer = msgspec.msgpack.Decoder(FetchReply)
@@ -74,7 +73,7 @@ class FetchCoordinator:
         streams.serve(SERVICE, self._serve)
 
     async def fetch(self, path: str, newer_than: datetime | None) -> ValidatedFile | None:
-        """The result of the member for this path; None: ask the upstream here. Raises NotFound."""
+        """Fetch through the responsible member; None means fetch directly. Raises NotFound."""
         if ASKED_BY_PEER.get() or not path.startswith(SHARED):
             return None
         member = self._member_for(path)
@@ -111,7 +110,7 @@ class FetchCoordinator:
         ASKED_BY_PEER.set(True)
         with tracing.adopted(ask.carried, "file for a peer"):
             if tracing.request_id():
-                structlog.get_logger().info("a peer asks", peer=peer.name, path=ask.path)
+                structlog.get_logger().info("fetching file for peer", peer=peer.name, path=ask.path)
             answer = await self._answer(ask)
         await writer.write(_encode(answer))
 

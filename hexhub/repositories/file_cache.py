@@ -1,8 +1,8 @@
-"""Caches files of the upstream, and fetches each with one request for all who ask.
+"""Stale-while-revalidate cache of upstream files. Concurrent requests share one fetch.
 
-Fresh files are answered at once. For a while longer they are answered at once and revalidated in
-the background. After that the upstream gets a short time to answer, and then the cached file is
-served as it is. A fetch is independent of the clients that wait for it.
+A fresh file is served immediately. A recently expired file is served immediately and revalidated in
+the background. An older file is revalidated first, but served stale if the upstream is slow or
+fails. A fetch continues when its clients disconnect.
 """
 
 from __future__ import annotations
@@ -31,18 +31,18 @@ State: TypeAlias = Literal["hit", "miss", "stale", "revalidated"]
 Verify: TypeAlias = Callable[[str, Fetched, CachedFile | None], Awaitable[None]]
 """Verifies a fetched file, given the cached one. Raises BadUpstreamResponse."""
 Removed: TypeAlias = Callable[[CachedFile], Awaitable[bool]]
-"""Whether the upstream removed a missing file; if so, drops what belonged to it."""
+"""Confirms that the upstream removed a missing file and, if so, evicts related files."""
 
 COLD_WAIT_S = 12.0
-"""The longest wait of a client for a file that is not cached: less than Hex waits."""
+"""Client timeout on a cache miss. Shorter than Hex's own timeout."""
 FETCHES_MAX = 1000
-"""Files that are fetched at once; further ones are refused."""
+"""Limit on concurrent fetches. Further fetches are rejected."""
 FAILED_FOR = timedelta(seconds=5)
-"""How long an error is repeated before the upstream is asked again."""
+"""How long a failure is cached."""
 STORED_AT_ONCE = 2
 LANDS_AFTER_S = 0.01
 LANDING_MAX = 100
-"""Small files in memory that may be answered before they are in storage."""
+"""Limit on small files served from memory while their storage write is pending."""
 REMEMBERED_MAX = 20_000
 
 
@@ -54,18 +54,18 @@ class Kind:
     size_max: int
     verify: Verify
     fresh: timedelta | None = timedelta(seconds=60)
-    """None: for ever."""
+    """Freshness lifetime; None if the file never expires."""
     stale: timedelta = timedelta(seconds=60)
-    """How long after that a file is answered at once while it is revalidated."""
+    """Stale-while-revalidate window after the freshness lifetime."""
     absent: timedelta = timedelta(seconds=30)
-    """How long a 404 is remembered."""
+    """How long a 404 is cached."""
     accept: str | None = None
     wait_s: float = COLD_WAIT_S
-    """The longest wait of a client for a file that is not cached."""
+    """Client timeout on a cache miss."""
     removed: Removed | None = None
-    """None: a cached file is served for ever, since a lock file may name it."""
+    """If None, the file is still served after an upstream 404: lock files may refer to it."""
     early: bool = False
-    """Whether small files are answered from memory while they are being written."""
+    """Whether small files are served from memory while they are being stored."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +76,7 @@ class CacheResult:
     state: State
     age: timedelta
     failed: bool = False
-    """Whether the upstream failed to answer."""
+    """Whether revalidation failed."""
     fresh_for: timedelta | None = None
     """How much longer a hit stays fresh; None if it never expires."""
 
@@ -107,22 +107,22 @@ class FileCache:
         self.landing = 0
         """Small files that are being written to storage."""
         self.coordinator: FetchCoordinator | None = None
-        """The other members of a cluster, one of which may ask for all."""
+        """Deduplicates fetches across cluster members."""
         self.answers: Counter[str] = Counter()
         """Responses by state."""
 
     @property
     def under_way(self) -> int:
-        """Files that are being fetched or written, or wait for that."""
+        """Number of files being fetched or stored, including queued ones."""
         return len(self._tasks)
 
     async def get(
         self, path: str, kind: Kind, *, at: str | None = None, newer_than: datetime | None = None
     ) -> CacheResult:
-        """The cached file of a path; `at` is its path at the upstream when that differs.
+        """Return a file, fetching it if needed. `at` is its upstream path, if different.
 
-        `newer_than`: a file that the upstream did not confirm after that moment is revalidated
-        first. Raises NotFound, Unreachable, BadUpstreamResponse, Unavailable.
+        A file last validated at or before `newer_than` is revalidated first.
+        Raises NotFound, Unreachable, BadUpstreamResponse, Unavailable.
         """
         copy = await self._get(path, kind, at or path, newer_than)
         self.answers[copy.state] += 1
@@ -209,7 +209,7 @@ class FileCache:
         try:
             new = await self._outcome(row.path, kind, at, wait_s or self._upstream.settings.wait_s)
         except NotFound:
-            # object stores also answer so when a permission is missing: one answer alone removes nothing
+            # Object stores report permission errors the same way, so a removal needs confirmation.
             if kind.removed is not None and await kind.removed(row):
                 raise
             return CacheResult(row, "stale", self._age(row))
@@ -240,7 +240,7 @@ class FileCache:
     async def _run(
         self, path: str, kind: Kind, at: str, outcome: asyncio.Future[CachedFile]
     ) -> None:
-        """Fetch a file, and resolve `settle` for those who wait, possibly before the end."""
+        """Fetch a file and resolve `outcome`, possibly before the storage write completes."""
 
         def settle(row: CachedFile, checked_at: datetime | None = None) -> None:
             if outcome.done():
@@ -267,15 +267,15 @@ class FileCache:
         except Exception as error:
             if outcome.done():
                 structlog.get_logger().warning(
-                    "a file was not cached", path=path, reason=str(error)
+                    "failed to cache upstream file", path=path, reason=str(error)
                 )
                 return
             self._fetches.pop(path, None)
             outcome.set_exception(error)
-            outcome.exception()  # each waiting client gets the error; there may be none
+            outcome.exception()  # mark as retrieved, since no client may be waiting
 
     async def _from_another(self, path: str) -> ValidatedFile | None:
-        """A file that another member of the cluster fetched for all. Raises NotFound."""
+        """Fetch a file through the responsible cluster member, if any. Raises NotFound."""
         if self.coordinator is None:
             return None
         again = self.now() - FAILED_FOR if self._copies.get(path) is not None else None
@@ -288,7 +288,7 @@ class FileCache:
         """Fetch a file for another member. Returns once its bytes are in storage here."""
         copy = await self.get(path, kind, newer_than=newer_than)
         if copy.failed:
-            raise Unreachable("the upstream cannot be asked here")
+            raise Unreachable("this member cannot reach the upstream")
         async with asyncio.timeout(COLD_WAIT_S):
             await self._copies.landing(path)
             await open_referenced(self._storage, copy.row.checksum)  # storing may have failed
@@ -353,9 +353,7 @@ class FileCache:
         settle: Callable[[CachedFile], None] | None = None,
         at: datetime | None = None,
     ) -> CachedFile:
-        """Store a verified file; `settle` is resolved before
-        that when it can be answered from memory.
-        """
+        """Store a verified file. Call `settle` first if the file can be served from memory."""
         if old is not None and (old.checksum, old.etag) == (fetched.checksum, fetched.etag):
             return old
         row = CachedFile(
@@ -366,7 +364,7 @@ class FileCache:
             etag=fetched.etag,
             fetched_at=at or self.now(),
         )
-        # when the disk is slower than the upstream, wait for it before memory fills up
+        # Backpressure: if storage is slower than the upstream, wait instead of filling memory.
         early = settle is not None and self.landing < LANDING_MAX
         from_memory = False
         if early and settle is not None and isinstance(fetched.held, bytes):
@@ -380,7 +378,7 @@ class FileCache:
             self._copies.vanish(row)
             raise
         if from_memory and not self._copies.is_arriving(row):
-            return row  # the upstream replaced it while it was being written: it must not come back
+            return row  # replaced or evicted during the write; do not restore the old row
         self._copies.put(row)
         return row
 
@@ -390,7 +388,7 @@ class FileCache:
             return
         self.landing += 1
         try:
-            # answers come first, also those due at the same moment; nobody waits for this
+            # Let pending responses go out before the background write starts.
             await asyncio.sleep(after_s)
             whole, size = _whole(fetched.held), fetched.size
             async with (
@@ -404,10 +402,9 @@ class FileCache:
     async def bring(
         self, path: str, kind: Kind, fetched: Fetched, vouched_at: datetime
     ) -> tuple[CachedFile, bool]:
-        """Cache a file that came another way, after the same
-        checks. Returns whether it is new here.
+        """Verify and cache an imported file. Return its row and whether it was newly stored.
 
-        `vouched_at` is when the upstream sent it. Raises BadUpstreamResponse.
+        `vouched_at` is when the file was fetched from the upstream. Raises BadUpstreamResponse.
         """
         old = self._copies.get(path)
         if old is not None and old.checksum == fetched.checksum:
@@ -424,25 +421,27 @@ class FileCache:
         return row, True
 
     def forget(self, path: str) -> None:
-        """Drop a cached file, and what is remembered about its path."""
+        """Evict a file, along with any cached 404 or failure for its path."""
         self._checked.pop(path, None)
         self._absent.pop(path, None)
         self._failed.pop(path, None)
         self._copies.drop(path)
 
     def forgive(self, path: str) -> None:
-        """Ask again although the last answer was not valid."""
+        """Clear a cached failure so that the next request retries."""
         self._failed.pop(path, None)
 
     def checked_at(self, row: CachedFile) -> datetime:
-        """When the upstream last confirmed a file, as far as this node knows."""
+        """Return when a file was last validated upstream, as recorded on this node."""
         return max(self._checked.get(row.path, row.fetched_at), row.fetched_at)
 
     def _note_failure(self, path: str, error: HubError) -> None:
         self._failed[path] = (self.now() + FAILED_FOR, error)
         if isinstance(error, BadUpstreamResponse):
             self.answers["refused"] += 1
-            structlog.get_logger().warning("upstream refused", path=path, reason=str(error))
+            structlog.get_logger().warning(
+                "upstream response rejected", path=path, reason=str(error)
+            )
 
     def _has_failed(self, path: str) -> HubError | None:
         failed = self._failed.get(path)

@@ -1,7 +1,6 @@
-"""Registry files of organizations, without the releases that rules of the repository block.
+"""Serves organization registries with rule-blocked releases filtered out.
 
-Without rules this is the registry as published. Rules of `hexpm` apply to releases from the
-upstream, so public packages published here never pass through this file.
+Hosted public packages are never filtered: the rules of `hexpm` apply only to upstream releases.
 """
 
 from __future__ import annotations

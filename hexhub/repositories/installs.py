@@ -11,15 +11,12 @@ import binascii
 import hashlib
 import re
 from datetime import timedelta
-from typing import TYPE_CHECKING
 
 from hexhub.errors import BadUpstreamResponse, NotFound
 from hexhub.repositories.file_cache import CacheResult, Kind
 from hexhub.repositories.upstream import Fetched, Site
+from hexhub.repositories.verified_files import VerifiedFiles
 from hexhub.schema import CachedFile
-
-if TYPE_CHECKING:
-    from hexhub.repositories.mirror import Mirror
 
 OLD_LISTS = ("hex-1.x.csv", "rebar3-1.x.csv")
 NEW_LISTS = ("hex.csv", "rebar.csv")
@@ -33,16 +30,16 @@ BUILD_SIZE_MAX = 64 * 1024 * 1024
 HOUR = timedelta(hours=1)
 
 
-async def get(mirror: Mirror, file: str) -> CacheResult:
-    """A file below `installs/`. Raises NotFound for one that is in no list."""
+async def get(files: VerifiedFiles, file: str) -> CacheResult:
+    """Return a file under `installs/`. Raises NotFound for an unlisted build."""
     name = file.removesuffix(".signed")
     if name in OLD_LISTS or name in NEW_LISTS:
-        return await _list(mirror, name, file)
-    return await mirror.mirrored.get(f"installs/{file}", await kind(mirror, file))
+        return await _list(files, name, file)
+    return await files.cache.get(f"installs/{file}", await kind(files, file))
 
 
-async def kind(mirror: Mirror, file: str) -> Kind:
-    """How a file below `installs/` is verified and cached. Raises NotFound."""
+async def kind(files: VerifiedFiles, file: str) -> Kind:
+    """Return the cache policy of a file under `installs/`. Raises NotFound."""
     name = file.removesuffix(".signed")
     if name in OLD_LISTS or name in NEW_LISTS:
         rows, signature = _list_kinds(name)
@@ -50,21 +47,21 @@ async def kind(mirror: Mirror, file: str) -> Kind:
     match = BUILD.fullmatch(file)
     if match is None:
         raise NotFound
-    wanted = await _digests(mirror, match)
+    wanted = await _digests(files, match)
     if not wanted:
         raise NotFound
 
     async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> None:
-        body = await mirror.verified.on_thread(fetched.read)
+        body = await files.on_thread(fetched.read)
         if hashlib.sha512(body).hexdigest() not in wanted:
-            raise BadUpstreamResponse(f"{path}: its checksum is not the one of the list")
+            raise BadUpstreamResponse(f"{path}: checksum does not match the build list")
 
     site: Site = "builds" if match["otp"] else "repo"
     return Kind(site=site, size_max=BUILD_SIZE_MAX, verify=verify, fresh=None)
 
 
 def _list_kinds(name: str) -> tuple[Kind, Kind]:
-    """The paths of a list and its signature."""
+    """Return the cache policies of a list and of its signature."""
     site: Site = "builds" if name in NEW_LISTS else "repo"
     return (
         Kind(site=site, size_max=LIST_SIZE_MAX, verify=_verify_list, fresh=HOUR, stale=HOUR),
@@ -72,13 +69,13 @@ def _list_kinds(name: str) -> tuple[Kind, Kind]:
     )
 
 
-async def _list(mirror: Mirror, name: str, wanted: str) -> CacheResult:
+async def _list(files: VerifiedFiles, name: str, wanted: str) -> CacheResult:
     rows, signature = _list_kinds(name)
-    listed = await mirror.mirrored.get(f"installs/{name}", rows)
+    listed = await files.cache.get(f"installs/{name}", rows)
     if wanted == name and listed.row.size == 0:
-        return listed  # nobody signs that there is nothing
-    # with one half newer than the other, verification at the client would fail
-    signed = await mirror.mirrored.get(
+        return listed  # an empty list has no signature
+    # The signature must be at least as new as the list, or Mix would reject the pair.
+    signed = await files.cache.get(
         f"installs/{name}.signed",
         signature,
         newer_than=listed.row.fetched_at - timedelta(microseconds=1),
@@ -87,7 +84,7 @@ async def _list(mirror: Mirror, name: str, wanted: str) -> CacheResult:
 
 
 async def _verify_list(path: str, fetched: Fetched, old: CachedFile | None) -> None:
-    """Without an upstream there are no builds, and the list is empty."""
+    """Validate a build list. An upstream hub with no mirror of its own sends an empty one."""
     if not fetched.size and (old is None or not old.size):
         return
     if not _rows(fetched.read()):
@@ -104,16 +101,16 @@ async def _verify_signature(path: str, fetched: Fetched, old: CachedFile | None)
         raise BadUpstreamResponse(f"{path}: empty")
 
 
-async def _digests(mirror: Mirror, build: re.Match[str]) -> set[str]:
-    """The SHA-512 sums that the lists give for a build."""
+async def _digests(files: VerifiedFiles, build: re.Match[str]) -> set[str]:
+    """Return the SHA-512 checksums listed for a build."""
     if build["otp"]:
         name = "hex.csv" if build["program"] == "hex" else "rebar.csv"
     else:
         name = f"{build['program']}-1.x.csv"
-    listed = await _list(mirror, name, name)
+    listed = await _list(files, name, name)
     return {
         row[1].lower()
-        for row in _rows(await mirror.verified.read(listed.row))
+        for row in _rows(await files.read(listed.row))
         if row[0] == build["version"]
         and row[2] == build["elixir"]
         and (not build["otp"] or (len(row) > 3 and row[3] == build["otp"]))
@@ -121,7 +118,7 @@ async def _digests(mirror: Mirror, build: re.Match[str]) -> set[str]:
 
 
 def _rows(body: bytes) -> list[list[str]]:
-    """Rows of a list: version, SHA-512 in hex, Elixir version, perhaps OTP's; none for other text."""
+    """Parse rows of version, SHA-512, Elixir version and optional OTP; empty if malformed."""
     try:
         rows = [
             line.strip().split(",") for line in body.decode("ascii").splitlines() if line.strip()

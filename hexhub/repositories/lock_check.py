@@ -47,7 +47,7 @@ PackageKey = tuple[str, str]
 
 @dataclass(frozen=True, slots=True)
 class RegistryFacts:
-    """What the registry has for a locked release.
+    """Registry data for a locked release.
 
     For a package hosted here (`own`), `package` lists only that release.
     """
@@ -152,7 +152,7 @@ class LockCheck:
             return Finding("removed", "high", "upstream", "removed from the upstream")
         if facts.release is not None or facts.not_checked:
             return None
-        text = "there is no such release" if facts.package else "this hub knows no such package"
+        text = "release not found" if facts.package else "package not found"
         return Finding("unknown", "medium", "missing", text)
 
     def _rules_for(self, locked: Locked, facts: RegistryFacts) -> RuleSet:

@@ -1,7 +1,6 @@
-"""The merged repository: packages published here and the
-upstream's, all signed by this hub as `hexpm`.
+"""The merged repository: hosted and upstream packages, all signed by this hub as `hexpm`.
 
-No name has releases of both. Tarballs are unchanged, so lock files stay valid.
+A package never mixes releases from both sources. Tarballs are unchanged, so lock files stay valid.
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ MEMO_MAX = 5000
 
 @dataclass(frozen=True, slots=True)
 class MergedFile:
-    """A file of the merged repository; `copy` is the upstream's file in it, None for ours alone."""
+    """A merged registry file. `copy` is its upstream source, or None if there is none."""
 
     signed: SignedResource
     copy: CacheResult | None
@@ -47,7 +46,7 @@ class MergedRepository:
         self._building: dict[tuple[str, tuple[object, ...]], asyncio.Task[SignedResource]] = {}
 
     async def package(self, name: str) -> MergedFile:
-        """A package of the upstream, signed by us. Raises NotFound, RefusedByRule."""
+        """Return an upstream package, filtered and re-signed. Raises NotFound, RefusedByRule."""
         copy, package = await self._mirror.package(name)
         path = f"packages/{name}"
         now = self._mirror.now()
@@ -69,14 +68,14 @@ class MergedRepository:
         facts = self._mirror.active_rules.facts(PUBLIC, package)
         left = signing.filtered(package, self._mirror.rules, now, facts)
         if left.complete:
-            # the payload that the upstream signed, so that unknown fields stay
+            # Reuse the upstream's payload to preserve unknown fields.
             payload = await self._mirror.verified.payload(copy.row)
         else:
             payload = wire.encode_package(left.package)
         return Signed(source, left.until, signing.sign(payload, self._key))
 
     async def list(self, path: str) -> MergedFile:
-        """`names` or `versions` of both; only ours while the upstream has none."""
+        """Return merged `names` or `versions`; only hosted packages if the mirror has no list."""
         try:
             copy, entries = await self._mirror.entries(path)
         except HubError:
@@ -95,7 +94,7 @@ class MergedRepository:
     async def _merged(
         self, path: str, entries: dict[str, bytes], source: tuple[object, ...]
     ) -> Signed:
-        """One build for all who ask at the same time."""
+        """Build a merged list. Concurrent callers share one build."""
         task = self._building.get((path, source))
         if task is None:
             task = asyncio.get_running_loop().create_task(self._merge(path, entries))

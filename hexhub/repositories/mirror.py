@@ -1,7 +1,7 @@
-"""The mirror of the upstream: decides what is asked for and what is served.
+"""The upstream mirror: controls which files are requested and which are served.
 
-Every file of the upstream passes here on its way out, cached or not: names are withheld, rules
-applied and bytes verified in this one place, for both addresses of the mirror.
+Every upstream file, cached or not, is served through this module. It withholds private names,
+applies release rules and verifies content for both mirror URLs.
 """
 
 from __future__ import annotations
@@ -47,11 +47,11 @@ ROWS_AT_ONCE = 200
 SEARCHES_MAX = 200
 SEARCH_FRESH = timedelta(seconds=60)
 NAMES: tuple[type[Record], ...] = (Package, ReservedName, AllowedName)
-"""Whatever decides which names are withheld."""
+"""Tables that determine which names are withheld."""
 PACKAGE_NAME = re.compile(rf"[A-Za-z][A-Za-z0-9_]{{0,{resource_path.NAME_MAX - 1}}}")
-"""Valid names of packages at the upstream; capitals were allowed once."""
+"""Valid upstream package names. hex.pm used to allow uppercase letters."""
 MISSING_AGAIN = timedelta(seconds=5)
-"""When a cached registry file lacks a release, it is fetched again, at most this often."""
+"""Minimum interval between refetches of a registry file that lacks a requested release."""
 
 
 class Mirror:
@@ -72,7 +72,7 @@ class Mirror:
         self.copies = CacheIndex(store)
         self.mirrored = FileCache(upstream, self.copies, storage, small, now)
         self.verified = VerifiedFiles(self.copies, self.mirrored, storage, small, public_key)
-        self.licenses = UpstreamLicenses(self)
+        self.licenses = UpstreamLicenses(upstream, self.verified, active_rules, self.document)
         self.now = now
         self.active_rules = active_rules
         self.quota = quota
@@ -83,12 +83,12 @@ class Mirror:
         self._own_names: set[str] | None = None
         self._preferred: tuple[int, frozenset[str]] | None = None
         self.names_changes = 0
-        """How often the names that may be withheld have changed."""
+        """Incremented when the set of withheld names may have changed."""
         store.subscribe(self._changed)
 
     @property
     def rules(self) -> RuleSet:
-        """The rules for releases of the upstream."""
+        """The rules for upstream releases."""
         return self.active_rules.of(PUBLIC)
 
     def _changed(self, change: Change) -> None:
@@ -110,18 +110,16 @@ class Mirror:
 
     @property
     def own_names(self) -> Set[str]:
-        """Every name that is published here, in any repository."""
+        """Names of all hosted packages, in any repository."""
         if self._own_names is None:
             with self._store.view() as view:
                 self._own_names = {package.name for package in view.scan(Package)}
         return self._own_names
 
-    # What may be asked for, and what may be served
+    # Access checks
 
     def require_askable(self, name: str) -> None:
-        """Raise the NotFound of an unknown name for one that must not
-        be asked for, or that no package can have.
-        """
+        """Raise NotFound for an invalid or withheld name, exactly as for an unknown package."""
         if not PACKAGE_NAME.fullmatch(name):
             raise NotFound
         with self._store.view() as view:
@@ -134,9 +132,7 @@ class Mirror:
 
     @property
     def preferred(self) -> frozenset[str]:
-        """Names whose package is served from the upstream at the
-        public addresses, although one exists here.
-        """
+        """Names that the public repository serves from the upstream despite a hosted package."""
         if self._preferred is None or self._preferred[0] != self.names_changes:
             with self._store.view() as view:
                 self._preferred = (self.names_changes, upstream_names.preferred(view))
@@ -166,7 +162,7 @@ class Mirror:
         )
 
     async def tarball(self, name: str, version: str) -> CacheResult:
-        """A tarball with the checksum of the signed registry, unless a rule blocks it."""
+        """Return a tarball verified against the signed registry. Raises RefusedByRule."""
         self.require_askable(name)
         path = f"tarballs/{name}-{version}.tar"
         package = None
@@ -179,7 +175,7 @@ class Mirror:
         try:
             return await self.mirrored.get(path, self.verified.tarball)
         except BadUpstreamResponse:
-            # the release may have been replaced, and the cached registry file be the older one
+            # The release may have been republished since its registry entry was cached.
             before = checksum_of(package, version)
             _, package = await self.package(name, newer_than=self.now())
             if checksum_of(package, version) == before:
@@ -193,7 +189,7 @@ class Mirror:
         if not _has(package, version):
             again = self.now() - MISSING_AGAIN
             package = (await self.package(name, newer_than=again))[1]
-        # a cached tarball that is gone from the registry is still served, since lock files name it
+        # A cached tarball is served even after its removal, since lock files refer to it.
         if not _has(package, version) and self.copies.get(f"tarballs/{name}-{version}.tar") is None:
             raise NotFound
         return package
@@ -204,18 +200,18 @@ class Mirror:
         return await self.mirrored.get(f"docs/{name}-{version}.tar.gz", self.verified.docs)
 
     async def document(self, name: str, path: str) -> CacheResult:
-        """A JSON document of the upstream's API about a package; `path` is below its API's URL."""
+        """Return an upstream API response about a package. `path` is relative to the API URL."""
         self.require_askable(name)
         return await self.mirrored.get(f"api/{path}", self.verified.document, at=path)
 
     async def install(self, file: str) -> CacheResult:
         """A file below `installs/`: a list of builds, its signature, or a build."""
-        return await installs.get(self, file)
+        return await installs.get(self.verified, file)
 
     async def tells_a_name(self, text: str) -> bool:
-        """Whether a search would reveal a name of this hub or of an organization, or a part of it.
+        """Whether forwarding a search would leak a hosted package name or an organization name.
 
-        A part that names of the upstream contain too reveals nothing.
+        Substrings of hosted names count, unless they also occur in an upstream name.
         """
         text = text.lower()
         words = set(re.findall("[a-z0-9_]+", text))
@@ -226,7 +222,7 @@ class Mirror:
         parts = [word for word in words if any(word in name for name in self.own_names)]
         if not named and not parts:
             return False
-        for newer_than in (None, self.now()):  # what is new there may be looked for, too
+        for newer_than in (None, self.now()):  # revalidate, as the package may be new upstream
             try:
                 copy = await self.mirrored.get(
                     "names", self.verified.listing, newer_than=newer_than
@@ -241,7 +237,7 @@ class Mirror:
         return True
 
     async def search(self, query: str) -> list[dict[str, object]]:
-        """Packages that the upstream's API finds for a query string, without withheld names."""
+        """Search the upstream API with a query string, omitting withheld names."""
         known = self._searches.get(query)
         if known is None or known[0] <= self.now():
             async with asyncio.timeout(self.upstream.settings.wait_s):
@@ -259,7 +255,9 @@ class Mirror:
             try:
                 return msgspec.json.decode(body, type=list[dict[str, object]])
             except (msgspec.DecodeError, RecursionError):
-                raise BadUpstreamResponse("the upstream's search is no list of packages") from None
+                raise BadUpstreamResponse(
+                    "the upstream search result is not a list of packages"
+                ) from None
 
         found = await self.upstream.fetch(
             "api",
@@ -271,10 +269,10 @@ class Mirror:
         return [package for package in found or () if isinstance(package.get("name"), str)]
 
     async def knows(self, name: str) -> bool:
-        """Whether a name is in the upstream's list, which is looked at instead of asking for it.
+        """Whether a package may exist upstream, using `names` so that the name is never sent.
 
-        True when there is no list, not even a kept one. An old list has the last word only where
-        nobody will ever be asked: a name that it lacks may be new, and missing is no word for that.
+        True if the upstream has no valid list. A stale list is authoritative only in offline mode,
+        because otherwise a missing package may simply be new.
         """
         self.require_askable(name)
         try:
@@ -284,14 +282,14 @@ class Mirror:
             return True
 
     async def kind_of(self, path: str) -> Kind:
-        """How a path of the mirror is checked and kept. Raises NotFound for one that is none."""
+        """Return the cache policy of a path. Raises NotFound if the path is not mirrored."""
         if path.startswith("installs/"):
-            return await installs.kind(self, path.removeprefix("installs/"))
+            return await installs.kind(self.verified, path.removeprefix("installs/"))
         if path.startswith("builds/"):
-            return await builds.kind(self, path.removeprefix("builds/"))
+            return await builds.kind(self.verified, path.removeprefix("builds/"))
         resource = resource_path.parse(path)
         if resource is None:
-            raise NotFound(f"{path} is no path of a repository")
+            raise NotFound(f"{path} is not a repository path")
         kinds = {
             "names": self.verified.listing,
             "versions": self.verified.listing,
@@ -326,7 +324,7 @@ class Mirror:
     # Private names
 
     async def clash(self, name: str) -> str:
-        """`exists`, `none` or `unchecked`: whether the upstream has a name. Never asks for it."""
+        """Check the upstream's `names` for a collision: `exists`, `none` or `unchecked`."""
         try:
             async with asyncio.timeout(self.upstream.settings.wait_s):
                 _, entries = await self.entries("names")
@@ -335,7 +333,7 @@ class Mirror:
         return "exists" if name in entries else "none"
 
     async def lacks(self, names: set[str]) -> frozenset[str]:
-        """Those of some names that the upstream does not have; none when nobody can say."""
+        """Return the names that are absent upstream or withheld; empty if the lookup fails."""
         if not names:
             return frozenset()
         try:
@@ -348,7 +346,7 @@ class Mirror:
         return frozenset(name for name in names if name not in entries or name in hidden)
 
     async def check_names(self) -> None:
-        """Compare every name here with the upstream's, and report new clashes."""
+        """Record and log new collisions between hosted and upstream package names."""
         if not self.own_names:
             return
         try:
@@ -364,7 +362,7 @@ class Mirror:
             await self._store.transact(upstream_names.note, package.repository, package.name, clash)
             if clash == "exists":
                 structlog.get_logger().warning(
-                    "a name of ours exists at the upstream",
+                    "hosted package name also exists upstream",
                     repository=package.repository,
                     package=package.name,
                 )
@@ -372,21 +370,21 @@ class Mirror:
     # Maintenance
 
     async def over_quota(self, quota: int) -> list[CachedFile]:
-        """The files to evict so that the rest fit, the least recently used first."""
+        """Return the files to evict to meet a quota, least recently used first."""
         copies = []
         for number, row in enumerate(self.copies.all()):
             copies.append((row, self.copies.last_used(row)))
             if number % ROWS_AT_ONCE == 0:
-                await asyncio.sleep(0)  # others get their turn
+                await asyncio.sleep(0)  # yield to the event loop
         return cached_files.to_evict(copies, quota)
 
     def evict(self, rows: Iterable[CachedFile]) -> None:
-        """Evict files. Their bytes are deleted by the next sweep of the storage."""
+        """Evict files. Garbage collection deletes their objects."""
         for row in rows:
             self.mirrored.forget(row.path)
 
     def tasks(self) -> Iterable[Task]:
-        """Measure the cache, check for name collisions, and enforce the cache quota."""
+        """Load upstream removals, check for name collisions, and enforce the cache quota."""
         interval_s = UPKEEP_EVERY_S * random.uniform(0.8, 1.2)  # members do not run in step
         yield Task("mirror_survey", self.copies.survey, interval_s, initial_delay_s=0)
         yield Task("mirror_names", self.check_names, interval_s)

@@ -1,8 +1,8 @@
-"""The registry of packages published here: derived from the tables, signed, and kept in memory.
+"""Builds, signs and caches the registry of hosted packages.
 
-Every node makes the same bytes from the same rows (sorted input, deterministic signature, gzip
-without a time). A file is dropped when a row that it came from changes, before the transaction that
-changed it returns. `names` and `versions` are built in `chunks.py`.
+Every node produces identical bytes from the same rows (sorted input, deterministic signature, gzip
+without a timestamp). A file is invalidated before the transaction that changes one of its rows
+returns. `names` and `versions` are built in `chunks.py`.
 """
 
 from __future__ import annotations
@@ -64,26 +64,26 @@ class Own:
         return await self._whole(repository, path)
 
     async def entries(self, repository: str, path: str) -> dict[str, bytes]:
-        """The encoded part of each package in `names` or `versions`, as of when this returns."""
+        """Return each package's up-to-date encoded entry in `names` or `versions`."""
         chunks = self._chunks_of(repository)
         await chunks.fresh()
         return chunks.entries(path)
 
     async def warm(self) -> None:
-        """Build the public lists before somebody asks for them."""
+        """Build the public lists ahead of the first request."""
         for path in ("names", "versions"):
             await self._whole(PUBLIC, path)
 
     def keep_in(self, path: Path) -> None:
-        """Begin the public lists with what an earlier run saved in this file."""
+        """Persist the public lists in this file, and reuse entries saved before a restart."""
         self._chunks_of(PUBLIC).keep_in(path)
 
     async def save(self) -> None:
-        """Save what a later run can begin with."""
+        """Save the public lists to disk to speed up the next start."""
         await self._chunks_of(PUBLIC).packages.save()
 
     def state(self, repository: str) -> tuple[int, int]:
-        """A value that differs after any change of the repository."""
+        """Return a value that changes whenever a package or release in the repository does."""
         return self._restores, self._changes.get(repository, 0)
 
     def _package(self, repository: str, name: str) -> SignedResource:
@@ -124,7 +124,7 @@ class Own:
         else:
             loop = asyncio.get_running_loop()
             signed = await loop.run_in_executor(self._executor, build)
-        # a change during the build may concern this very file
+        # Do not cache a result that a concurrent write may have outdated.
         if self.state(repository) == seen:
             self._memo[repository, path] = signed
         return signed
@@ -160,7 +160,7 @@ class Own:
             self._chunks[repository].packages.stale((repository, name))
 
     def attest(self, statement: bytes) -> attestation.Envelope:
-        """A statement about a release, signed with the key of the registry."""
+        """Sign an attestation statement with the registry key."""
         return attestation.seal(statement, self._key)
 
     def close(self) -> None:

@@ -1,8 +1,7 @@
-"""Pictures of other hosts for READMEs: fetched by the hub, so that a reader's browser asks nobody else.
+"""Proxies external README images, so that browsers never contact third-party hosts.
 
-Whose address is fetched was written by a stranger. So only public addresses are connected to, and
-the one that was looked at is the one that is used; few bytes, little time, and only what is a
-picture comes back. No credentials and no cookies go out.
+Image URLs are untrusted. The proxy connects only to public IP addresses, and to the same address
+that it validated. It limits size and time, returns only images, and sends no credentials or cookies.
 """
 
 from __future__ import annotations
@@ -41,18 +40,18 @@ SIGNATURES = {
     "image/avif": re.compile(rb"....ftypavi[fs]", re.DOTALL),
     "image/svg+xml": re.compile(rb"\s*(?:<\?xml|<!--|<!DOCTYPE svg|<svg)", re.IGNORECASE),
 }
-"""How a file of each type begins; what is declared as one and begins otherwise is refused."""
+"""Magic bytes by media type. A response that does not match its declared type is rejected."""
 ACTIVE = re.compile(rb"<script|<foreignObject|<iframe|\son\w+\s*=|javascript:", re.IGNORECASE)
-"""What a drawing may do without."""
+"""Active content that causes an SVG to be rejected."""
 
 
 class _Refused(Exception):
-    """An address that is not asked, or an answer that is no picture."""
+    """The URL is not allowed, or the response is not an image."""
 
 
 @dataclass(frozen=True, slots=True)
 class Picture:
-    """A picture, its media type, and its ETag (quoted)."""
+    """An image, its media type, and its ETag (quoted)."""
 
     body: bytes
     content_type: str
@@ -66,7 +65,7 @@ class _Kept:
 
 
 class Pictures:
-    """The fetcher of a node and what it holds in memory. `enabled`: whether it asks at all."""
+    """Fetches images and caches them in memory. Sends no requests unless `enabled`."""
 
     def __init__(
         self,
@@ -93,18 +92,18 @@ class Pictures:
         self._slots = asyncio.Semaphore(AT_ONCE)
 
     async def get(self, address: str) -> Picture:
-        """The picture at an address. Raises NotFound for one that is not to be had."""
+        """Return the image at a URL. Raises NotFound if it cannot be fetched."""
         kept = self._kept.get(address)
         if kept is None or kept.until <= self._now():
             picture = await self._fetched(address, kept.picture if kept else None)
         else:
             picture = kept.picture
         if picture is None:
-            raise NotFound("This picture cannot be fetched.")
+            raise NotFound("This image could not be fetched.")
         return picture
 
     async def _fetched(self, address: str, known: Picture | None) -> Picture | None:
-        """A picture that is fetched once for all who ask; the known one when that fails."""
+        """Fetch an image once for all concurrent callers. Fall back to `known` on failure."""
         if not self.enabled:
             return known
         task = self._fetching.get(address)
@@ -134,12 +133,12 @@ class Pictures:
                         return found
                     url = url.join(found)
         except (_Refused, NotAllowed, TooLarge, ClientError, OSError, ValueError):
-            # A timeout is an OSError too. Whoever wrote the address learns nothing of what it met.
+            # OSError includes timeouts. Hide the cause, so that authors cannot probe the network.
             return None
         return None
 
     async def _ask(self, url: URL) -> Picture | URL:
-        """What is at an address: a picture, or where it is. Raises what Client.open raises."""
+        """Request a URL, and return the image or the redirect target."""
         if len(str(url)) > ADDRESS_MAX or url.user is not None or url.password is not None:
             raise _Refused
         async with self._client.open("GET", url, headers={"Accept": "image/*"}) as response:

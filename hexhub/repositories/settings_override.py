@@ -1,4 +1,4 @@
-"""Applies the mirror settings in the tables on top of this node's configuration."""
+"""Applies cluster-wide mirror settings on top of this node's configuration."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ if TYPE_CHECKING:
 
 
 class SettingsOverride:
-    """`configured` has the values for what the tables do not set."""
+    """Keeps the mirror's effective settings current. `configured` holds this node's defaults."""
 
     def __init__(self, store: Store, mirror: Mirror) -> None:
         self._store = store
         self._mirror = mirror
         self._settings = mirror.upstream.settings
         self.offline = self._settings.offline
-        """Whether this node is offline, whatever the tables say."""
+        """Whether this node is configured as offline. Cluster settings cannot override this."""
         self.configured = MirrorSettings(
             wait=round(self._settings.wait_s * 1000),
             timeout=round(self._settings.timeout_s * 1000),
@@ -47,7 +47,7 @@ class SettingsOverride:
     ) -> None:
         """Change the configuration of this node; times in milliseconds.
 
-        The tables still take precedence.
+        Cluster-wide settings still take precedence.
         """
         self.configured = MirrorSettings(
             wait=wait,

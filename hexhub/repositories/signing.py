@@ -1,4 +1,4 @@
-"""Signing what the registry serves: packages without blocked releases, and a memo of signed resources."""
+"""Filters blocked releases out of packages, and signs and caches registry resources."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ K = TypeVar("K", bound=Hashable)
 
 @dataclass(frozen=True, slots=True)
 class Signed:
-    """A signed resource, what it was made from, and when a rule that depends on time changes it."""
+    """A signed resource, its input revisions, and when a time-based rule invalidates it."""
 
     source: tuple[object, ...]
     until: datetime | None
@@ -31,20 +31,20 @@ class Signed:
 
 
 class SignedMemo(Generic[K]):
-    """Signed resources by key, until their source changes or their time is over."""
+    """LRU cache of signed resources, valid until their source changes or they expire."""
 
     def __init__(self, size_max: int) -> None:
         self._signed: LRUCache[K, Signed] = LRUCache(size_max)
 
     def get(self, key: K, source: tuple[object, ...], now: datetime) -> Signed | None:
-        """The resource made from this very source, while it is valid."""
+        """Return the cached resource if it was built from `source` and has not expired."""
         found = self._signed.get(key)
         if found is None or found.source != source or (found.until and found.until <= now):
             return None
         return found
 
     def put(self, key: K, signed: Signed) -> Signed:
-        """Keep a resource; beyond the limit the oldest ones go."""
+        """Cache a resource and return it."""
         self._signed[key] = signed
         return signed
 
@@ -64,7 +64,7 @@ def filtered(
     now: datetime,
     facts: wire.RegistryPackage | None = None,
 ) -> Filtered:
-    """Remove the releases that rules block; `facts` is the package to apply the rules to, if another.
+    """Remove blocked releases. Rules are evaluated against `facts` if given, else `package`.
 
     Raises RefusedByRule when no release is left.
     """
@@ -85,6 +85,6 @@ def filtered(
 
 
 def sign(payload: bytes, key: RSAPrivateKey) -> SignedResource:
-    """A payload under this hub's signature, with a strong ETag."""
+    """Sign a payload with this hub's key and compute its strong ETag."""
     body = wire.seal(payload, key)
     return SignedResource(body, f'"{hashlib.sha256(body).hexdigest()[:32]}"')

@@ -1,8 +1,8 @@
-"""The HTTP client for the upstream: few connections, limited waits, retries, circuit breakers.
+"""HTTP client for the upstream, with a connection limit, timeouts, retries and circuit breakers.
 
-Credentials of clients or of a `.netrc` are never sent: only the key in the settings for this
-upstream, and only to the host of its repository. A response is kept in memory or in a spooled file,
-and is used only once the caller's `take` has verified it.
+Client and `.netrc` credentials are never sent. The configured upstream key is sent only to the
+repository's origin. A response is buffered in memory or in a spool file until the caller's `take`
+callback has verified it.
 """
 
 from __future__ import annotations
@@ -47,39 +47,39 @@ T = TypeVar("T")
 Site: TypeAlias = Literal["repo", "api", "builds"]
 
 STALL_S = 15.0
-"""The longest silence in the middle of a response."""
+"""Read timeout within a response."""
 BUILD_S = 600.0
-"""Least bound of a request for a build: OTP is some 100 MB. Silence ends it sooner."""
+"""Minimum total timeout for a build (OTP is about 100 MB). The read timeout still applies."""
 PROBE_TIMEOUT_S = 4.0
 PROBE_PATHS: dict[Site, str] = {"repo": "public_key", "api": "", "builds": "installs/hex.csv"}
 DELAY_MAX_S = 30.0
 PIECE = 256 * 1024
 SMALL = 256 * 1024
-"""Bytes of a body that is looked at in memory, before it is on the disk."""
+"""Bodies up to this many bytes are verified in memory instead of being spooled."""
 GONE = frozenset({403, 404, 410})
-"""object stores answer 403 for a name that does not exist"""
+"""Object stores return 403 for a key that does not exist."""
 
 
-KEY_UNKNOWN = "the key of the upstream is not set, so nothing from it is accepted"
+KEY_UNKNOWN = "the upstream's public key is not set, so its files cannot be verified"
 KEY_LINE = "hexhub mirror key SHA256:…"
-"""The command that fetches the key with the fingerprint from the upstream's operator."""
+"""The command that fetches and pins the key, given the fingerprint from the upstream's operator."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class UpstreamSettings:
-    """Addresses of the upstream, and limits for requests; times in seconds."""
+    """Upstream URLs and request limits. Times are in seconds."""
 
     urls: dict[Site, str]
     timeout_s: float = 30.0
     wait_s: float = 2.0
-    """The longest wait for a connection."""
+    """Timeout for connecting and for revalidating a cached file."""
     retry_attempts: int = 3
     retry_delay_s: float = 1.0
     connections: int = 8
     ca_file: Path | None = None
     offline: bool = False
     paused: bool = False
-    """Whether an administrator took it offline, for now."""
+    """Whether an administrator paused the mirror."""
     key_unknown: bool = False
     """Whether no file can be verified, since the upstream's key is not configured."""
     auth_key: str | None = field(default=None, repr=False)
@@ -87,7 +87,7 @@ class UpstreamSettings:
     user_agent: str = "HexHub"
 
     def credentials(self, site: Site) -> dict[str, str]:
-        """The headers that let us in at a site: none for another host, which may be a stranger's."""
+        """Return a site's authorization headers; empty unless it has the repository's origin."""
         if (
             self.auth_key is None
             or URL(self.urls[site]).origin() != URL(self.urls["repo"]).origin()
@@ -114,12 +114,12 @@ class Fetched:
         return cls(spooled, spooled.size, spooled.checksum, etag)
 
     def read(self) -> bytes:
-        """All of it, read from the disk when it is large."""
+        """Return the whole body. Blocks on disk IO if the body is spooled."""
         return self.held if isinstance(self.held, bytes) else self.held.read()
 
 
 class _Failed(Exception):
-    """A failed attempt that may be repeated. `connecting`: there was no connection."""
+    """A retryable failure. `connecting` is true if no connection was established."""
 
     def __init__(self, text: str, *, connecting: bool = False, after_s: float | None = None):
         super().__init__(text)
@@ -145,7 +145,7 @@ class Upstream:
         self._session: ClientSession | None = None
 
     def adjust(self, settings: UpstreamSettings) -> None:
-        """Use other settings from now on; requests in progress end with the old ones."""
+        """Apply new settings. Requests in progress finish with the old ones."""
         if settings.connections != self.settings.connections:
             self._slots = asyncio.Semaphore(settings.connections)
         self.settings = settings
@@ -160,13 +160,13 @@ class Upstream:
         etag: str | None = None,
         accept: str | None = None,
     ) -> T | None:
-        """The result of `take` for the body, or None when it is unchanged since `etag`.
+        """Fetch a file and return `take(body)`, or None if it still matches `etag`.
 
-        Raises NotFound, Unreachable, BadUpstreamResponse, and what `take` raises.
+        Raises NotFound, Unreachable, BadUpstreamResponse, and any error from `take`.
         """
         if self.settings.offline:
             why = "an administrator paused it" if self.settings.paused else "OFFLINE=true"
-            raise Unreachable(f"this hub is offline by intention ({why})", 3600)
+            raise Unreachable(f"the mirror is in offline mode ({why})", 3600)
         if self.settings.key_unknown:
             raise Unreachable(f"{KEY_UNKNOWN}: {KEY_LINE}", 3600)
         headers = {"Accept": accept} if accept else {}
@@ -222,7 +222,7 @@ class Upstream:
             if failed.after_s > self.settings.wait_s:
                 return None
             pause = max(pause, failed.after_s)
-        # without a network nobody should wait long for the answer
+        # Fail fast when the network is down.
         if failed.connecting and elapsed_s + pause > self.settings.wait_s:
             return None
         return pause
@@ -312,7 +312,7 @@ class Upstream:
         except (ClientConnectorError, ConnectionTimeoutError) as error:
             raise _Failed(_words(error), connecting=True) from None
         except TooManyRedirects:
-            raise BadUpstreamResponse("the upstream redirects in circles") from None
+            raise BadUpstreamResponse("the upstream sent too many redirects") from None
         except (ClientConnectionError, ClientError, TimeoutError) as error:
             raise _Failed(_words(error)) from None
 
@@ -333,11 +333,11 @@ class Upstream:
         if status in GONE:
             raise NotFound
         if status == 401:
-            given = "does not take" if self.settings.auth_key else "asks for a key: set"
+            given = "rejected" if self.settings.auth_key else "requires authentication: set"
             raise BadUpstreamResponse(f"the upstream {given} UPSTREAM_AUTH_KEY")
         if status == 429 or status >= 500:
             raise _Failed(f"status {status}", after_s=self._retry_after(response))
-        raise BadUpstreamResponse(f"the upstream answered with status {status}")
+        raise BadUpstreamResponse(f"the upstream returned status {status}")
 
     def _retry_after(self, response: ClientResponse) -> float | None:
         text = response.headers.get("Retry-After", "").strip()
@@ -352,7 +352,7 @@ class Upstream:
         if self._session is None:
             self._session = ClientSession(
                 connector=TCPConnector(
-                    limit=0,  # the slots bound it, and their wait is no wait for a connection
+                    limit=0,  # `_slots` is the limit; queueing must not count as connect time
                     ssl=self._trust(),
                     ttl_dns_cache=60,
                 ),

@@ -1,4 +1,4 @@
-"""Tests the upstream without any cache, and reports what came and whether it is signed."""
+"""Upstream connection test: bypasses the cache, and verifies responses and signatures."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ TRIAL_S = 12.0
 
 @dataclass(frozen=True, slots=True)
 class CheckResult:
-    """One request to the upstream, and its result in words.
+    """The result of one test request.
 
-    `outcome`: `good`, `bad`, or `missing` where the upstream has nothing.
+    `outcome` is `good`, `bad` or `missing` (not found upstream). `said` describes the result.
     """
 
     what: str
@@ -40,10 +40,10 @@ class CheckResult:
 
 
 async def ask(mirror: Mirror, store: Store) -> list[CheckResult]:
-    """Test the list of names and one package with their signatures, the API, and the builds.
+    """Test `names`, one package, the API and the Hex build list.
 
-    The first request passes even an open circuit. A package is only asked for when it is in the
-    upstream's own list and its name is not used here.
+    The first request bypasses an open circuit. The package is chosen from the upstream's own list,
+    excluding withheld names.
     """
     for circuit in mirror.upstream.circuits.values():
         circuit.try_now()
@@ -64,9 +64,9 @@ async def ask(mirror: Mirror, store: Store) -> list[CheckResult]:
     trials = [await _tried(mirror, "Names", "repo", "names", listed)]
     if names:
         path = f"packages/{names[0]}"
-        trials.append(await _tried(mirror, "A package", "repo", path, package))
-        trials.append(await _tried(mirror, "The API", "api", path, _document))
-    trials.append(await _tried(mirror, "Builds of Hex", "builds", "installs/hex.csv", _builds))
+        trials.append(await _tried(mirror, "Package", "repo", path, package))
+        trials.append(await _tried(mirror, "API", "api", path, _document))
+    trials.append(await _tried(mirror, "Hex builds", "builds", "installs/hex.csv", _builds))
     return trials
 
 
@@ -92,15 +92,15 @@ async def _tried(
         async with asyncio.timeout(TRIAL_S):
             said = (
                 await mirror.upstream.fetch(site, path, sized, size_max=size_max, accept=accept)
-                or "no answer"
+                or "no response"
             )
             outcome = "good"
     except TimeoutError:
-        said = f"no answer within {TRIAL_S:.0f} seconds"
+        said = f"no response within {TRIAL_S:.0f} seconds"
     except NotFound:
-        outcome, said = "missing", "it answers, but has nothing at this address"
+        outcome, said = "missing", "the upstream is reachable, but this URL was not found"
     except BadUpstreamResponse as error:
-        said = f"not valid: {error}"
+        said = f"invalid response: {error}"
     except HubError as error:
         said = str(error)
     return CheckResult(what, address, outcome, said, time.monotonic() - began, size)
@@ -126,10 +126,10 @@ async def _document(fetched: Fetched) -> str:
     try:
         msgspec.json.decode(fetched.read(), type=dict[str, object])
     except (msgspec.DecodeError, RecursionError):
-        raise BadUpstreamResponse("not a document of the API") from None
-    return "a document of the API, which is not signed"
+        raise BadUpstreamResponse("not a JSON object") from None
+    return "valid JSON (API responses are not signed)"
 
 
 async def _builds(fetched: Fetched) -> str:
     lines = fetched.read().count(b"\n")
-    return f"a list of {lines:,} lines, which Mix verifies itself"
+    return f"{lines:,} lines (Mix verifies the signature)"

@@ -6,7 +6,7 @@ read from the newest stable release's tarball, which is verified and not rate-li
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any
@@ -18,10 +18,13 @@ from hexhub.domain import license_rules
 from hexhub.errors import BadUpstreamResponse, HubError, Malformed, NotFound
 from hexhub.formats import registry as wire, tarball
 from hexhub.formats.version import is_stable
+from hexhub.schema import PUBLIC, CachedFile
 
 if TYPE_CHECKING:
-    from hexhub.repositories.mirror import Mirror
-    from hexhub.schema import CachedFile
+    from hexhub.repositories.active_rules import ActiveRules
+    from hexhub.repositories.file_cache import CacheResult
+    from hexhub.repositories.upstream import Upstream
+    from hexhub.repositories.verified_files import VerifiedFiles
 
 REMEMBERED_MAX = 20_000
 
@@ -35,8 +38,17 @@ class _Document(msgspec.Struct):
 
 
 class UpstreamLicenses:
-    def __init__(self, mirror: Mirror) -> None:
-        self._mirror = mirror
+    def __init__(
+        self,
+        upstream: Upstream,
+        files: VerifiedFiles,
+        rules: ActiveRules,
+        fetch_document: Callable[[str, str], Awaitable[CacheResult]],
+    ) -> None:
+        self._upstream = upstream
+        self._files = files
+        self._rules = rules
+        self._fetch_document = fetch_document
         self._known: LRUCache[bytes, tuple[str, ...] | None] = LRUCache(REMEMBERED_MAX)
 
     async def attach(
@@ -55,7 +67,7 @@ class UpstreamLicenses:
 
         Raises the upstream's or the storage's error if that failure would otherwise become a 403.
         """
-        rules, name = self._mirror.rules, package.name
+        rules, name = self._rules.of(PUBLIC), package.name
         versions = [version] if version else [each.version for each in package.releases]
         affected = next((each for each in versions if rules.needs_licenses(name, each)), None)
         if affected is None:
@@ -66,9 +78,9 @@ class UpstreamLicenses:
             package = replace(package, licenses=await self._of_cached(package, version))
             # Another release's license is a final answer only if no retry can do better.
             final = package.licenses is not None and (
-                version is not None or self._mirror.upstream.settings.offline
+                version is not None or self._upstream.settings.offline
             )
-            rule = rules.judge(name, affected, package, self._mirror.now()).rule
+            rule = rules.judge(name, affected, package, self._rules.now()).rule
             if not final and rule is not None and rule.kind == license_rules.KIND:
                 raise
             return package
@@ -76,7 +88,7 @@ class UpstreamLicenses:
     async def from_api(self, name: str) -> tuple[str, ...] | None:
         """The licenses in the upstream's API. Raises the mirror's errors, except NotFound."""
         try:
-            copy = await self._mirror.document(name, f"packages/{name}")
+            copy = await self._fetch_document(name, f"packages/{name}")
         except NotFound:
             return None
         return await self._read(copy.row, _in_document)
@@ -88,10 +100,10 @@ class UpstreamLicenses:
         newest = next(stable, package.releases[-1])
         found = self._known.get(newest.outer_checksum or b"")  # outlives the tarball's eviction
         if found is None:
-            cache, path = self._mirror.mirrored, f"tarballs/{package.name}-{newest.version}.tar"
+            cache, path = self._files.cache, f"tarballs/{package.name}-{newest.version}.tar"
             with suppress(NotFound, BadUpstreamResponse):
                 _, found = await cache.read(
-                    lambda: cache.get(path, self._mirror.verified.tarball),
+                    lambda: cache.get(path, self._files.tarball),
                     lambda copy: self._read(copy.row, _in_tarball),
                 )
         return found if found is not None else await self.from_api(package.name)
@@ -101,7 +113,7 @@ class UpstreamLicenses:
     ) -> tuple[str, ...] | None:
         """The licenses in this version's cached tarball or, without one given, in the newest."""
         for each in [version] if version else [one.version for one in reversed(package.releases)]:
-            row = self._mirror.copies.get(f"tarballs/{package.name}-{each}.tar")
+            row = self._files.index.get(f"tarballs/{package.name}-{each}.tar")
             if row is not None:
                 with suppress(HubError):
                     return await self._read(row, _in_tarball)
@@ -111,8 +123,8 @@ class UpstreamLicenses:
         self, row: CachedFile, parse: Callable[[bytes], tuple[str, ...] | None]
     ) -> tuple[str, ...] | None:
         if row.checksum not in self._known:
-            body = await self._mirror.verified.read(row)
-            self._known[row.checksum] = await self._mirror.verified.on_thread(lambda: parse(body))
+            body = await self._files.read(row)
+            self._known[row.checksum] = await self._files.on_thread(lambda: parse(body))
         return self._known[row.checksum]
 
 

@@ -1,15 +1,14 @@
-"""Releases that the upstream removed: no longer offered
-here, and marked where they are still cached.
+"""Detects releases removed upstream, unlists them, and marks their cached tarballs.
 
-hex.pm removes releases and packages of any age, above all malware. A file that lacks something may
-also be a replayed old one, and object stores answer "not found" when a permission is missing; so
-the signed lists decide. Tarballs stay, since lock files name them, and are marked.
+hex.pm removes releases and packages of any age, mainly malware. A missing release can also mean a
+replayed old file or an object store permission error, so the signed lists must confirm each
+removal. Tarballs are retained because lock files refer to them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from datetime import timedelta
+from collections.abc import Awaitable, Callable, Iterable
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -22,27 +21,33 @@ from hexhub.schema import PUBLIC, CachedFile
 if TYPE_CHECKING:
     from hexhub.repositories.cache_index import CacheIndex
     from hexhub.repositories.file_cache import FileCache
-    from hexhub.repositories.verified_files import VerifiedFiles
 
 LISTS_AGAIN = timedelta(seconds=5)
-"""Lists that the upstream vouched for within this time are not asked for again."""
+"""Lists validated within this time are not fetched again."""
 
 
 class UpstreamRemovals:
-    def __init__(self, copies: CacheIndex, mirrored: FileCache, verified: VerifiedFiles) -> None:
+    def __init__(
+        self,
+        copies: CacheIndex,
+        mirrored: FileCache,
+        read_package: Callable[[CachedFile], Awaitable[wire.RegistryPackage]],
+        fetch_list: Callable[[str, datetime], Awaitable[dict[str, bytes]]],
+    ) -> None:
         self._copies = copies
         self._mirrored = mirrored
-        self._verified = verified
+        self._read_package = read_package
+        self._fetch_list = fetch_list
 
     async def confirm(self, package: wire.RegistryPackage) -> bool:
-        """Whether the lists name just the releases of this state of a package."""
+        """Whether the signed lists contain exactly the releases of this registry entry."""
         try:
             return await self._listed(package.name) == {each.version for each in package.releases}
         except HubError:
             return False
 
     def follow(self, old: wire.RegistryPackage, new: wire.RegistryPackage) -> None:
-        """Mark what went from one state of a package to the next, and unmark what came back."""
+        """Mark releases that are missing from `new` as removed, and unmark restored ones."""
         before = {release.version for release in old.releases}
         after = {release.version for release in new.releases}
         self._mark(new.name, before - after)
@@ -52,9 +57,9 @@ class UpstreamRemovals:
                 self._copies.put(msgspec.structs.replace(row, removed_at=None))
 
     async def of_file(self, row: CachedFile) -> bool:
-        """Whether a package, or a document about it, that the upstream has no more was removed.
+        """Whether the signed lists confirm an upstream 404 for a package or API response.
 
-        If so its registry and its documents are dropped here as well.
+        If so, evict the file. If the whole package was removed, evict its registry entry too.
         """
         name, _, rest = row.path.removeprefix("api/").removeprefix("packages/").partition("/")
         try:
@@ -74,15 +79,15 @@ class UpstreamRemovals:
         if row is None:
             return
         try:
-            package = await self._verified.package_of(row)
+            package = await self._read_package(row)
         except HubError:
-            structlog.get_logger().warning("removed at the upstream", package=name)
+            structlog.get_logger().warning("package removed upstream", package=name)
         else:
             self._mark(name, {release.version for release in package.releases})
         self._mirrored.forget(row.path)
 
     def _mark(self, name: str, versions: Iterable[str]) -> None:
-        """Mark kept tarballs; docs are read and not locked, so they go."""
+        """Mark cached tarballs as removed, and evict docs, which lock files do not refer to."""
         for version in sorted(versions):
             row = self._copies.get(_tarball(name, version))
             if row is not None and row.removed_at is None:
@@ -91,13 +96,13 @@ class UpstreamRemovals:
             if self._copies.get(docs) is not None:
                 self._mirrored.forget(docs)
             structlog.get_logger().warning(
-                "removed at the upstream", package=name, version=version, kept=row is not None
+                "release removed upstream", package=name, version=version, kept=row is not None
             )
 
     async def _listed(self, name: str) -> set[str]:
-        """The versions of a package in the upstream's lists of now; none when it is in neither.
+        """Return a package's versions from the current upstream lists; empty if it is unlisted.
 
-        Where the two disagree one of them is old, and nothing is sure. Raises HubError.
+        Raises HubError if the lists are unavailable or disagree, which means that one is stale.
         """
         names, versions = await self._entries("names"), await self._entries("versions")
         if (name in names) != (name in versions):
@@ -108,9 +113,7 @@ class UpstreamRemovals:
         return set(entry.versions)
 
     async def _entries(self, path: str) -> dict[str, bytes]:
-        again = self._mirrored.now() - LISTS_AGAIN
-        copy = await self._mirrored.get(path, self._verified.listing, newer_than=again)
-        return await self._verified.list_of(copy.row)
+        return await self._fetch_list(path, self._mirrored.now() - LISTS_AGAIN)
 
 
 def _tarball(name: str, version: str) -> str:

@@ -1,4 +1,4 @@
-"""Releases of the upstream in the shape of rows, so that pages show them like releases of ours."""
+"""Converts upstream releases to `Release` rows, so that pages render them like hosted ones."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hexhub.schema import PUBLIC, Release, Requirement, Retirement
 def release(
     package: str, given: wire.RegistryRelease, docs_checksum: bytes | None, now: datetime
 ) -> Release:
-    """A release as the registry describes it; one without a date counts as published `now`."""
+    """Build a row from a registry release. A missing publication time defaults to `now`."""
     published = given.published_at or now
     return Release(
         repository=PUBLIC,

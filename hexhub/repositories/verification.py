@@ -1,6 +1,4 @@
-"""Verifies registry files of the upstream: signature,
-repository, name, and that they are not older.
-"""
+"""Verifies the signature, repository and name of upstream registry files, and detects rollbacks."""
 
 from __future__ import annotations
 
@@ -18,14 +16,14 @@ from hexhub.formats import registry as wire, signing_key
 from hexhub.schema import PUBLIC
 
 RESOURCE_SIZE_MAX = 32 * 1024 * 1024
-"""Largest registry file as it is sent."""
+"""Size limit of a compressed registry file."""
 PAYLOAD_SIZE_MAX = 128 * 1024 * 1024
-"""Largest registry file uncompressed."""
+"""Size limit of an uncompressed registry file."""
 
 REVERTIBLE = timedelta(hours=25)
-"""A release may disappear until a day, and a little more, after it was published."""
+"""hex.pm's 24-hour revert window, plus a margin."""
 GONE_MAX = 3
-"""Entries of a list that may disappear or shrink while nothing new appears: reverted releases."""
+"""How many list entries may disappear or shrink with nothing added, to allow for reverts."""
 
 TAR_BLOCK = 512
 PIECE = 1 << 20
@@ -50,7 +48,7 @@ def hexpm_key() -> RSAPublicKey:
 
 
 def public_key(path: Path | None) -> RSAPublicKey:
-    """The key of the configured file, or hex.pm's. Raises CannotStart."""
+    """Load the upstream's public key from `path`, or default to hex.pm's. Raises CannotStart."""
     if path is None:
         return hexpm_key()
     try:
@@ -64,7 +62,7 @@ def public_key(path: Path | None) -> RSAPublicKey:
 
 
 def payload(body: bytes, key: RSAPublicKey) -> bytes:
-    """The signed payload of a resource. Raises BadUpstreamResponse."""
+    """Verify a resource's signature and return its payload. Raises BadUpstreamResponse."""
     try:
         return wire.unseal(body, key, size_max=PAYLOAD_SIZE_MAX)
     except Malformed as error:
@@ -72,7 +70,7 @@ def payload(body: bytes, key: RSAPublicKey) -> bytes:
 
 
 def package(payload: bytes, name: str) -> wire.RegistryPackage:
-    """A payload that must be this package of the public repository. Raises BadUpstreamResponse."""
+    """Decode a package and check its name and repository. Raises BadUpstreamResponse."""
     try:
         found = wire.decode_package(payload)
     except Malformed as error:
@@ -97,8 +95,8 @@ def _check(what: str, found: str, wanted: str) -> None:
 def archive(body: bytes) -> None:
     """Check that an unsigned file is a complete gzip of a tar. Raises BadUpstreamResponse.
 
-    Its content is not checked: archives of the upstream are passed on unchanged, and unpacked with
-    care.
+    The content is not checked: upstream archives are served unchanged, and extraction has its own
+    safeguards.
     """
     inflate = zlib.decompressobj(wbits=31)
     size, head, rest = 0, b"", body
@@ -107,7 +105,7 @@ def archive(body: bytes) -> None:
             piece = inflate.decompress(rest, PIECE)
             rest = inflate.unconsumed_tail
             if not piece and not rest and not inflate.eof:
-                raise BadUpstreamResponse("docs archive: cut")
+                raise BadUpstreamResponse("docs archive: truncated")
             head = (head + piece)[:TAR_BLOCK] if len(head) < TAR_BLOCK else head
             size += len(piece)
             if size > PAYLOAD_SIZE_MAX:
@@ -119,19 +117,16 @@ def archive(body: bytes) -> None:
 
 
 class RolledBack(BadUpstreamResponse):
-    """A package that lacks something.
-
-    A replayed old state looks the same as a new one with a removed release.
-    """
+    """A possible replay of an old registry entry. An upstream removal looks the same."""
 
 
 def refuse_rollback(
     old: wire.RegistryPackage, new: wire.RegistryPackage, fetched: datetime
 ) -> None:
-    """Raise RolledBack for what may be an older state of a package.
+    """Raise RolledBack if `new` may be older than `old`, which was received at `fetched`.
 
-    `fetched`: when the cached state was received. A state with a later release cannot be older, and
-    releases may disappear while they are young.
+    An entry that adds a recent release cannot be older. Releases may disappear within the revert
+    window.
     """
     before = {release.version: release for release in old.releases}
     after = {release.version: release for release in new.releases}
@@ -145,19 +140,21 @@ def refuse_rollback(
         if version not in after and (release.published_at is None or release.published_at < young)
     ]
     if gone:
-        raise RolledBack(f"{new.name} was rolled back: {gone[0]} is gone and nothing new is there")
+        raise RolledBack(
+            f"{new.name} was rolled back: {gone[0]} is missing and no newer release was added"
+        )
     if came:
         raise RolledBack(
-            f"{new.name} was rolled back: {came[0].version} of long ago was not there before"
+            f"{new.name} was rolled back: the old release {came[0].version} was not listed before"
         )
 
 
 def no_older_list(old: dict[str, bytes], new: dict[str, bytes], *, dated: bool) -> None:
-    """Refuse a replayed older `names` or `versions`: entries by name. Raises BadUpstreamResponse.
+    """Raise BadUpstreamResponse if `new` is a replay of an older `names` or `versions`.
 
-    `dated` entries say when they changed (`names`): no date may decrease, and what is missing while
-    none does was removed. Of others (`versions`) the longer one is newer; removals take a few
-    entries away, and when more disappear and nothing is newer, the list is old.
+    `names` is `dated`: no timestamp may decrease, and missing entries then count as removals.
+    `versions` has no timestamps, so a new or longer entry shows that the list is newer. Without
+    one, only a few entries may change or disappear.
     """
     changed = [name for name, entry in new.items() if name in old and entry != old[name]]
     if dated:
@@ -170,7 +167,7 @@ def no_older_list(old: dict[str, bytes], new: dict[str, bytes], *, dated: bool) 
         return
     if len(old.keys() - new.keys()) + len(changed) > GONE_MAX:
         raise BadUpstreamResponse(
-            "the registry was rolled back: entries are gone and none is newer"
+            "the registry was rolled back: entries are missing and none is newer"
         )
 
 

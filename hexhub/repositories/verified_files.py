@@ -1,6 +1,6 @@
-"""Verifies files of the upstream, and reads cached ones.
+"""Defines the cache policy and verification of each upstream file type, and reads cached files.
 
-A file is valid by its signature, or by a checksum in a file that is.
+Registry files are verified by signature, and tarballs by the checksum in a signed file.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
@@ -38,7 +38,7 @@ DOCUMENT_SIZE_MAX = 8 * 1024 * 1024
 OFF_LOOP_SIZE = 16 * 1024
 """Bodies above this many bytes are inflated and read on a thread."""
 DECODED_MAX = 2000
-"""Packages that are kept decoded."""
+"""Size of the cache of decoded packages."""
 
 
 class VerifiedFiles:
@@ -50,15 +50,15 @@ class VerifiedFiles:
         small: SmallBlobs,
         public_key: RSAPublicKey,
     ) -> None:
-        self._copies = copies
-        self._mirrored = mirrored
+        self.index = copies
+        self.cache = mirrored
         self._storage = storage
         self._small = small
         self.public_key = public_key
         self._executor = ThreadPoolExecutor(1, "mirror")
         self._decoded: LRUCache[bytes, wire.RegistryPackage] = LRUCache(DECODED_MAX)
         self._lists: dict[str, tuple[bytes, dict[str, bytes]]] = {}
-        self._removals = UpstreamRemovals(copies, mirrored, self)
+        self._removals = UpstreamRemovals(copies, mirrored, self.package_of, self._fetch_list)
         self.package = Kind(
             site="repo",
             size_max=verification.RESOURCE_SIZE_MAX,
@@ -105,13 +105,13 @@ class VerifiedFiles:
         self._remember(fetched.checksum, new)
 
     async def _follows(self, path: str, old: CachedFile, new: wire.RegistryPackage) -> None:
-        """Refuse an older state of a package, and drop tarballs that were replaced."""
+        """Reject a rollback, record removals, and evict republished tarballs."""
         try:
             before = await self.package_of(old)
         except HubError:
             return  # the cached bytes are lost, so there is nothing to compare with
         try:
-            verification.refuse_rollback(before, new, self._mirrored.checked_at(old))
+            verification.refuse_rollback(before, new, self.cache.checked_at(old))
         except verification.RolledBack:
             if not await self._removals.confirm(new):
                 raise
@@ -120,8 +120,8 @@ class VerifiedFiles:
         for release in before.releases:
             tarball = f"tarballs/{new.name}-{release.version}.tar"
             replaced = after.get(release.version, release.outer_checksum) != release.outer_checksum
-            if replaced and self._copies.get(tarball) is not None:
-                self._mirrored.forget(tarball)
+            if replaced and self.index.get(tarball) is not None:
+                self.cache.forget(tarball)
 
     async def _verify_list(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
         def check() -> dict[str, bytes]:
@@ -132,9 +132,9 @@ class VerifiedFiles:
         if old is not None and old.checksum != fetched.checksum:
             try:
                 before = await self.list_of(old)
-                names = self._copies.get("names") if path == "versions" else None
+                names = self.index.get("names") if path == "versions" else None
                 if names is not None:
-                    # What `names` lists no more was removed, however many they are.
+                    # Packages that `names` no longer lists are confirmed removals.
                     listed = await self.list_of(names)
                     before = {name: entry for name, entry in before.items() if name in listed}
             except HubError:
@@ -144,7 +144,7 @@ class VerifiedFiles:
 
     async def _verify_tarball(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
         name, _, rest = path.removeprefix("tarballs/").partition("-")
-        row = self._copies.get(f"packages/{name}")
+        row = self.index.get(f"packages/{name}")
         package = await self.package_of(row) if row is not None else None
         wanted = checksum_of(package, rest.removesuffix(".tar"))
         if wanted is None:
@@ -153,9 +153,7 @@ class VerifiedFiles:
             raise BadUpstreamResponse(f"{path}: its checksum differs from the signed registry")
 
     async def _verify_docs(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
-        """Check that documentation is an archive: it is not signed, and
-        a login page of a network must not get in.
-        """
+        """Docs are unsigned, so check the format to avoid caching a captive portal's page."""
 
         def check() -> None:
             verification.archive(fetched.read())
@@ -167,7 +165,7 @@ class VerifiedFiles:
         try:
             msgspec.json.decode(body, type=dict[str, object])
         except (msgspec.DecodeError, RecursionError):
-            raise BadUpstreamResponse(f"{path}: not a document of the API") from None
+            raise BadUpstreamResponse(f"{path}: not a JSON object") from None
 
     async def read(self, row: CachedFile) -> bytes:
         """The bytes of a cached file. Raises Unavailable."""
@@ -195,7 +193,12 @@ class VerifiedFiles:
     def _remember(self, checksum: bytes, package: wire.RegistryPackage) -> None:
         self._decoded[checksum] = package
 
+    async def _fetch_list(self, path: str, newer_than: datetime) -> dict[str, bytes]:
+        copy = await self.cache.get(path, self.listing, newer_than=newer_than)
+        return await self.list_of(copy.row)
+
     async def list_of(self, row: CachedFile) -> dict[str, bytes]:
+        """Return the encoded entries of a cached `names` or `versions`, by package."""
         known = self._lists.get(row.path)
         if known is not None and known[0] == row.checksum:
             return known[1]
@@ -205,7 +208,7 @@ class VerifiedFiles:
         return entries
 
     async def on_thread(self, work: Callable[[], T]) -> T:
-        """Run work on a thread of the mirror."""
+        """Run blocking work on the mirror's thread."""
         return await asyncio.get_running_loop().run_in_executor(self._executor, work)
 
     async def _if_large(self, work: Callable[[], T], size: int) -> T:

@@ -119,7 +119,9 @@ async def install(call: Call, mirror: Mirror, file: str) -> StreamResponse:
 
 async def build(call: Call, mirror: Mirror, file: str) -> StreamResponse:
     """A file below `builds/`."""
-    return await _answer(call, mirror, lambda: builds.get(mirror, file), "public", FOR_A_MINUTE)
+    return await _answer(
+        call, mirror, lambda: builds.get(mirror.verified, file), "public", FOR_A_MINUTE
+    )
 
 
 async def _answer(

@@ -1,16 +1,16 @@
-"""Checks the lock files of projects again: what changes concern them, and everything once a day.
+"""Rechecks project lock files after relevant changes, and all of them daily.
 
-Only the leader does. All members gather the packages that changes are about, for a while, so that
-the next leader tells what the last one did not come to.
+Only the leader runs checks. Followers buffer recent changes, so that a new leader can send the
+alerts that its predecessor missed.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator, Callable, Iterable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Protocol
 
 from cluster import Change, Record, View
 from hexhub.domain import advisories, project_alerts, projects
@@ -28,25 +28,38 @@ from hexhub.task_runner import Batch, Task
 
 if TYPE_CHECKING:
     from cluster import Node
-    from hexhub.repositories.lock_check import LockCheck
+    from hexhub.domain.lock_findings import CheckedRelease
+    from hexhub.formats.lockfile import Locked
 
 LOOK_EVERY_S = 5.0
 SETTLE_S = 2.0
-"""How long changes are gathered, so that an import is told in one mail."""
+"""Debounce interval, so that an import results in one email."""
 REMEMBER_S = 600.0
 HOURLY_S = 3600.0
 BATCH_SIZE = 20
 CONCERN = frozenset({AcceptedAdvisory, Advisory, Release, Rule, CachedFile})
 ENTRY = "packages/"
-"""How the paths of registry entries begin, among the cached files of the upstream."""
+"""Path prefix of registry entries in the mirror cache."""
 CHECK_EVERY = timedelta(days=1)
 
 LockKey = tuple[str, str, str]
 
 
+class LockChecker(Protocol):
+    """Finds problems in locked releases. Implemented in `repositories/lock_check.py`."""
+
+    async def check(
+        self,
+        releases: Sequence[Locked],
+        may_see: Callable[[str], bool],
+        organization: str,
+        project: str,
+    ) -> list[CheckedRelease]: ...
+
+
 class ProjectChecks:
     def __init__(
-        self, node: Node, check: Callable[[], LockCheck], now: Callable[[], datetime]
+        self, node: Node, check: Callable[[], LockChecker], now: Callable[[], datetime]
     ) -> None:
         self._node = node
         self._store = node.store
@@ -88,7 +101,7 @@ class ProjectChecks:
             self._forget(asyncio.get_running_loop().time() - REMEMBER_S)
 
     def changed(self, change: Change) -> None:
-        """Gather what a change may concern."""
+        """Buffer the changed rows that can affect findings."""
         at = asyncio.get_running_loop().time()
         for record, key in change.keys or ():
             if record in CONCERN and (record is not CachedFile or key[0].startswith(ENTRY)):
@@ -100,13 +113,13 @@ class ProjectChecks:
             del self._changes[name]
 
     async def check_changed(self) -> None:
-        """Check the projects that changes are about, then send what is due."""
+        """Check the projects affected by buffered changes, then queue due emails."""
         self._pending |= dict.fromkeys(self.concerned())
         self._changes.clear()
         await self._check_each(list(self._pending))
 
     def concerned(self) -> list[LockKey]:
-        """The branches that the gathered changes are about."""
+        """Return the branches affected by buffered changes."""
         found: dict[LockKey, None] = {}
         with self._store.view() as view:
             for record, key in self._changes:
@@ -115,7 +128,7 @@ class ProjectChecks:
         return list(found)
 
     async def check_old(self) -> None:
-        """Check what was not for a day: versions get old enough, the upstream retires releases."""
+        """Redo incomplete and day-old checks: cooldowns end, and the upstream retires releases."""
         now = self._now()
         with self._store.view() as view:
             old = [
@@ -136,7 +149,7 @@ class ProjectChecks:
                         self._pending.pop(key, None)
                 await self._send()
 
-    async def _check_branch(self, check: LockCheck, key: LockKey) -> None:
+    async def _check_branch(self, check: LockChecker, key: LockKey) -> None:
         with self._store.view() as view:
             lock = view.get(ProjectLock, *key)
             if lock is None:
@@ -154,7 +167,7 @@ class ProjectChecks:
             await self._store.transact(project_alerts.send, due[start : start + BATCH_SIZE], now)
 
     async def tidy(self) -> None:
-        """Forget branches that nobody builds, and delete the rows of old uploads."""
+        """Delete inactive branches and superseded uploads."""
         now = self._now()
         with self._store.view() as view:
             old, left = projects.old(view, now), projects.leftovers(view, now)
@@ -169,7 +182,7 @@ class ProjectChecks:
 
 
 def _concerned(view: View, record: type[Record], key: tuple[str, ...]) -> Iterator[ProjectLock]:
-    """The branches that a changed row is about, found by the index of packages."""
+    """Yield the branches affected by a changed row, using the package index."""
     if record is Rule:
         yield from view.scan(ProjectLock)
     elif record is AcceptedAdvisory:

@@ -268,7 +268,7 @@ async def test_the_key_for_an_upstream_goes_to_the_host_of_its_repository_alone(
 
 
 @pytest.mark.parametrize(
-    ("key", "said"), [(None, "asks for a key: set"), ("wrong", "does not take")]
+    ("key", "said"), [(None, "requires authentication: set"), ("wrong", "rejected")]
 )
 async def test_an_upstream_that_is_not_open_says_what_it_wants(
     tmp_path: Path, key: str | None, said: str

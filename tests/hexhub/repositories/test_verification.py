@@ -65,7 +65,7 @@ def test_steps_forward_are_believed(
 
 
 def test_a_package_that_lost_an_old_release_and_won_nothing_is_a_replay() -> None:
-    with pytest.raises(BadUpstreamResponse, match=r"1\.2\.0 is gone"):
+    with pytest.raises(BadUpstreamResponse, match=r"1\.2\.0 is missing"):
         verification.refuse_rollback(_package(v1=OLD, v2=OLD), _package(v1=OLD), NOW)
 
 

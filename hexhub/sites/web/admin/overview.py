@@ -74,10 +74,10 @@ def routes(metrics: Metrics, used: usage.Usage) -> Routes:
         async def ticks() -> AsyncIterator[bytes]:
             yield b"retry: 1000\n\n"
             hub = call.hub
-            before = sample(metrics, hub.mirror)
+            before = sample(metrics.tallies, hub.mirror)
             for _ in range(TICKS):
                 await asyncio.sleep(TICK_S)
-                now = sample(metrics, hub.mirror)
+                now = sample(metrics.tallies, hub.mirror)
                 found = numbers(hub, used.known(), metrics.history, before, now)
                 body = msgspec.json.encode(found)
                 before = now
@@ -90,7 +90,7 @@ def routes(metrics: Metrics, used: usage.Usage) -> Routes:
 
 def _lately(metrics: Metrics, hub: Hub) -> tuple[Sample, Sample]:
     """Return a sample from a few seconds ago and a current one."""
-    now = sample(metrics, hub.mirror)
+    now = sample(metrics.tallies, hub.mirror)
     older = [each for each in metrics.history.samples if now.at - each.at > SOME_S]
     return (older[-1] if older else Sample(now.at)), now
 

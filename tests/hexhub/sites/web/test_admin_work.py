@@ -173,7 +173,7 @@ async def test_the_upstream_is_asked_now_and_its_signature_is_looked_at(place: P
     asked = await place.press("/admin/upstream", "/admin/upstream/test")
     assert "3 names, signature verified with SHA256:" in asked.text
     assert asked.text.count("signature verified with SHA256:") == 2
-    assert "a document of the API" in asked.text
+    assert "valid JSON" in asked.text
 
 
 async def test_an_upstream_with_another_key_is_not_believed(
