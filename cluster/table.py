@@ -96,6 +96,8 @@ class Table(Generic[R]):
 
     def index_keys_of(self, record: R, key: bytes) -> tuple[bytes, ...]:
         """The keys of all index rows of a record with this packed key."""
+        if not self.indexes:
+            return ()
         own = key[len(self.prefix) :]
         return tuple(
             found for index in self.indexes.values() for found in index.keys_of(record, own)

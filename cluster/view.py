@@ -320,6 +320,10 @@ class Transaction(View):
 
     def _scan(self, table: Table[R], start: bytes, stop: bytes, reverse: bool) -> Iterator[R]:
         written = self._writes.within(start, stop)
+        if not written:
+            for _, row in self._watch(start, stop, reverse):
+                yield table.decode(state_machine.record_of(row))
+            return
         own = [(key, put.record) for key, put in written.items() if put.record is not None]
         stored = (
             (key, row) for key, row in self._watch(start, stop, reverse) if key not in written

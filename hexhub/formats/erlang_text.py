@@ -53,6 +53,8 @@ _TOKEN = re.compile(
 )
 # A quote behind a backslash or behind `\^` does not end a string, escaped or not: the client's own bug.
 _CLOSING = {'"': re.compile(r'(?<!\\)(?<!\\\^)"'), "'": re.compile(r"(?<!\\)(?<!\\\^)'")}
+# The rest of a binary after `<<`, when it is one string of printable ASCII without escapes.
+_ASCII_BINARY = re.compile(r'"([ !#-\[\]-~]*+)"(?:/utf8)?>>')
 _ESCAPE = re.compile(r"\\(?:([0-7]{3})|\^(.)|(.))", re.DOTALL)
 _LETTERS = dict(zip("nrtvbfesd", "\n\r\t\v\b\f\x1b\x20\x7f", strict=True))
 _ENDS_IN_BACKSLASH = re.compile(r'(?<!\\)(?:\\\\)++"')
@@ -256,6 +258,11 @@ class _Parser:
         if self._kind == "bytes":
             numbers = self._take("bytes")[2:-2].split(",")
             return bytes([int(number) & 255 for number in numbers])
+        if depth < DEPTH_MAX and (plain := _ASCII_BINARY.match(self._text, self._position)):
+            # Fast path: clients write almost every key and value in this form.
+            self._position = plain.end()
+            self._advance()
+            return plain[1].encode("ascii")
         return b"".join(self._sequence("<<", ">>", lambda: self._segment(depth + 1)))
 
     def _segment(self, depth: int) -> bytes:

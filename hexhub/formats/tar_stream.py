@@ -76,6 +76,9 @@ class _Blocks:
 
     def block(self) -> bytes:
         """The next block; shorter, or empty, only at the end."""
+        if len(self._piece) >= BLOCK:
+            block, self._piece = self._piece[:BLOCK], self._piece[BLOCK:]
+            return bytes(block)
         return b"".join(self._upto(BLOCK))
 
     def data(self, size: int) -> Iterator[bytes | memoryview]:
@@ -89,6 +92,9 @@ class _Blocks:
 
     def skip(self, size: int) -> None:
         """Pass over `size` bytes."""
+        if len(self._piece) >= size:
+            self._piece = self._piece[size:]
+            return
         for _ in self.data(size):
             pass
 
@@ -227,5 +233,5 @@ def _long_text(data: bytes) -> str:
 
 def _check_end(blocks: _Blocks) -> None:
     for piece in blocks.rest():
-        if bytes(piece).strip(b"\0"):
+        if bytes(piece) != bytes(len(piece)):
             raise Malformed("bytes after the end of the archive")

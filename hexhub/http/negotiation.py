@@ -124,6 +124,8 @@ def join(parts: Sequence[bytes], format: str) -> bytes:
 
 def _plain(value: object, format: str) -> object:
     match value:
+        case str() | int() | None:  # most values; the check for a Mapping is slow
+            return value
         case datetime():
             moment = value.astimezone(UTC)
             pattern = "%Y-%m-%dT%H:%M:%SZ" if format == ERLANG else "%Y-%m-%dT%H:%M:%S.%fZ"

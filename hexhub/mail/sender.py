@@ -74,6 +74,8 @@ class Sender:
         return self._server is not None
 
     def _changed(self, change: Change) -> None:
+        if self._server is None:
+            return
         if change.keys is None or any(record is Mail for record, _ in change.keys):
             self._wake.set()
 

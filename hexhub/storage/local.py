@@ -142,7 +142,7 @@ class LocalStorage:
         return await self._run(self._missing, list(checksums))
 
     def _missing(self, checksums: list[bytes]) -> list[bytes]:
-        return [checksum for checksum in checksums if not self._path(checksum).exists()]
+        return [checksum for checksum in checksums if not _exists(self._filename(checksum))]
 
     def _put(self, spooled: Spooled) -> None:
         target = self._path(spooled.checksum)
@@ -180,8 +180,7 @@ class LocalStorage:
 
     def _place(self, checksum: bytes, data: bytes) -> None:
         """Write or replace a small object's file without syncing it."""
-        name = checksum.hex()
-        target = f"{self._folder}/{name[:2]}/{name}"
+        target = self._filename(checksum)
         arriving = target + ARRIVING
         try:
             _write(arriving, data, os.O_TRUNC)
@@ -342,6 +341,11 @@ class LocalStorage:
             await asyncio.to_thread(together.close)
         self._executor.shutdown(wait=True)
 
+    def _filename(self, checksum: bytes) -> str:
+        """`_path` as a string, for hot paths: building a Path costs more than a system call."""
+        name = checksum.hex()
+        return f"{self._folder}/{name[:2]}/{name}"
+
     def _path(self, checksum: bytes) -> Path:
         name = checksum.hex()
         return self._folder / name[:2] / name
@@ -350,6 +354,15 @@ class LocalStorage:
         return await asyncio.get_running_loop().run_in_executor(
             self._executor, partial(work, *args, **kwargs)
         )
+
+
+def _exists(path: str) -> bool:
+    """Unlike `os.path.exists`, raise on an I/O error: it does not prove that a file is missing."""
+    try:
+        os.stat(path)
+    except (FileNotFoundError, NotADirectoryError):
+        return False
+    return True
 
 
 def _sync(path: Path) -> None:

@@ -63,8 +63,7 @@ class Spool:
         self._taken += 1
         if sender is not None:
             self._taken_from[sender] += 1
-        path = self._folder / f"{next(self._names):x}"
-        written = False
+        path: Path | None = None
         try:
             first = bytearray()
             async for chunk in chunks:
@@ -74,7 +73,7 @@ class Spool:
             else:
                 yield self.small(bytes(first))
                 return
-            written = True
+            path = self._folder / f"{next(self._names):x}"
             descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
             with os.fdopen(descriptor, "wb", buffering=0) as file:
                 size, checksum = await _write(_behind(bytes(first), chunks), file, size_max)
@@ -87,7 +86,7 @@ class Spool:
                 self._taken_from[sender] -= 1
                 if not self._taken_from[sender]:
                     del self._taken_from[sender]
-            if written:
+            if path is not None:
                 with suppress(FileNotFoundError):  # put moves it away
                     os.unlink(path)
 

@@ -281,3 +281,17 @@ def test_metadata_survives_its_text(metadata: dict[str, object]) -> None:
     config = "".join(f"{{{spell(key)},{spell(value)}}}.\n" for key, value in metadata.items())
     if metadata:
         assert repr(parse_config(config.encode())) == repr(metadata)
+
+
+@pytest.mark.parametrize("suffix", ["", "/utf8", "/utf16", "/binary"])
+@pytest.mark.parametrize("depth", [0, DEPTH_MAX - 2, DEPTH_MAX - 1, DEPTH_MAX])
+def test_ascii_fast_path_matches_the_general_parser(suffix, depth):
+    def parse(binary):
+        try:
+            return parse_pairs(f"{{1,{'[' * depth}{binary}{']' * depth}}}.".encode())
+        except Malformed as error:
+            return str(error)
+
+    for text in ["", ">>", r"\n", r"\"", r"\^", *map(chr, range(260))]:
+        # A space after `<<` bypasses the fast path.
+        assert parse(f'<<"{text}"{suffix}>>') == parse(f'<< "{text}"{suffix}>>')
