@@ -1,1 +1,1 @@
-"""Hex's formats: bytes <-> values. No IO, no settings, no clock."""
+"""Parsers and encoders for Hex and related formats. They use no I/O, settings or clock."""

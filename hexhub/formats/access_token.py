@@ -20,11 +20,11 @@ AUDIENCE = "hexpm:api"
 ALGORITHM = "ES256"
 PURPOSE = "access tokens"
 EARLIER = timedelta(seconds=30)
-"""A token is valid from this long before it was made, since clocks differ."""
+"""How far `nbf` is backdated, to allow for clock skew."""
 LENGTH_MAX = 4096
-"""Characters. `scopes_said` keeps our own tokens shorter."""
+"""In characters. `scope_claim` keeps issued tokens below this limit."""
 SCOPES_LENGTH_MAX = 2000
-"""Characters. The row of a token has all of its scopes, so the claim may leave them out."""
+"""In characters. The stored token row has all scopes, so the claim can omit them."""
 
 _ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
 """The order of the group of P-256 (FIPS 186-4, D.1.2.3)."""
@@ -32,7 +32,7 @@ _ORDER = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
 
 @dataclass(frozen=True, slots=True)
 class Claims:
-    """The content of a token: whom it is for (`user:NAME`, `org:NAME`), its id, and its end."""
+    """The claims of a token. `subject` is `user:NAME` or `org:NAME`."""
 
     subject: str
     jti: str
@@ -41,7 +41,7 @@ class Claims:
 
 
 class TokenKey:
-    """The key that signs and checks tokens; the same on every node with the same root secret."""
+    """Signs and verifies tokens. Every node derives the same key from the root secret."""
 
     def __init__(self, root: bytes) -> None:
         # 256 derived bits and 64 more make the bias of the remainder negligible.
@@ -53,7 +53,7 @@ class TokenKey:
         self._key = ECKey.import_key(pem)
 
     def sign(self, claims: Claims, now: datetime) -> str:
-        """Sign a token with these claims, made now."""
+        """Return a signed token with these claims, issued at `now`."""
         return jwt.encode(
             {"alg": ALGORITHM, "typ": "JWT"},
             {
@@ -70,9 +70,9 @@ class TokenKey:
         )
 
     def read(self, token: str, now: datetime | None) -> Claims:
-        """Verify a token of ours and return its claims. Raises Malformed for any other.
+        """Verify a token issued by this hub and return its claims. Raises Malformed.
 
-        Without `now` an expired one is read too, so that it can be revoked or reported as expired.
+        If `now` is None, expired tokens are accepted, so that they can be revoked or reported.
         """
         if len(token) > LENGTH_MAX:
             raise Malformed("access token: too long")
@@ -84,7 +84,7 @@ class TokenKey:
 
 
 def scopes_said(scopes: tuple[str, ...]) -> str:
-    """The `scope` claim; empty when the scopes are too long, as for a member of very many organizations."""
+    """Return the `scope` claim, or "" if too long, as for a member of many organizations."""
     text = " ".join(scopes)
     return text if len(text) <= SCOPES_LENGTH_MAX else ""
 

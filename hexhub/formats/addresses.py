@@ -1,4 +1,4 @@
-"""The address of a client: the peer's own, or the one that a trusted proxy reports."""
+"""Determines a client's IP address from the connection or from a trusted proxy's header."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ MEMOIZED_LENGTH_MAX = 256
 
 
 def client(peer: str, forwarded: Iterable[str], proxies: Sequence[Network]) -> str:
-    """The right-most address of `X-Forwarded-For` that is not a trusted proxy, else the peer's own.
+    """Return the rightmost `X-Forwarded-For` address that is not a trusted proxy, or `peer`.
 
-    `forwarded` has every such header in order. It is ignored unless the peer is a trusted proxy.
+    `forwarded` holds the header's values in order. It is ignored unless `peer` is a trusted proxy.
     """
     address = parse(peer)
     if address is None or not within(address, proxies):
@@ -37,13 +37,13 @@ _client = lru_cache(4096)(client)
 
 
 def client_memoized(peer: str, forwarded: str, proxies: tuple[Network, ...]) -> str:
-    """`client` for a joined header value. Parsing addresses is a tenth of a registry request."""
+    """Memoized `client_ip` for a joined header. Parsing costs a tenth of a registry request."""
     resolve = _client if len(forwarded) <= MEMOIZED_LENGTH_MAX else client
     return resolve(peer, (forwarded,), proxies)
 
 
 def parse(text: str) -> Address | None:
-    """Parse an address; an IPv4 address written as IPv6 becomes IPv4."""
+    """Parse an IP address, or return None. IPv4-mapped IPv6 addresses become IPv4."""
     try:
         address = ip_address(text.strip("[]"))
     except ValueError:
@@ -54,11 +54,11 @@ def parse(text: str) -> Address | None:
 
 
 IPV6_PREFIX = 64
-"""An IPv6 subscriber gets a whole network of this size, so its addresses are counted together."""
+"""An IPv6 subscriber gets a whole network of this size, so limits apply per network."""
 
 
 def subscriber(text: str, address: Address | None = None) -> str:
-    """The network of an IPv6 address; any other text as it is. `address`: `text`, parsed already."""
+    """Return the /64 network of an IPv6 address, else `text`. Pass `address` if already parsed."""
     address = address or parse(text)
     if isinstance(address, IPv6Address):
         return str(IPv6Network((address, IPV6_PREFIX), strict=False))

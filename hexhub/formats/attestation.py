@@ -1,7 +1,7 @@
-"""Statements about how a release was built: in-toto statements in a DSSE envelope.
+"""Build provenance attestations: in-toto statements in a DSSE envelope.
 
-The formats are those of in-toto (Statement v1), SLSA (provenance v1) and DSSE, so that tools of
-others read them. The hub signs with the key of its registry.
+The formats are in-toto Statement v1, SLSA Provenance v1 and DSSE, so third-party tools can verify
+them. The hub signs them with its registry key.
 """
 
 from __future__ import annotations
@@ -39,18 +39,18 @@ class Envelope(msgspec.Struct, frozen=True, rename="camel"):
 
 
 def statement(name: str, checksum: bytes, predicate: dict[str, Any]) -> bytes:
-    """What is said about the file of this name and SHA-256; the same bytes for the same values."""
-    said = {
+    """Deterministically encode an in-toto statement about the file with this name and SHA-256."""
+    document = {
         "_type": STATEMENT,
         "subject": [{"name": name, "digest": {"sha256": checksum.hex()}}],
         "predicateType": PREDICATE,
         "predicate": predicate,
     }
-    return msgspec.json.encode(said, order="sorted")
+    return msgspec.json.encode(document, order="sorted")
 
 
 def seal(payload: bytes, key: RSAPrivateKey) -> Envelope:
-    """The statement with the hub's signature."""
+    """Sign a statement and wrap it in a DSSE envelope."""
     signature = key.sign(_covered(payload), PKCS1v15(), SHA256())
     return Envelope(
         PAYLOAD_TYPE,
@@ -60,7 +60,7 @@ def seal(payload: bytes, key: RSAPrivateKey) -> Envelope:
 
 
 def unseal(body: bytes, key: RSAPublicKey) -> dict[str, Any]:
-    """The statement of an envelope that this key signed. Raises Malformed for any other."""
+    """Verify a DSSE envelope and return its provenance statement. Raises Malformed."""
     try:
         envelope = msgspec.json.decode(body, type=Envelope)
         payload = base64.b64decode(envelope.payload, validate=True)
@@ -78,7 +78,7 @@ def unseal(body: bytes, key: RSAPublicKey) -> dict[str, Any]:
 
 
 def speaks_of(found: dict[str, Any], checksum: bytes) -> bool:
-    """Whether a statement is about the file of this SHA-256."""
+    """Whether a subject of the statement has this SHA-256 digest."""
     subjects = found.get("subject")
     return isinstance(subjects, list) and any(
         isinstance(each, dict) and each.get("digest") == {"sha256": checksum.hex()}

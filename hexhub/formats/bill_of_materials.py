@@ -1,6 +1,6 @@
-"""Software bills of materials: what an application is made of, as CycloneDX and SPDX write it.
+"""Generates software bills of materials (SBOMs) in the CycloneDX and SPDX formats.
 
-Both are made from a `Bill` alone, so the same one gives the same bytes.
+The output is deterministic: it depends only on the `Bill`.
 """
 
 from __future__ import annotations
@@ -21,11 +21,11 @@ from hexhub.formats.control_characters import without_controls
 
 CYCLONEDX_VERSIONS = ("1.6", "1.7")
 NAMESPACE = uuid.UUID("5f3a1c1e-2f0a-5b7e-9d64-6c1f8f0f3b52")
-"""For ids that follow from what a document says."""
+"""The UUIDv5 namespace of document IDs."""
 NOT_IN_CYCLONEDX = frozenset(
     {"AGPL-1.0+", "AGPL-3.0+", "GFDL-1.1+", "GFDL-1.2+", "GFDL-1.3+", "Verbatim-man-pages"}
 )
-"""SPDX ids that its schema lacks, and refuses."""
+"""SPDX IDs that the CycloneDX schema rejects."""
 UNKNOWN = "NOASSERTION"
 
 
@@ -51,7 +51,7 @@ class Component:
 
     @property
     def purl(self) -> str:
-        """Its package URL, of type `hex` or `generic`."""
+        """The package URL, of type `hex` or `generic`."""
         if self.repository is None:
             text = f"pkg:generic/{quote(self.name, safe='')}"
             text += f"@{quote(self.version, safe=':')}" if self.version else ""
@@ -63,7 +63,7 @@ class Component:
 
 @dataclass(frozen=True, slots=True)
 class Bill:
-    """What the project `name` of an organization uses at `ref`. `content` is a hash of its lock file."""
+    """The dependencies of project `name` at `ref`. `content` is a hash of its lock file."""
 
     organization: str
     name: str
@@ -74,7 +74,7 @@ class Bill:
     components: Sequence[Component]
 
     def id(self, format: str) -> uuid.UUID:
-        """Follows from project, ref, content and format."""
+        """Derive a stable document ID from the project, ref, content and format."""
         about = (self.hub, self.organization, self.name, self.ref, self.content, format)
         return uuid.uuid5(NAMESPACE, "\0".join(about))
 
@@ -112,7 +112,7 @@ class _Graph:
 
 
 def cyclonedx(bill: Bill, version: str = CYCLONEDX_VERSIONS[0]) -> bytes:
-    """The bill as CycloneDX in JSON."""
+    """Encode the SBOM as CycloneDX JSON."""
     root = f"{bill.organization}/{bill.name}@{bill.ref}"
     graph = _Graph(bill)
     value: dict[str, Any] = {
@@ -188,13 +188,13 @@ def _expression(texts: Sequence[str]) -> str | None:
 
 
 def license_of(text: str) -> dict[str, str]:
-    """By its SPDX id where it is one that CycloneDX lists."""
+    """Return a CycloneDX license object: by SPDX ID if the schema lists it, otherwise by name."""
     known = text in spdx.ids() - NOT_IN_CYCLONEDX
     return {"id": text} if known else {"name": without_controls(text)}
 
 
 def spdx_document(bill: Bill) -> bytes:
-    """The bill as SPDX 2.3 in JSON."""
+    """Encode the SBOM as SPDX 2.3 JSON."""
     graph = _Graph(bill)
     ids = _spdx_ids(graph)
     root = "SPDXRef-Project"

@@ -11,13 +11,13 @@ from hexhub.errors import TooLarge
 
 
 def decode(data: bytes, values_max: int) -> object:
-    """Raises TooLarge, and msgspec's errors."""
+    """Decode JSON with at most `values_max` values. Raises TooLarge and msgspec errors."""
     check_size(data, values_max)
     return msgspec.json.decode(data)
 
 
 def check_size(data: bytes, values_max: int) -> None:
-    """Raises TooLarge. An empty array or object counts as two values."""
+    """Raise TooLarge above `values_max` values. An empty array or object counts as two."""
     if len(data) > values_max and _separators(data) > values_max:
         # Count again without the strings. A value has at most four quotes, including its key's.
         pieces = data.replace(b"\\\\", b"__").replace(b'\\"', b"__").split(b'"', 4 * values_max)

@@ -1,6 +1,6 @@
-"""A sentence with a link, as chat rooms take it: Slack, Teams (an Adaptive Card) and Discord.
+"""Webhook payloads for Slack, Microsoft Teams and Discord: one sentence and a link.
 
-Names in a sentence were chosen by users: none of them becomes a link, a mention or an emphasis.
+The text contains user-chosen names, which must not become links, mentions or formatting.
 """
 
 from __future__ import annotations
@@ -11,17 +11,16 @@ from collections.abc import Callable, Mapping
 from hexhub.formats.defang import defang
 
 LENGTH_MAX = 1500
-"""Below what each of them takes."""
+"""Below the message size limit of all three services."""
 MARKDOWN = re.compile(r"([\\`*_{}\[\]()<>#+!|~])")
 
 
 def _plain(text: str) -> str:
-    """Text that Markdown shows as it is."""
     return MARKDOWN.sub(r"\\\1", text)
 
 
 def slack(text: str, link: str) -> dict[str, object]:
-    """`text` in Slack's mrkdwn, in which &, < and > begin everything that is not text."""
+    """Build a Slack message. In mrkdwn, `&`, `<` and `>` are the control characters."""
     plain = text.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
     return {
         "text": plain,
@@ -34,7 +33,7 @@ def slack(text: str, link: str) -> dict[str, object]:
 
 
 def teams(text: str, link: str) -> dict[str, object]:
-    """An Adaptive Card in a message, as the webhook of a Teams workflow takes it."""
+    """Build an Adaptive Card message for a Teams workflow webhook."""
     card = {
         "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
         "type": "AdaptiveCard",
@@ -50,7 +49,7 @@ def teams(text: str, link: str) -> dict[str, object]:
 
 
 def discord(text: str, link: str) -> dict[str, object]:
-    """A message of Discord that mentions nobody, whatever it says."""
+    """Build a Discord message with mentions disabled."""
     return {
         "content": f"{_plain(text)} [Look at it](<{link}>)",
         "allowed_mentions": {"parse": []},
@@ -65,7 +64,7 @@ FORMATS: Mapping[str, Callable[[str, str], dict[str, object]]] = {
 
 
 def message(format: str, text: str, link: str) -> dict[str, object]:
-    """The message for one of `FORMATS`."""
+    """Defang and truncate the text, and build the payload for one of `FORMATS`."""
     text = defang(text[: LENGTH_MAX + 1])
     shortened = text if len(text) <= LENGTH_MAX else text[: LENGTH_MAX - 1] + "…"
     return FORMATS[format](shortened, link)

@@ -1,4 +1,4 @@
-"""SHA-256 of data in memory, without releasing the interpreter lock where that would cost more."""
+"""SHA-256 of in-memory data, without releasing the GIL for small inputs."""
 
 from __future__ import annotations
 
@@ -9,13 +9,13 @@ from typing import TypeAlias
 Buffer: TypeAlias = bytes | bytearray | memoryview | mmap.mmap
 
 SMALL_MAX = 64 * 1024
-"""Up to this many bytes, hashing takes less time than getting the interpreter lock back."""
+"""Up to this many bytes, hashing is faster than reacquiring the GIL."""
 PIECE = 2047
-"""Above this size hashlib releases the interpreter lock."""
+"""Above this size, hashlib releases the GIL."""
 
 
 def sha256(*parts: Buffer) -> bytes:
-    """The digest (32 bytes) of these parts, joined."""
+    """Return the 32-byte digest of the concatenated parts."""
     digest = hashlib.sha256()
     for part in parts:
         if len(part) > SMALL_MAX:

@@ -1,7 +1,7 @@
-"""Control characters, and those that change the reading direction, in texts of users.
+"""Escapes or removes control characters and bidirectional controls in user-supplied text.
 
-Users may write them anywhere. XML forbids some of them, a terminal obeys others, and a bidirectional control
-shows a text in another order than it is written.
+XML forbids some control characters, terminals interpret others, and bidirectional controls change
+the order in which text is displayed.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 
 _BIDIRECTIONAL = "\u202a-\u202e\u2066-\u2069"
-"""Embeddings, overrides and isolates; right-to-left scripts are read well without them."""
+"""Embeddings, overrides and isolates. Right-to-left scripts remain readable without them."""
 _NO_CHARACTERS = "\ufffe\uffff"
 
 _IN_MARKUP = re.compile(f"[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x9f{_NO_CHARACTERS}{_BIDIRECTIONAL}]")
@@ -20,35 +20,35 @@ _IN_JSON = re.compile(_IN_TERMINAL.pattern.replace("\x00-\x1f", ""))
 
 
 def for_markup(text: str) -> str:
-    """A text as XML and HTML may hold it: controls are pictures, such as `␛` for the escape character.
+    """Replace control characters with symbols that XML and HTML allow, such as `␛` for ESC.
 
-    Characters that change the reading direction are removed.
+    Bidirectional controls are removed. Markup characters such as `<` are not escaped.
     """
     return text if text.isprintable() else _IN_MARKUP.sub(_picture, text)
 
 
 def for_source(text: str) -> str:
-    """Source text for a reviewer: characters that change the reading direction are shown by name."""
+    """Like `for_markup`, but show bidirectional controls as `[U+202E]`, for code review."""
     return text if text.isprintable() else _IN_MARKUP.sub(_picture_or_name, text)
 
 
 def for_terminal(text: str, *, lines: bool = False) -> str:
-    r"""A value as a terminal may print it: `\x1b` for the escape character. `lines`: line ends stay."""
+    r"""Escape control characters for a terminal, as in `\x1b`. `lines` preserves newlines."""
     return text if text.isprintable() else (_IN_LINES if lines else _IN_TERMINAL).sub(_escape, text)
 
 
 def json_for_terminal(text: str) -> str:
-    """JSON, which has the ASCII controls escaped already, with the others escaped too."""
+    """Escape the control characters that a JSON encoder leaves unescaped."""
     return text if text.isprintable() else _IN_JSON.sub(lambda m: f"\\u{ord(m[0]):04x}", text)
 
 
 def without_controls(text: str) -> str:
-    """A value for one line of a mail: each run of these characters becomes a space."""
+    """Replace each run of control characters with a space, so that the text is a single line."""
     return text if text.isprintable() else _RUNS.sub(" ", text)
 
 
 def has_controls(text: str) -> bool:
-    """Whether a name has a control character, a line end or a change of the reading direction."""
+    """Whether the text contains a control character, line break or bidirectional control."""
     return not text.isprintable() and _IN_TERMINAL.search(text) is not None
 
 

@@ -1,4 +1,4 @@
-"""The score of a CVSS vector. The only file that imports the library for it."""
+"""Scores CVSS vectors. This is the only module that imports the cvss library."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ VECTOR_LENGTH_MAX = 500
 
 
 def score(vector: str) -> float | None:
-    """The base score of a vector of CVSS 3 or 4, from 0 to 10; None for anything else."""
+    """Return the base score (0 to 10) of a CVSS 3 or 4 vector, or None for other input."""
     if len(vector) > VECTOR_LENGTH_MAX:
         return None
     kind = CVSS4 if vector.startswith("CVSS:4.0/") else CVSS3
@@ -20,7 +20,7 @@ def score(vector: str) -> float | None:
 
 
 def rating(value: float) -> str:
-    """The rating of a score, as in the CVSS specification."""
+    """Return the qualitative severity rating that the CVSS specification assigns to a score."""
     if value <= 0:
         return "none"
     return "low" if value < 4 else "medium" if value < 7 else "high" if value < 9 else "critical"

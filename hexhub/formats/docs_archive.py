@@ -1,4 +1,4 @@
-"""Documentation archives: what may be published, checked in the request."""
+"""Validates documentation archives during a publish request."""
 
 from __future__ import annotations
 
@@ -23,10 +23,10 @@ INDEX = "index.html"
 
 @dataclass(frozen=True, slots=True)
 class DocsArchive:
-    """An archive of pages that is safe to unpack.
+    """A documentation archive that is safe to unpack.
 
-    `checksum` is the SHA-256 of the file and `size` its bytes; `files` are the entries in their order;
-    links among them are safe, but never served.
+    `checksum` (SHA-256) and `size` describe the compressed file. `files` lists the entries in
+    archive order. Symbolic links are validated but never served.
     """
 
     checksum: bytes
@@ -35,13 +35,13 @@ class DocsArchive:
 
 
 def check(data: Buffer) -> DocsArchive:
-    """Read a documentation archive without keeping its pages. Raises Malformed."""
+    """Validate a documentation archive without holding its pages in memory. Raises Malformed."""
     with memoryview(data) as view:
         try:
             return _check_view(view)
         except Malformed as error:
             problem = str(error)
-    # A new error: the old one's traceback refers to slices of the view, and a mapped file could not be closed.
+    # Raise a new error: the original traceback references the view, which prevents closing an mmap.
     raise Malformed(problem)
 
 

@@ -1,4 +1,4 @@
-"""Reads Elixir terms by their structure, without evaluating them."""
+"""Parses Elixir terms without evaluating them."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _SHOWN = 40  # characters of an invalid term that an error shows
 
 # A match holds the GIL, so runs of comments and of escapes are bounded.
 _TOKEN = re.compile(
-    r"(?:[\s,]++|\#[^\n]*+){0,20000}+(?:"  # commas are skipped: the other tokens say enough
+    r"(?:[\s,]++|\#[^\n]*+){0,20000}+(?:"  # commas are redundant, so they are skipped
     r'(?P<key>(?:"(?:[^"\\]++|\\.){0,20000}+"|[A-Za-z_]\w*+[?!]?):(?=\s))'
     r'|(?P<text>"(?:[^"\\]++|\\.){0,20000}+")'
     r'|(?P<atom>:(?:"(?:[^"\\]++|\\.){0,20000}+"|[A-Za-z_][\w@]*+[?!]?)|(?:true|false|nil)\b)'
@@ -49,21 +49,21 @@ class _Container:
     opening: str
     items: list[object] = field(default_factory=list)
     keys: list[object] = field(default_factory=list)
-    """A key that waits for its value."""
+    """The pending key, if its value has not been parsed yet."""
 
     def add(self, value: object) -> None:
         self.items.append((self.keys.pop(), value) if self.keys else value)
 
     def value(self) -> object:
-        """Tuples are tuple; lists, and the pairs of maps, are list."""
+        """Return a tuple for a tuple, a list for a list, and a list of pairs for a map."""
         return tuple(self.items) if self.opening == "{" else self.items
 
 
 def parse(text: str) -> object:
-    """The one term of a text, None for a text without any. Raises Malformed.
+    """Parse a single term. Return None if the text contains none. Raises Malformed.
 
-    Strings are str, atoms Atom, tuples tuple, lists list; maps and keywords are lists of pairs.
-    Numbers stay as they are written.
+    Strings become str, atoms Atom, tuples tuple, and lists list. Maps and keyword lists become
+    lists of pairs. Numbers remain strings.
     """
     terms = read_terms(text, _TOKEN, _REST)
     if len(terms) > 1:
@@ -72,7 +72,7 @@ def parse(text: str) -> object:
 
 
 def read_terms(text: str, tokens: re.Pattern[str], blanks: re.Pattern[str]) -> list[object]:
-    """Build the top-level terms from tokens whose groups are named as in `_TOKEN`. Raises Malformed."""
+    """Parse all top-level terms. `tokens` must use `_TOKEN`'s group names. Raises Malformed."""
     outer = _Container("")
     stack = [outer]
     position = count = counted_to = 0

@@ -16,37 +16,38 @@ from google.protobuf.message import DecodeError
 from hexhub.errors import Malformed
 from hexhub.formats import registry_pb2 as pb
 
-GZIP = 31  # zlib's window bits for one gzip member; no time and no name in the header
-RAW = -15  # the same for a part of a member
-GZIP_HEAD = bytes.fromhex("1f8b0800000000000003")  # deflate, no flags, no time, written on Unix
-WINDOW = 32_768  # bytes before a place that deflate can refer to
+GZIP = 31  # zlib wbits for a gzip member, with no timestamp or file name in the header
+RAW = -15  # zlib wbits for raw deflate
+GZIP_HEAD = bytes.fromhex("1f8b0800000000000003")  # deflate, no flags, no timestamp, Unix
+WINDOW = 32_768  # size of deflate's sliding window in bytes
 
 
 def sign(payload: bytes, key: RSAPrivateKey) -> bytes:
-    """PKCS#1 v1.5 over SHA-512: the same key and payload always give the same bytes."""
+    """Sign with PKCS#1 v1.5 and SHA-512. The signature is deterministic."""
     return key.sign(payload, PKCS1v15(), SHA512())
 
 
 def seal(payload: bytes, key: RSAPrivateKey) -> bytes:
-    """The body of a registry resource; equal bytes on every node."""
+    """Sign and gzip a registry payload. Every node produces identical bytes."""
     signed = pb.Signed(payload=payload, signature=sign(payload, key)).SerializeToString()
     deflate = zlib.compressobj(-1, zlib.DEFLATED, GZIP)
     return deflate.compress(signed) + deflate.flush()
 
 
 def deflated(part: bytes, before: bytes) -> bytes:
-    """Compress a part for `seal_parts`, for every body in which it follows `before`. Only the last WINDOW bytes
-    of `before` matter.
+    """Compress a part for `seal_parts`. The result is valid wherever the part follows `before`.
+
+    Only the last WINDOW bytes of `before` matter.
     """
     deflate = zlib.compressobj(-1, zlib.DEFLATED, RAW, zdict=before[-WINDOW:])
     return deflate.compress(part) + deflate.flush(zlib.Z_FULL_FLUSH)
 
 
 def seal_parts(parts: Sequence[tuple[bytes, bytes]], tail: bytes, key: RSAPrivateKey) -> bytes:
-    """The body for a payload of these parts and a tail, without compressing the parts again.
+    """Sign and gzip a payload of precompressed parts and a tail.
 
-    Each part is its bytes and the result of `deflated`. Decompresses to the same bytes as the body that `seal`
-    makes.
+    Each part is a pair of raw bytes and their `deflate_part` output. The result decompresses to the
+    same bytes as the result of `seal`.
     """
     digest, size = hashlib.sha512(), len(tail)
     for part, _ in parts:
@@ -83,7 +84,7 @@ def _varint(number: int) -> bytes:
 
 
 def unseal(body: bytes, public_key: RSAPublicKey, *, size_max: int) -> bytes:
-    """The verified payload of a body that inflates to at most `size_max` bytes. Raises Malformed."""
+    """Decompress up to `size_max` bytes and return the verified payload. Raises Malformed."""
     try:
         signed = pb.Signed.FromString(_inflate(body, size_max))
     except DecodeError:

@@ -1,4 +1,4 @@
-"""Erlang's external term format, as far as the Hex API speaks it."""
+"""The subset of the Erlang external term format (ETF) that the Hex API uses."""
 
 from __future__ import annotations
 
@@ -51,10 +51,10 @@ _FLOAT_TEXT = re.compile(rb"[+-]?[0-9]{1,3}\.[0-9]{1,25}(?:e[+-]?[0-9]{1,3})?\0*
 
 
 def encode(value: object) -> bytes:
-    """131 and the term of a JSON-like value: str and bytes are binaries, lists and tuples lists, dicts maps.
+    """Encode a JSON-like value: str and bytes as binaries, sequences as lists, dicts as maps.
 
-    The keys of a dict are str. Raises TypeError for any other type, ValueError for a float that is not
-    finite, an integer of more than 255 bytes, or nesting deeper than DEPTH_MAX: all mistakes of the caller.
+    Dict keys must be str. Programming errors raise TypeError (unsupported type) or ValueError
+    (non-finite float, integer over 255 bytes, nesting deeper than DEPTH_MAX).
     """
     out = bytearray([VERSION])
     _write(out, value, 0)
@@ -62,7 +62,7 @@ def encode(value: object) -> bytes:
 
 
 def join(encoded: Sequence[bytes]) -> bytes:
-    """131 and the list of terms that `encode` has encoded one by one."""
+    """Combine results of `encode` into one encoded list."""
     out = bytearray([VERSION])
     if encoded:
         out += struct.pack(">BI", Tag.LIST, len(encoded))
@@ -73,18 +73,19 @@ def join(encoded: Sequence[bytes]) -> bytes:
 
 
 def around(value: Sequence[object] | Mapping[str, object]) -> tuple[bytes, bytes]:
-    """What stands before and behind the encoded items of a list, or the keys and values of a map."""
+    """Return the bytes that precede and follow the encoded items of a list or map."""
     if isinstance(value, Mapping):
         return struct.pack(">BI", Tag.MAP, len(value)), b""
     return struct.pack(">BI", Tag.LIST, len(value)) if value else b"", bytes((Tag.NIL,))
 
 
 def decode(data: bytes | memoryview) -> object:
-    """The value of one term that fills `data`. Raises Malformed.
+    """Decode exactly one term. Raises Malformed.
 
-    Binaries are str when they are UTF-8, else bytes; lists and STRING_EXT are lists, tuples tuples; maps are
-    dicts with str keys, of equal keys the last wins; the atoms nil, null and undefined are None, any other
-    than true and false is its text. No term lives longer than the value: nothing is interned.
+    Binaries become str if they are valid UTF-8, otherwise bytes. Lists and STRING_EXT become lists,
+    and tuples become tuples. Maps become dicts with str keys, where the last duplicate wins. The
+    atoms nil, null and undefined become None, true and false become bool, and others become str.
+    Atoms are never interned.
     """
     return _Reader(memoryview(data)).read()
 
@@ -145,7 +146,7 @@ def _write_integer(out: bytearray, value: int) -> None:
 
 
 class _Reader:
-    """A position in the bytes of one message, and how many terms it may still hold."""
+    """Decodes one message, tracking the position and the remaining term budget."""
 
     def __init__(self, data: memoryview) -> None:
         self._data = data
@@ -260,7 +261,7 @@ class _Reader:
         return count
 
     def _fits(self, size: int) -> None:
-        # Checked before memory is taken for the items: a sender can claim any count.
+        # Check before allocating: the count comes from the sender.
         if size > len(self._data) - self._position:
             raise Malformed("erlang term: cut short")
 

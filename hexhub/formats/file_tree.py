@@ -1,4 +1,4 @@
-"""The files of an archive as a tree: which paths and links are safe to unpack anywhere."""
+"""Validates that an archive's paths and symbolic links are safe to unpack on any platform."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ _SEPARATORS = re.compile(r"[/\\]")
 class ArchiveEntry:
     """A file, directory or link of an archive.
 
-    `path` is relative, without `.` and `..`, separated by slashes; a backslash in it is an ordinary character.
-    `mode` is the twelve permission bits, `target` where a link points, as written.
+    `path` is relative and slash-separated, without `.` or `..`. A backslash is an ordinary
+    character. `mode` holds the twelve permission bits. `target` is a link's unresolved target.
     """
 
     path: str
@@ -59,9 +59,9 @@ class FileTree:
     def read(
         self, pieces: Iterable[bytes | memoryview]
     ) -> Iterator[tuple[ArchiveEntry, Iterator[bytes | memoryview]]]:
-        """The entries of a tar in their order, with their data as in `read_tar`. Raises Malformed.
+        """Yield the entries of a tar with their data, like `read_tar`. Raises Malformed.
 
-        The tree as a whole is checked after the last entry: only then is it known to be safe.
+        Links are validated last, so the tree is known to be safe only after full iteration.
         """
         for header, data in read_tar(pieces):
             entry = self._add(header)
@@ -70,7 +70,7 @@ class FileTree:
         self._check_links()
 
     def has(self, path: str) -> bool:
-        """Whether `path` is an entry, or a directory that only paths below it imply."""
+        """Whether `path` is an entry or an implicit parent directory."""
         node: _Node | None = self._root
         for segment in path.removesuffix("/").split("/"):
             node = node.children.get(segment) if node is not None else None
@@ -132,7 +132,7 @@ class FileTree:
         return child
 
     def _check_links(self) -> None:
-        # Names are compared folded: on some file systems `Link` is `link`.
+        # Compare case-folded names, because some file systems are case-insensitive.
         for parent in self._parents_of_links:
             for name, child in parent.children.items():
                 if child.children and parent.links and _fold(name) in parent.links:
@@ -148,7 +148,7 @@ class FileTree:
             return False
         if any("\\" in step and ".." in step.split("\\") for step in steps):
             return False
-        trail: list[_Node | None] = [self._root]  # None where nothing is: the link dangles
+        trail: list[_Node | None] = [self._root]  # None for a path that does not exist
         for segment in link.path.split("/")[:-1]:
             trail.append(_step(trail[-1], segment))
         through_link = False
@@ -168,12 +168,12 @@ class FileTree:
 
 
 def tar_size_max() -> int:
-    """How long the tar of a tree may be, in bytes: data and headers, and two blocks to end it."""
+    """Return the maximum uncompressed tar size: data, headers and two end-of-archive blocks."""
     return SIZE_MAX + HEADERS_SIZE_MAX + 2 * BLOCK
 
 
 def _segments(header: Header) -> list[str]:
-    """The parts of a safe path; none for the root directory. Raises Malformed."""
+    """Validate a path and return its segments, which are empty for the root. Raises Malformed."""
     name = header.name
     parts = (name.removesuffix("/") if header.kind == "directory" else name).split("/")
     segments = [part for part in parts if part != "."]
@@ -189,7 +189,7 @@ def _segments(header: Header) -> list[str]:
 
 
 def _is_relative(path: str) -> bool:
-    """Whether a path has no root, neither here nor on Windows, where a backslash separates and `C:` is a drive."""
+    """Whether a path is valid and relative on both POSIX and Windows."""
     return (
         0 < len(path.encode("utf-8")) <= PATH_SIZE_MAX
         and "\0" not in path

@@ -31,7 +31,7 @@ SURROGATES = re.compile(r"\\\\|\\u(d[89ab][0-9a-f]{2})\\u(d[c-f][0-9a-f]{2})", f
 
 
 def _one_of(*words: str) -> msgspec.Meta:
-    """Words that editors offer. Others are refused where the file is applied, which says more."""
+    """Declare an enum for editor completion. Values are validated on apply, with better errors."""
     return msgspec.Meta(extra_json_schema={"enum": list(words)})
 
 
@@ -42,7 +42,7 @@ SecretScan = Annotated[str, _one_of("warn", "block", "off")]
 IssuerKind = Annotated[str, _one_of("github", "gitlab", "forgejo", "generic")]
 Level = Annotated[str, _one_of("warn", "fatal")]
 RuleCheck = Callable[[str], str | None]
-"""Returns what is wrong with a rule."""
+"""Returns the validation error for a rule, or None."""
 
 
 class InvalidRule(Malformed):
@@ -50,18 +50,18 @@ class InvalidRule(Malformed):
 
 
 class Part(msgspec.Struct, kw_only=True, omit_defaults=True, forbid_unknown_fields=True):
-    """A part of a file."""
+    """Base class of hub.yaml sections. Subclass docstrings become JSON Schema descriptions."""
 
 
 class Quota(Part, kw_only=True):
-    """The most that a repository may hold; a size may be written as 10G."""
+    """Storage and package limits for a repository. Sizes accept a suffix, as in 10G."""
 
     bytes: int | None = None
     packages: int | None = None
 
 
 class Publisher(Part, kw_only=True):
-    """A CI job that may publish a package, as `hexhub publisher add` takes it; without issuer GitHub's."""
+    """A trusted publisher, as in `hexhub publisher add`. The default issuer is GitHub Actions."""
 
     issuer: str | None = None
     claims: dict[str, str]
@@ -71,9 +71,10 @@ class Publisher(Part, kw_only=True):
 
 
 class Secret(Part, kw_only=True):
-    """Where a secret stands: in a variable, or in a file (beside this one, unless its path is whole).
+    """A reference to a secret in an environment variable or a file.
 
-    `value` is the secret itself, which only a request to the hub may have.
+    Relative paths are resolved against this file's directory. A literal `value` is allowed only in
+    API requests.
     """
 
     env: str | None = None
@@ -82,7 +83,7 @@ class Secret(Part, kw_only=True):
 
 
 class Hook(Part, kw_only=True):
-    """A webhook. An address that lets anybody write into a chat room is a secret."""
+    """A webhook. Specify a chat webhook URL as a secret, because anyone who has it can post."""
 
     url: str | Secret
     format: HookFormat | None = None
@@ -100,7 +101,7 @@ class Retention(Part, kw_only=True):
 
 
 class Publishing(Part, kw_only=True):
-    """What an organization asks of each publish."""
+    """An organization's secret scanning and approval requirements."""
 
     secret_scan: SecretScan | None = None
     approvals: int | None = None
@@ -126,7 +127,7 @@ class AcceptedAdvisory(Part, kw_only=True):
 
 
 class Organization(Part, kw_only=True):
-    """An organization with its repository. Members are names with their role."""
+    """An organization and its repository. `members` maps usernames to roles."""
 
     members: dict[str, Role] | None = None
     seats: int | None = None
@@ -142,24 +143,25 @@ class Organization(Part, kw_only=True):
 
 
 class Issuer(Part, kw_only=True):
-    """A CI system whose jobs may publish."""
+    """The OIDC issuer of a CI system, for trusted publishing."""
 
     url: str
     kind: IssuerKind
 
 
 class Notice(Part, kw_only=True):
-    """What every client prints; `level` is warn or fatal, and warn where none is given."""
+    """A message that Hex clients display. `level` is warn (default) or fatal."""
 
     text: str
     level: Level | None = None
 
 
 class HubFile(Part, kw_only=True):
-    """A whole file. Rules, quota, packages and publishers at the top are those of the public repository, hooks
-    there those of the whole hub.
+    """The hub configuration.
 
-    `groups` are those of the company's accounts, with what each gives: `acme:write`, or `admin` of the hub.
+    Top-level rules, quota, packages and publishers apply to the public repository. Top-level hooks
+    apply to the whole hub. `groups` maps SSO groups to roles, such as `acme:write`, or `admin` for
+    hub administrators.
     """
 
     organizations: dict[str, Organization | None] | None = None
@@ -175,18 +177,21 @@ class HubFile(Part, kw_only=True):
 
 
 def read(text: str, *, secrets: bool = False, check_rule: RuleCheck | None = None) -> HubFile:
-    """Read a file, or with `secrets` a request, which may have them. Raises Malformed, with the line."""
+    """Parse hub.yaml. Raises Malformed with the line number.
+
+    `secrets` permits literal secret values, which only API requests may contain.
+    """
     if text.count("%TAG") > DIRECTIVES_MAX:  # libyaml compares each with all others
         raise Malformed(f"more than {DIRECTIVES_MAX} %TAG directives")
     found: list[HubFile] = []
-    wrong: list[Malformed] = []
+    errors: list[Malformed] = []
     for each in _without_tabs(text.removeprefix("\ufeff")):
         try:
             found.append(_read(each, _Reader(secrets, check_rule)))
         except Malformed as error:
-            wrong.append(error)
+            errors.append(error)
     if not found:
-        raise wrong[0]
+        raise errors[0]
     if any(each != found[0] for each in found):
         raise Malformed(
             "tabs and spaces begin its lines, which can be read in two ways: use spaces"
@@ -195,7 +200,7 @@ def read(text: str, *, secrets: bool = False, check_rule: RuleCheck | None = Non
 
 
 def _without_tabs(text: str) -> list[str]:
-    """YAML takes no tabs where a line begins. How far one leads depends on the editor."""
+    """Expand leading tabs, which YAML forbids. Return one candidate per common tab width."""
     if "-\t" in text:
         text = re.sub(r"^([ \t]*-)\t", r"\1 ", text, flags=re.MULTILINE)
     if text.lstrip().startswith("{"):
@@ -211,7 +216,7 @@ def _expanded(text: str, width: int) -> str:
 
 
 def _letter(found: re.Match[str]) -> str:
-    """JSON writes some letters as two halves, which YAML does not know."""
+    """Combine a JSON surrogate pair, which YAML does not support, into one character."""
     if found[1] is None:
         return found[0]
     return (bytes.fromhex(found[1]) + bytes.fromhex(found[2])).decode("utf-16-be")
@@ -230,7 +235,7 @@ def _read(text: str, reader: _Reader) -> HubFile:
 
 
 def written(file: HubFile) -> str:
-    """The text of a file; the same for the same content."""
+    """Serialize a configuration as YAML. The output is deterministic."""
     import yaml
 
     plain = msgspec.to_builtins(file)
@@ -240,7 +245,7 @@ def written(file: HubFile) -> str:
 
 
 class _Reader:
-    """Turns the nodes of a file into what their types ask for."""
+    """Converts YAML nodes to values of their declared types."""
 
     def __init__(self, secrets: bool, check_rule: RuleCheck | None) -> None:
         self._secrets = secrets
@@ -321,7 +326,7 @@ class _Reader:
         return None if node.tag == NULL else _text(node, kind)
 
     def _pairs(self, node: Any) -> dict[str, tuple[Any, Any]]:
-        """The keys of a mapping, with the nodes of key and value."""
+        """Return a mapping's key and value nodes by key, with `<<` merges applied."""
         self._count(node)
         if node.tag == NULL:
             return {}
@@ -345,7 +350,7 @@ class _Reader:
 
 
 def _fitting(node: Any, kind: inspect.UnionType) -> inspect.Type:
-    """What a value is meant to be, where it may be a text or have parts."""
+    """Select a union member: the string type for a scalar, if any, otherwise the last type."""
     types = [each for each in kind.types if not isinstance(each, inspect.NoneType)]
     texts = [each for each in types if isinstance(each, inspect.StrType)]
     return texts[0] if texts and node.id == "scalar" else types[-1]
@@ -389,5 +394,5 @@ def _truth(node: Any, kind: object) -> bool:
     return found
 
 
-def _wrong(node: Any, said: str) -> Malformed:
-    return Malformed(f"line {node.line}: {said}")
+def _wrong(node: Any, message: str) -> Malformed:
+    return Malformed(f"line {node.line}: {message}")

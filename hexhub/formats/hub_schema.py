@@ -1,4 +1,4 @@
-"""The JSON Schema by which editors check and complete a file of the set-up, made from its types."""
+"""Generates the JSON Schema of hub.yaml from its types, for editor validation and completion."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ TRUTHS = (True, False, "yes", "no", "on", "off")
 
 @cache
 def text() -> str:
-    """The schema."""
+    """Return the schema as formatted JSON."""
     schema = _of_people(msgspec.json.schema(HubFile))
-    del schema["$defs"]["Secret"]["properties"]["value"]  # a file must not have it
+    del schema["$defs"]["Secret"]["properties"]["value"]  # allowed only in API requests
     schema = {"$schema": DRAFT, "title": "HexHub configuration", **schema}
     return json.dumps(schema, indent=2, ensure_ascii=False) + "\n"
 
 
 def _of_people(part: Any) -> Any:
-    """A part of the schema, which also takes what people write and `hub_file.read` understands."""
+    """Extend a schema with the shorthands that the parser accepts, such as `10G` and `yes`."""
     if isinstance(part, list):
         return [_of_people(each) for each in part]
     if not isinstance(part, dict):

@@ -14,10 +14,10 @@ GZIP = 31  # zlib's window bits for one gzip member
 def inflate(
     pieces: Iterable[bytes | memoryview], *, size_max: int, too_big: str
 ) -> Iterator[bytes]:
-    """The decompressed bytes in chunks of at most CHUNK_SIZE; the input must be exactly one gzip member.
+    """Decompress exactly one gzip member, yielding chunks of at most CHUNK_SIZE bytes.
 
-    Raises Malformed with the text `too_big` when more than `size_max` bytes come out, and with a text of
-    its own when the stream is no gzip, is cut, fails its CRC or has bytes behind it.
+    Raises Malformed with the message `too_big` if the output exceeds `size_max` bytes. Also raises
+    Malformed if the stream is not gzip, is truncated, fails its CRC check or has trailing data.
     """
     stream = zlib.decompressobj(GZIP)
     size = 0

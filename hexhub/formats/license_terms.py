@@ -46,7 +46,7 @@ class Terms:
     parts: tuple[Terms, ...] = ()
     choice: bool = False
     inferred: bool = False
-    """Whether the license was extracted from text that says more than the result does."""
+    """Whether the license was extracted from free text that may contain further terms."""
 
     def licenses(self) -> Iterator[Terms]:
         """Every single license in the expression."""

@@ -1,6 +1,6 @@
-"""Lock files of mix, rebar3 and Gleam: which packages a project needs, as plain values.
+"""Parses the lock files of Mix, rebar3 and Gleam without evaluating them.
 
-They are parsed and never evaluated. Entries that are not Hex packages are listed too.
+Dependencies that are not Hex packages are included.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from hexhub.formats.elixir_terms import Atom, Located
 
 ENTRIES_MAX = 20_000
 SIZE_MAX = 4 * 1024 * 1024
-"""The longest lock file in characters; it may have twice as many bytes."""
+"""Maximum lock file length in characters. The limit in bytes is twice this."""
 
 _REBAR_HEAD = re.compile(r'\{\s*+"[0-9.]++"\s*+,|\[\s*+(?:[\]%]|\{\s*+<<)')
 # Binaries are read as strings, so their brackets count as blanks.
@@ -32,10 +32,10 @@ _CHECKSUM = re.compile("[0-9A-Fa-f]{64}")
 
 @dataclass(frozen=True, slots=True)
 class Locked:
-    """A release that a project needs; `checksum` is the outer one in lower-case hex, if the file has it.
+    """A locked Hex release. `checksum` is the outer checksum in lowercase hex, if recorded.
 
-    `requires` are the names of packages that it needs itself, as mix and Gleam write them; None where
-    the file does not say. `direct` is None for mix.lock, which does not mark direct dependencies.
+    `requires` names its dependencies, or is None if the file does not record them (Mix and Gleam
+    do). `direct` is None for mix.lock, which does not mark direct dependencies.
     """
 
     name: str
@@ -48,7 +48,7 @@ class Locked:
 
     @property
     def organization(self) -> str:
-        """Its repository as the hub calls it: clients write `hexpm:acme` or `hub:acme` for `acme`."""
+        """The repository name on the hub: `acme` for a client's `hexpm:acme` or `hub:acme`."""
         return self.repository.rpartition(":")[2]
 
 
@@ -83,7 +83,7 @@ class Lock:
 
 
 def read(name: str, data: bytes) -> Lock:
-    """`parse` for the bytes of a file. Raises Malformed."""
+    """Decode and parse the bytes of a lock file. Raises Malformed."""
     if len(data) > 2 * SIZE_MAX:
         raise Malformed("lock file: too big")
     return parse(name, text_file.decode(data))
@@ -118,14 +118,15 @@ def _ends_with_period(text: str) -> bool:
 
 
 def _beginning(text: str) -> int:
-    """Where the first term begins, after blanks and comments."""
+    """Return the offset of the first term, after whitespace and comments."""
     begin = re.match(r"(?:\s++|[#%](?!\{)[^\n]*+){0,20000}+", text)
     return begin.end() if begin else 0
 
 
 def parse(name: str, text: str) -> Lock:
-    """Read `mix.lock`, `rebar.lock` or `manifest.toml`; its name or text tells which. Raises Malformed for any
-    other file, such as gleam.toml.
+    """Parse a mix.lock, rebar.lock or manifest.toml, detecting the format by name and content.
+
+    Raises Malformed for any other file, such as gleam.toml.
     """
     if len(text) > SIZE_MAX:
         raise Malformed("lock file: too big")

@@ -1,4 +1,4 @@
-"""How the settings name the mail server and the sender of mails."""
+"""Parses the SMTP server URL and sender address settings."""
 
 from __future__ import annotations
 
@@ -26,19 +26,19 @@ class MailServer:
     username: str | None = None
     password: str | None = field(default=None, repr=False)
     tls_at_once: bool = False
-    """Whether the connection begins with TLS (`smtps`)."""
+    """Whether to use implicit TLS (`smtps`)."""
     start_tls: bool | None = None
-    """Whether TLS is begun by STARTTLS; None: where the server offers it."""
+    """Whether to use STARTTLS. None uses it if the server offers it."""
     verify: bool = True
     """Whether the server's certificate is checked."""
     ca_file: str | None = None
-    """Certificates (PEM) to trust for the server, beside the system's."""
+    """A PEM file of CA certificates to trust in addition to the system's."""
     ignored: tuple[str, ...] = ()
     """Unknown options."""
 
 
 def parse(url: str) -> MailServer:
-    """Raises Malformed, which says what is expected. It never repeats the URL, which may contain a password."""
+    """Parse an SMTP URL. Raises Malformed without quoting the URL, which may hold a password."""
     try:
         parts = urlsplit(url)
         port = parts.port
@@ -88,21 +88,21 @@ def _is_this_machine(host: str) -> bool:
 
 
 def parse_sender(text: str) -> Address:
-    """`hub@example.org` or `HexHub <hub@example.org>`. Raises Malformed."""
+    """Parse `hub@example.org` or `HexHub <hub@example.org>`. Raises Malformed."""
     try:
         header = HeaderRegistry()("From", text)
         (found,) = header.addresses  # type: ignore[attr-defined]
-        sound = not header.defects and found.domain
+        valid = not header.defects and found.domain
     except (IndexError, ValueError, MessageError):  # how the library reports an invalid address
-        sound = False
-    if not sound:
+        valid = False
+    if not valid:
         raise Malformed("must be one address, such as hub@example.org or HexHub <hub@example.org>")
     assert isinstance(found, Address)
     return found
 
 
 def domain_of(host: str) -> str:
-    """A host as it stands in an address of mail: IP addresses go into brackets (RFC 5321 §4.1.3)."""
+    """Format a host as an email domain. IP addresses are bracketed (RFC 5321 §4.1.3)."""
     try:
         address = ipaddress.ip_address(host)
     except ValueError:

@@ -1,7 +1,7 @@
-"""The Model Context Protocol: its revisions, errors, and what each request has to say of itself.
+"""Model Context Protocol (MCP) versions, errors and request validation.
 
-Since the revision of 2026-07-28 there is no handshake: every request names its revision, in a header
-and in `params._meta`. Earlier ones begin with `initialize`.
+Since version 2026-07-28 there is no handshake: every request states its version in a header and in
+`params._meta`. Earlier versions begin with `initialize`.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ PREFIX = "io.modelcontextprotocol/"
 VERSION_KEY, CAPABILITIES_KEY = f"{PREFIX}protocolVersion", f"{PREFIX}clientCapabilities"
 CLIENT_KEY, SERVER_KEY = f"{PREFIX}clientInfo", f"{PREFIX}serverInfo"
 NAMED = {"tools/call": "name", "prompts/get": "name", "resources/read": "uri"}
-"""Methods whose header `Mcp-Name` repeats a parameter."""
+"""The parameter that the `Mcp-Name` header must match, by method."""
 
 INVALID_REQUEST, UNKNOWN_METHOD, INVALID_PARAMS = -32600, -32601, -32602
 HEADER_MISMATCH, UNSUPPORTED_VERSION = -32020, -32022
@@ -29,13 +29,13 @@ STATUSES = {
     UNSUPPORTED_VERSION: 400,
     UNKNOWN_METHOD: 404,
 }
-"""HTTP statuses in the stateless revision; before it, errors come with 200."""
+"""HTTP statuses in the stateless protocol. Earlier versions return errors with status 200."""
 
 _ENCODED = re.compile(r"=\?base64\?(.*)\?=")
 
 
 class Refused(Exception):
-    """An error of the protocol."""
+    """A JSON-RPC error with its code and optional data."""
 
     def __init__(self, code: int, message: str, data: object = None) -> None:
         super().__init__(message)
@@ -43,31 +43,31 @@ class Refused(Exception):
 
 
 def stateless(message: Mapping[str, Any], headers: Mapping[str, str]) -> bool:
-    """Whether a request is of a revision without a handshake. Raises Refused for one that is incomplete.
+    """Whether a request uses a stateless protocol version. Raises ProtocolError if it is invalid.
 
-    `headers` have names in lower case; without them, as over standard input, the message says all.
+    Header names must be lowercase. Without headers, as over stdio, only the message is checked.
     """
     params = message.get("params")
     meta = params.get("_meta") if isinstance(params, dict) else None
-    told = meta.get(VERSION_KEY) if isinstance(meta, dict) else None
+    version = meta.get(VERSION_KEY) if isinstance(meta, dict) else None
     by_header = headers.get("mcp-protocol-version")
-    if told is None and (by_header is None or by_header in HANDSHAKE):
+    if version is None and (by_header is None or by_header in HANDSHAKE):
         return False
     if by_header is not None and by_header not in (*HANDSHAKE, *STATELESS):
         raise _unsupported(by_header)
     if "id" not in message:
         return True
-    if not isinstance(meta, dict) or told is None or CAPABILITIES_KEY not in meta:
+    if not isinstance(meta, dict) or version is None or CAPABILITIES_KEY not in meta:
         raise Refused(INVALID_PARAMS, f"params._meta needs {VERSION_KEY} and {CAPABILITIES_KEY}")
     if headers:
-        _compare(message, told, headers)
-    if told not in STATELESS:
-        raise _unsupported(str(told))
+        _compare(message, version, headers)
+    if version not in STATELESS:
+        raise _unsupported(str(version))
     return True
 
 
 def _compare(message: Mapping[str, Any], version: object, headers: Mapping[str, str]) -> None:
-    """What proxies route by must be what the message says."""
+    """Check that the headers, which proxies use for routing, match the message."""
     method = message.get("method")
     if headers.get("mcp-protocol-version") != version:
         raise Refused(HEADER_MISMATCH, "MCP-Protocol-Version differs from the message")
@@ -79,7 +79,7 @@ def _compare(message: Mapping[str, Any], version: object, headers: Mapping[str, 
 
 
 def encoded(value: str) -> str:
-    """A name as a header may hold it."""
+    """Encode a header value, using Base64 unless it is plain printable ASCII."""
     plain = value.isascii() and value.isprintable() and value == value.strip()
     if plain and not _ENCODED.fullmatch(value):
         return value
@@ -102,12 +102,12 @@ def _unsupported(version: str) -> Refused:
 
 
 def agreed(wanted: object) -> str:
-    """The revision that an `initialize` leads to."""
+    """Choose the version for an `initialize` response: the requested one, or the latest."""
     return wanted if isinstance(wanted, str) and wanted in HANDSHAKE else HANDSHAKE[-1]
 
 
 def client_name(message: Mapping[str, Any]) -> str:
-    """What the client calls itself, in either revision; empty where it does not say."""
+    """Return the name in a request's client info, in any protocol version, or ""."""
     params = message.get("params")
     if not isinstance(params, dict):
         return ""

@@ -16,7 +16,10 @@ _TOOL_OF_FILE = {
 
 
 def normalize(metadata: dict[str, object]) -> dict[str, object]:
-    """A copy with maps for pair lists in requirements, links and extra, and build_tools guessed. Raises Malformed."""
+    """Return a normalized copy of the metadata. Raises Malformed.
+
+    Pair lists in requirements, links and extra become dicts. Missing build_tools are inferred.
+    """
     normal = dict(metadata)
     if "requirements" in normal:
         normal["requirements"] = _requirements(normal["requirements"])

@@ -9,16 +9,17 @@ import pyotp
 
 STEP_S = 30
 STEPS = range(-1, 4)
-"""The accepted time steps, counted from now: one back to three ahead, as at hexpm.
+"""Accepted time steps relative to now: one back to three ahead, as on hex.pm.
 
-A code may be used again in this time: Hex sends one with the release, the docs and the transfer.
+A code is reusable in this window, because Hex sends one code with the release, docs and transfer.
 """
 CODE = re.compile(r"[0-9]{6}")
 
 
 def step_of(secret: str, code: str, now: datetime) -> int | None:
-    """The time step that a code of the base32 secret belongs to; None for a wrong or outdated code. Every step
-    is compared, so that the time taken reveals nothing.
+    """Return the time step that a code is valid for, or None if it is wrong or expired.
+
+    `secret` is Base32. Every step is compared, to avoid a timing side channel.
     """
     if not CODE.fullmatch(code):
         return None
@@ -32,5 +33,5 @@ def step_of(secret: str, code: str, now: datetime) -> int | None:
 
 
 def address(secret: str, account: str, issuer: str) -> str:
-    """The `otpauth://` address that an authenticator reads from a QR code."""
+    """Return the `otpauth://` URI that an authenticator app reads from a QR code."""
     return pyotp.TOTP(secret).provisioning_uri(name=account, issuer_name=issuer)

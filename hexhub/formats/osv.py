@@ -1,4 +1,4 @@
-"""Advisories in the OSV format (Open Source Vulnerability schema 1.x), read with bounds."""
+"""Parses advisories in the OSV (Open Source Vulnerability) 1.x format, with size limits."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ Rating = tuple[str | None, float | None, str]
 
 @dataclass(frozen=True, slots=True)
 class Affected:
-    """The versions of one package that an advisory affects. `versions` are named one by one."""
+    """The affected versions of one package, as ranges and as an explicit list."""
 
     repository: str
     package: str
@@ -152,7 +152,7 @@ def _zipped(data: bytes, problems: list[str]) -> Iterator[tuple[str, object]]:
 
 def _decoded(data: bytes, prefix: str, problems: list[str]) -> Iterator[tuple[str, object]]:
     text = text_file.decode(data)
-    if not text.strip():  # what a failed download leaves
+    if not text.strip():  # typically a failed download
         raise ValueError("the file is empty")
     try:
         value = msgspec.json.decode(text)
@@ -172,7 +172,7 @@ def _decoded(data: bytes, prefix: str, problems: list[str]) -> Iterator[tuple[st
 
 
 def read(value: object) -> Vulnerability:
-    """An advisory from decoded JSON; packages of other ecosystems are left out. Raises Malformed."""
+    """Parse an advisory from decoded JSON, omitting non-Hex packages. Raises Malformed."""
     if not isinstance(value, dict):
         raise Malformed("an advisory must be an object")
     id = value.get("id")
@@ -260,7 +260,7 @@ def _highest_rating(sources: Sequence[dict[object, object]], problems: list[str]
 
 
 def _rating(value: dict[object, object], problems: list[str]) -> Rating | None:
-    """From the newest kind of CVSS vector that can be read, else from a severity word."""
+    """Rate by the newest readable CVSS version, falling back to a severity label."""
     given = _required_objects(value.get("severity"), "severity", problems)[:LIST_MAX]
     given.sort(key=lambda one: str(one.get("type")), reverse=True)
     texts = [str(one.get("score")).strip() for one in given]

@@ -1,7 +1,7 @@
-"""How the setting RATE_LIMITS is written: `true`, `false`, or `ip=100 user=500 auth.ip=20`.
+"""Parses the RATE_LIMITS setting: `true`, `false`, or `ip=100 user=500 auth.ip=20`.
 
-`KIND=NUMBER` is for all requests of a kind of caller, `GROUP.KIND=NUMBER` for those to a group of
-routes, which are then counted by themselves.
+`KIND=NUMBER` limits all requests of a kind of caller. `GROUP.KIND=NUMBER` limits a route group,
+whose requests are then counted separately.
 """
 
 from __future__ import annotations
@@ -18,8 +18,8 @@ _NO = frozenset({"false", "off", "0", "no"})
 
 READ, WRITE, PUBLISH, AUTH = "read", "write", "publish", "auth"
 GROUPS = (READ, WRITE, PUBLISH, AUTH)
-"""Every route of the API is in one: reads, changes, uploads of tarballs and documentation, and routes that make
-or test a credential (the OAuth endpoints, new accounts, passwords and keys).
+"""Every API route is in one group: reads, writes, tarball and docs uploads, or routes that create
+or verify a credential (OAuth, sign-up, passwords and API keys).
 """
 
 _PAIR = re.compile(rf"(?:({'|'.join(GROUPS)})\.)?(ip|user|organization)=(\d{{1,7}})")
@@ -27,9 +27,9 @@ _PAIR = re.compile(rf"(?:({'|'.join(GROUPS)})\.)?(ip|user|organization)=(\d{{1,7
 
 @dataclass(frozen=True, slots=True)
 class RateLimits:
-    """Requests a minute for each kind of caller; false as a whole when there is no limit.
+    """Requests per minute for each kind of caller. Falsy if rate limiting is disabled.
 
-    `of_groups` has the numbers of groups of routes, by `GROUP.KIND`.
+    `of_groups` holds the limits of route groups, keyed by `GROUP.KIND`.
     """
 
     ip: int = 100
@@ -39,7 +39,7 @@ class RateLimits:
     of_groups: Mapping[str, int] = field(default_factory=dict, hash=False)
 
     def of_group(self, group: str, kind: str) -> int | None:
-        """The limit of a kind of caller for a group of routes; None when the group has no limit of its own."""
+        """Return a route group's limit for a kind of caller, or None if it has no separate one."""
         return self.of_groups.get(f"{group}.{kind}")
 
     def __bool__(self) -> bool:
@@ -53,7 +53,7 @@ class RateLimits:
 
 
 def parse(text: str) -> RateLimits:
-    """Read the setting; what it does not name keeps hexpm's number. Raises Malformed."""
+    """Parse the setting. Omitted limits default to those of hex.pm. Raises Malformed."""
     word = text.strip().lower()
     if word in _NO:
         return RateLimits(enabled=False)

@@ -1,8 +1,7 @@
-"""Registry resources: values <-> protobuf payloads, and the envelope around them.
+"""Encodes and decodes the protobuf payloads of registry resources.
 
-Order is the caller's: entries by name, versions ascending, and what is
-decoded is encoded again in the same order. Decoding has no limits: `unseal` verifies the body and limits its
-size first.
+Order is preserved, so callers must sort entries by name and versions in ascending order. Decoding
+has no limits of its own: `unseal` verifies the body and limits its size first.
 """
 
 from __future__ import annotations
@@ -81,23 +80,23 @@ T = TypeVar("T")
 
 
 def encode_names(repository: str, entries: Iterable[NamesEntry]) -> bytes:
-    """The payload of `names`."""
+    """Encode the payload of `names`."""
     return join(map(names_chunk, entries), repository)
 
 
 def encode_versions(repository: str, entries: Iterable[VersionsEntry]) -> bytes:
-    """The payload of `versions`."""
+    """Encode the payload of `versions`."""
     return join(map(versions_chunk, entries), repository)
 
 
 def names_chunk(entry: NamesEntry) -> bytes:
-    """The part of the payload of `names` that is about one package."""
+    """Encode one package's entry in `names`."""
     package = pb.Names.Package(name=entry.name, updated_at=_timestamp(entry.updated_at))
     return pb.Names(packages=[package]).SerializeToString()
 
 
 def versions_chunk(entry: VersionsEntry) -> bytes:
-    """The part of the payload of `versions` that is about one package."""
+    """Encode one package's entry in `versions`."""
     package = pb.Versions.Package(
         name=entry.name,
         versions=entry.versions,
@@ -108,17 +107,17 @@ def versions_chunk(entry: VersionsEntry) -> bytes:
 
 
 def join(chunks: Iterable[bytes], repository: str) -> bytes:
-    """The payload of `names` or `versions` made of chunks: a repeated field is its parts in a row."""
+    """Build a `names` or `versions` payload. Repeated protobuf fields can be concatenated."""
     return b"".join(chunks) + repository_part(repository)
 
 
 def repository_part(repository: str) -> bytes:
-    """The end of the payload of `names` or `versions`: field 2 in both, behind the packages."""
+    """Encode the repository name, which is field 2 and last in both `names` and `versions`."""
     return pb.Names(repository=repository).SerializeToString()
 
 
 def encode_package(package: RegistryPackage) -> bytes:
-    """The payload of `packages/NAME`."""
+    """Encode the payload of `packages/NAME`."""
     return pb.Package(
         releases=[_encode_release(release) for release in package.releases],
         name=package.name,
@@ -128,7 +127,7 @@ def encode_package(package: RegistryPackage) -> bytes:
 
 
 def encode_policy(policy: Policy) -> bytes:
-    """The payload of `policies/NAME`."""
+    """Encode the payload of `policies/NAME`."""
     return pb.Policy(
         repository=policy.repository,
         name=policy.name,

@@ -1,6 +1,6 @@
-"""`names` and `versions` as the encoded part of each package, without decoding what is in the parts.
+"""Splits `names` and `versions` payloads into per-package chunks without decoding the entries.
 
-A registry of 20,000 packages is split and joined in milliseconds; entries are passed on unchanged.
+A registry of 20,000 packages is split and joined in milliseconds, and entries stay byte-identical.
 """
 
 from __future__ import annotations
@@ -12,9 +12,9 @@ _REPOSITORY = 0x12  # field 2, length-delimited
 
 
 def split(payload: bytes) -> tuple[str, dict[str, bytes]]:
-    """The repository's name, and by package its part of the payload, ready for `registry.join`.
+    """Return the repository name and each package's chunk, ready for `registry.join`.
 
-    Raises Malformed. That includes an entry whose name is not the first field: no encoder writes this.
+    Raises Malformed, also if an entry's name is not its first field, which no encoder produces.
     """
     chunks: dict[str, bytes] = {}
     repository: str | None = None
@@ -50,7 +50,7 @@ def _name(payload: bytes, start: int, stop: int) -> str:
 
 
 def _length(data: bytes, position: int) -> tuple[int, int]:
-    """A varint and where it ends."""
+    """Return a varint's value and the position after it."""
     byte = data[position]
     if byte < 0x80:
         return byte, position + 1

@@ -1,6 +1,6 @@
-"""What registry resources say, as plain values.
+"""Data classes for registry resources.
 
-Enumerations are plain ints in the fields: unknown numbers stay as they are. The IntEnums name the known ones.
+Enum fields are plain ints, so that unknown values are preserved. The IntEnums name the known ones.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ class RetirementReason(IntEnum):
 
 
 class Severity(IntEnum):
-    """How bad an advisory is."""
+    """The severity of an advisory."""
 
     NONE = 0
     LOW = 1
@@ -38,7 +38,7 @@ class Visibility(IntEnum):
 
 
 class OverrideAction(IntEnum):
-    """What an override of a policy does; the last three lift just that rule."""
+    """The action of a policy override. The last three each waive a single restriction."""
 
     ALLOW = 0
     DENY = 1
@@ -49,8 +49,11 @@ class OverrideAction(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Dependency:
-    """`app` is None when equal to `package`, `repository` when it is the package's own; `optional` is True or
-    None. False would be encoded too, and Gleam reads that as true; it occurs only in registries made elsewhere.
+    """A dependency of a release.
+
+    `app` is None if it equals `package`, and `repository` is None for the release's own repository.
+    `optional` must be True or None, because Gleam reads an encoded False as true. False occurs only
+    in third-party registries.
     """
 
     package: str
@@ -62,7 +65,7 @@ class Dependency:
 
 @dataclass(frozen=True, slots=True)
 class Retired:
-    """`reason` is a RetirementReason or a number unknown to us."""
+    """A release's retirement status. `reason` is a RetirementReason or an unknown value."""
 
     reason: int
     message: str | None = None
@@ -70,7 +73,7 @@ class Retired:
 
 @dataclass(frozen=True, slots=True)
 class Advisory:
-    """A security advisory of a package; `severity` is a Severity or a number unknown to us."""
+    """A security advisory for a package. `severity` is a Severity or an unknown value."""
 
     id: str
     summary: str
@@ -83,7 +86,7 @@ class Advisory:
 
 @dataclass(frozen=True, slots=True)
 class RegistryRelease:
-    """Checksums are 32 raw bytes; `advisory_indexes` are positions in the package's advisories."""
+    """A release. Checksums are 32 raw bytes. `advisory_indexes` index the package's advisories."""
 
     version: str
     inner_checksum: bytes
@@ -98,7 +101,7 @@ class RegistryRelease:
 class RegistryPackage:
     """The resource `packages/NAME`; `repository` is the bare name (`hexpm`, `acme`).
 
-    `licenses` is known from elsewhere, for rules; None: not asked for, or nobody could say.
+    `licenses` is looked up separately for license rules. It is None if not requested or unknown.
     """
 
     name: str
@@ -118,7 +121,7 @@ class NamesEntry:
 
 @dataclass(frozen=True, slots=True)
 class VersionsEntry:
-    """One package of the resource `versions`; `retired` and `with_advisories` are positions in `versions`."""
+    """One package of the resource `versions`. `retired` and `with_advisories` index `versions`."""
 
     name: str
     versions: tuple[str, ...] = ()
@@ -144,7 +147,7 @@ class Versions:
 
 @dataclass(frozen=True, slots=True)
 class Restriction:
-    """What a policy blocks; `cooldown` is `0`, `<n>d`, `<n>w` or `<n>mo`."""
+    """The criteria by which a policy blocks releases. `cooldown` is `0`, `Nd`, `Nw` or `Nmo`."""
 
     advisory_min_severity: int | None = None
     retirement_reasons: tuple[int, ...] = ()
@@ -153,7 +156,7 @@ class Restriction:
 
 @dataclass(frozen=True, slots=True)
 class Override:
-    """An exception of a policy; `action` is an OverrideAction or a number unknown to us.
+    """An exception to a policy. `action` is an OverrideAction or an unknown value.
 
     ADVISORY needs `advisory_id`, RETIREMENT needs `retirement_reason`.
     """
@@ -177,7 +180,7 @@ class RepositoryPolicy:
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """The resource `policies/NAME`; `visibility` is a Visibility or a number unknown to us."""
+    """The resource `policies/NAME`. `visibility` is a Visibility or an unknown value."""
 
     repository: str
     name: str

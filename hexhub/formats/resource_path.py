@@ -1,4 +1,4 @@
-"""Paths of a repository: which resource a path names."""
+"""Parses and builds the URL paths of repository resources."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ Kind: TypeAlias = Literal[
 NAME_MAX = 255  # characters
 PATH_MAX = 1024
 
-# Upper case: old public packages have it; publishing is stricter.
+# Some old public packages have uppercase names. Publishing is stricter.
 _NAME = re.compile(rf"[A-Za-z0-9_]{{1,{NAME_MAX}}}")
 _POLICY = re.compile(r"[a-z0-9][a-z0-9_.-]{1,62}[a-z0-9]")
 
@@ -31,7 +31,7 @@ class Resource:
 
     @property
     def path(self) -> str:
-        """The path of the resource below its repository, without a leading slash, undoing `parse`."""
+        """The repository-relative path, without a leading slash. The inverse of `parse`."""
         match self.kind:
             case "names" | "versions" | "public_key":
                 return self.kind
@@ -44,7 +44,7 @@ class Resource:
 
 
 def parse(path: str) -> Resource | None:
-    """The resource of a decoded path below a repository (one leading slash allowed), or None."""
+    """Parse a decoded repository-relative path, or return None. A leading slash is optional."""
     if len(path) > PATH_MAX:
         return None
     match path.removeprefix("/").split("/"):

@@ -1,11 +1,10 @@
-"""Secrets at rest: keys derived from a root secret, wrapped values, keyed hashes.
+"""Protects secrets at rest: key derivation, authenticated encryption and keyed hashes.
 
-Wrapped: the version (1 byte), and in version 1 a nonce of 12 bytes, then AES-256-GCM of the value
-with the purpose as associated data, so that a value wrapped for one purpose cannot be passed off
-for another.
+A wrapped value starts with a version byte. In version 1, a 12-byte nonce and the AES-256-GCM
+ciphertext follow. The purpose is the associated data, so a value cannot be reused for another one.
 
-Every version in `SINCE` is read. Members of a cluster read one another's values, so a new version is
-written once the tables are at the schema number that came with it: all members know both then.
+Every version in `SINCE` is readable. Cluster members read each other's values, so a new version is
+written only after the store reaches its schema number, which implies that all members support it.
 """
 
 from __future__ import annotations
@@ -21,19 +20,19 @@ from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from hexhub.errors import Malformed
 
 SINCE = {1: 1}
-"""Each version, and the schema number from which it is written."""
+"""Maps each format version to the first schema number at which it is written."""
 NONCE_SIZE = 12
 
 
 def derive(root: bytes, purpose: str) -> bytes:
-    """A key of 32 bytes for one purpose (HKDF-SHA256, RFC 5869)."""
+    """Derive a 32-byte key for one purpose from the root secret (HKDF-SHA256, RFC 5869)."""
     return HKDF(SHA256(), 32, salt=b"hexhub", info=purpose.encode()).derive(root)
 
 
 def wrap(root: bytes, purpose: str, value: bytes, nonce: bytes, schema: int = 1) -> bytes:
     """Encrypt a value; `nonce` is 12 random bytes, never used twice.
 
-    `schema` is the number that the tables are at where the value goes.
+    `schema` is the schema number of the store that will hold the value.
     """
     version = max(one for one, since in SINCE.items() if since <= max(schema, 1))
     sealed = AESGCM(derive(root, purpose)).encrypt(nonce, value, purpose.encode())
@@ -41,7 +40,7 @@ def wrap(root: bytes, purpose: str, value: bytes, nonce: bytes, schema: int = 1)
 
 
 def unwrap(root: bytes, purpose: str, wrapped: bytes) -> bytes:
-    """Decrypt a value. Raises Malformed when the root is another or the bytes were changed."""
+    """Decrypt a value. Raises Malformed if the root secret is wrong or the data was modified."""
     if not wrapped or wrapped[0] not in SINCE:
         raise Malformed(f"{purpose}: wrapped by a newer version of this program")
     nonce, sealed = wrapped[1 : 1 + NONCE_SIZE], wrapped[1 + NONCE_SIZE :]
@@ -53,6 +52,6 @@ def unwrap(root: bytes, purpose: str, wrapped: bytes) -> bytes:
 
 def keyed_hash(key: bytes, secret: str) -> str:
     """HMAC-SHA256 as 64 lower-case hex digits."""
-    # A client may send any text: at worst it is an unknown key, never an error.
+    # Invalid Unicode from a client must result in an unknown key, not an exception.
     text = secret.encode("utf-8", "surrogatepass")
     return hmac.new(key, text, hashlib.sha256).hexdigest()

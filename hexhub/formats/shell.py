@@ -1,4 +1,4 @@
-"""Words for a command line that somebody may paste."""
+"""Quotes arguments for shell commands that users copy and paste."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import shlex
 
 
 def word(text: str) -> str:
-    """A text as one word of a shell; control characters, which no terminal should get, as `\\x1b`."""
+    """Quote text as one shell argument. Control characters are escaped, as in `\\x1b`."""
     if text.isprintable():
         return shlex.quote(text)
     quoted = re.sub(r"(['\\])", r"\\\1", text)

@@ -1,4 +1,4 @@
-"""RSA keys that sign and verify registry resources: PEM in, PEM out, fingerprint."""
+"""Loads, serializes and fingerprints the RSA keys that sign registry resources."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ from hexhub.errors import Malformed
 from hexhub.formats import text_file
 
 BITS_MIN = 2048
-BITS_MAX = 4096  # of a key of our own
-PUBLIC_BITS_MAX = 8192  # of someone else's: what the widest client accepts
+BITS_MAX = 4096  # for the hub's own key
+PUBLIC_BITS_MAX = 8192  # for other repositories' keys: the largest that any client accepts
 EXPONENT_MAX = 2**33  # a giant exponent would make each verification slow
 PEM_SIZE_MAX = 65_536  # bytes
 
 
 def load_private_key(pem: bytes, *, known: bool = False) -> RSAPrivateKey:
-    """The RSA key of a PKCS#1 or PKCS#8 PEM without a password. Raises Malformed.
+    """Load an RSA key from an unencrypted PKCS#1 or PKCS#8 PEM. Raises Malformed.
 
-    `known`: it was read before, so its numbers are not tested again, which takes 30 ms.
+    Set `known` for a previously validated key to skip validation, which takes 30 ms.
     """
     try:
         key = load_pem_private_key(_plain(pem), password=None, unsafe_skip_rsa_key_validation=known)
@@ -45,7 +45,7 @@ def load_private_key(pem: bytes, *, known: bool = False) -> RSAPrivateKey:
 
 
 def load_public_key(pem: bytes) -> RSAPublicKey:
-    """The RSA key of an SPKI or PKCS#1 PEM. Raises Malformed."""
+    """Load an RSA public key from an SPKI or PKCS#1 PEM. Raises Malformed."""
     try:
         key = load_pem_public_key(_plain(pem))
     except (ValueError, UnsupportedAlgorithm):
@@ -60,19 +60,19 @@ def load_public_key(pem: bytes) -> RSAPublicKey:
 
 
 def private_key_pem(key: RSAPrivateKey) -> bytes:
-    """PKCS#8 PEM without a password, one trailing newline."""
+    """Serialize as unencrypted PKCS#8 PEM, with one trailing newline."""
     pem = key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     return pem.rstrip(b"\n") + b"\n"
 
 
 def public_key_pem(key: RSAPrivateKey | RSAPublicKey) -> bytes:
-    """SPKI PEM, the one form that every client reads, with one trailing newline."""
+    """Serialize as SPKI PEM, the only format that all clients read, with one trailing newline."""
     pem = _public(key).public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo)
     return pem.rstrip(b"\n") + b"\n"
 
 
 def fingerprint(key: RSAPrivateKey | RSAPublicKey) -> str:
-    """`SHA256:` and unpadded base64, as `mix hex.repo add --fetch-public-key` and `ssh-keygen -l` show it."""
+    """Return the fingerprint used by `mix hex.repo add --fetch-public-key` and `ssh-keygen -l`."""
     numbers = _public(key).public_numbers()
     wire = _field(b"ssh-rsa") + _field(_mpint(numbers.e)) + _field(_mpint(numbers.n))
     digest = base64.b64encode(hashlib.sha256(wire).digest()).rstrip(b"=")
@@ -80,12 +80,12 @@ def fingerprint(key: RSAPrivateKey | RSAPublicKey) -> str:
 
 
 def _plain(pem: bytes) -> bytes:
-    """The PEM as programs write it, whatever an editor made of it. Raises Malformed when too big."""
+    """Normalize a PEM's encoding and line endings. Raises Malformed if it is too large."""
     if len(pem) > PEM_SIZE_MAX:
         raise Malformed("key: the PEM is too big")
     try:
         return text_file.decode(pem).encode()
-    except Malformed:  # remarks outside the key may be in any encoding
+    except Malformed:  # comments outside the key may be in any encoding
         return pem
 
 
@@ -98,5 +98,5 @@ def _field(data: bytes) -> bytes:
 
 
 def _mpint(number: int) -> bytes:
-    # A leading zero byte keeps the top bit free: the number is not negative.
+    # A leading zero byte keeps the sign bit clear.
     return number.to_bytes(number.bit_length() // 8 + 1, "big")

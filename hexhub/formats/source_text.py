@@ -1,4 +1,4 @@
-"""Decodes source files of packages: guesses the encoding, and remembers the kind of line ends."""
+"""Decodes package source files, detecting their encoding and line endings."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ _MARKED = (
     (codecs.BOM_UTF16_BE, "utf-16", "UTF-16"),
 )
 _NO_TEXT = re.compile(rb"[\x00-\x06\x0e-\x1a\x1c-\x1f]")
-"""Controls that texts do not hold; a bell, a page break and an escape character occur in sources."""
+"""Control characters that indicate binary data. BEL, form feed and ESC do occur in source files."""
 _CHARSETS = {"utf-8-sig": "utf-8", "cp1252": "windows-1252", "latin-1": "iso-8859-1"}
 
 
 @dataclass(frozen=True, slots=True)
 class Text:
-    """A text with its line ends as they were. `encoding` is for people, `charset` for browsers."""
+    """Text with its original line endings. `encoding` is a display name; `charset` is for HTTP."""
 
     text: str
     encoding: str
@@ -26,12 +26,12 @@ class Text:
 
     @property
     def lines(self) -> str:
-        """The text with each line ended by a line feed, as an editor would show it."""
+        """The text with line endings normalized to LF."""
         return self.text.replace("\r\n", "\n").replace("\r", "\n")
 
     @property
     def line_ends(self) -> str:
-        """What ends its lines, in the words of editors; empty for a single line."""
+        """The line endings in use, such as `CRLF and LF`. Empty if there are none."""
         crlf = self.text.count("\r\n")
         counts = {
             "CRLF": crlf,
@@ -43,10 +43,9 @@ class Text:
 
 
 def read(data: bytes, *, part: bool = False) -> Text | None:
-    """Decode a file; None when it is not text. `part`: these are only its first bytes.
+    """Decode a file, or return None if it is binary. Set `part` if `data` is only a prefix.
 
-    Files that are not UTF-8 are usually in Latin-1, once the encoding of Erlang's sources, or in Windows'
-    extension of it.
+    Files that are not UTF-8 are usually Latin-1, Erlang's former source encoding, or Windows-1252.
     """
     for mark, codec, name in _MARKED:
         if data.startswith(mark):

@@ -1,32 +1,32 @@
-"""SPDX license ids: which texts name a license."""
+"""The list of valid SPDX license IDs."""
 
 from __future__ import annotations
 
 import re
 from functools import cache
 
-# SPDX once listed these pairs of a license and an exception as licenses of their own. They are deprecated,
-# still valid, and our source counts them among the exceptions.
+# SPDX once listed these license and exception pairs as licenses. They are deprecated but still
+# valid, and the license-expression library classifies them as exceptions.
 _OLD_PAIR = re.compile(r"GPL-[23]\.0-with-[A-Za-z]+-exception|eCos-2\.0")
-_OLD_PAIRS = frozenset({"GPL-2.0-with-bison-exception"})  # the one that our source lacks
-_NICKNAMES = frozenset({"BSD-2", "GPL", "GPL 2.0", "GPL 2.0+"})  # in our source, never SPDX ids
+_OLD_PAIRS = frozenset({"GPL-2.0-with-bison-exception"})  # missing from the library
+_NICKNAMES = frozenset({"BSD-2", "GPL", "GPL 2.0", "GPL 2.0+"})  # in the library, but not SPDX IDs
 _NICKNAMES_IN_LOWER_CASE = frozenset(name.casefold() for name in _NICKNAMES)
 _CUSTOM = re.compile(r"LicenseRef-[A-Za-z0-9.-]{1,200}")
 
 
 def is_license(text: str) -> bool:
-    """Whether `text` is an SPDX license id, current or deprecated, or a `LicenseRef-…`; case counts."""
+    """Whether `text` is a current or deprecated SPDX ID or a `LicenseRef-…`. Case-sensitive."""
     return is_custom(text) or text in ids()
 
 
 def is_custom(text: str) -> bool:
-    """Whether `text` is a `LicenseRef-…`, which anybody may make up."""
+    """Whether `text` is a user-defined `LicenseRef-…`."""
     return _CUSTOM.fullmatch(text) is not None
 
 
 @cache
 def current_ids() -> dict[str, str]:
-    """The current id of each license, by its current and deprecated ones in lower case."""
+    """Map lowercase current and deprecated IDs to each license's current ID."""
     from license_expression import get_license_index
 
     found = {id.casefold(): id for id in ids()}
@@ -39,8 +39,8 @@ def current_ids() -> dict[str, str]:
 
 @cache
 def ids() -> frozenset[str]:
-    """Every id, current and deprecated."""
-    # Read at the first question: the list comes as a file of the library.
+    """Return all current and deprecated SPDX license IDs."""
+    # Loaded lazily, because the library reads the list from a file.
     from license_expression import get_license_index
 
     ids = frozenset(

@@ -1,4 +1,4 @@
-"""Words that people misspell, and which one they meant."""
+"""Spelling suggestions for error messages."""
 
 from __future__ import annotations
 
@@ -7,17 +7,17 @@ from collections.abc import Iterable
 
 
 def nearest(word: str, known: Iterable[str]) -> str | None:
-    """The known word that `word` was probably meant to be."""
+    """Return the known word most similar to `word`, or None if none is close."""
     near = difflib.get_close_matches(word[:100], list(known), n=1, cutoff=0.6)
     return near[0] if near else None
 
 
 def suggestion(word: str, known: Iterable[str]) -> str:
-    """` (did you mean X?)` for the known word nearest to `word`, or nothing."""
+    """Return ` (did you mean X?)` for the closest known word, or an empty string."""
     near = nearest(word, known)
     return f" (did you mean {near}?)" if near else ""
 
 
 def one_of(known: Iterable[str]) -> str:
-    """What to write instead of a word that is none of these."""
+    """Return an error message that lists the allowed values."""
     return f"must be one of {', '.join(known)}"

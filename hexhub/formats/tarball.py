@@ -1,4 +1,4 @@
-"""Package tarballs: the strict reading of what someone wants to publish."""
+"""Parses and strictly validates package tarballs for publishing."""
 
 from __future__ import annotations
 
@@ -36,13 +36,13 @@ __all__ = [
 
 T = TypeVar("T")
 
-TARBALL_SIZE_MAX = 134_217_728  # bytes; a hub takes less, as HEXHUB_PACKAGE_SIZE says
+TARBALL_SIZE_MAX = 134_217_728  # bytes; HEXHUB_PACKAGE_SIZE sets a hub's lower limit
 VERSION_SIZE_MAX = 32
 CHECKSUM_SIZE_MAX = 128
 WARNINGS_MAX = 20
 QUICK_METADATA_MAX = 4 * 1024
 QUICK_CONTENTS_MAX = 128 * 1024
-"""Bytes, uncompressed, that are read in half a millisecond as a rule, and in 8 at worst."""
+"""Uncompressed size that typically takes 0.5 ms to read, and 8 ms at worst."""
 RESERVED_FILE = "hex_metadata.config"  # clients write this file beside the contents
 
 _SIZES_MAX = {
@@ -58,11 +58,12 @@ _CHECKSUM = re.compile(rb"[0-9A-Fa-f]{64}")
 class Tarball:
     """A package tarball that is safe to store and to unpack.
 
-    `metadata` is normalized and holds only None, bool, int, list, tuple, dict with str keys, and str without NUL;
-    beyond that nothing is promised of it: a key may be absent or of another type, `name` and `version` are None
-    when they are not text. Checksums are 32 raw bytes; `size` is that of the file. `files` are the entries of
-    the contents in their order, empty when only the metadata was read. `warnings` are sentences for the
-    publisher.
+    `metadata` is normalized and contains only None, bool, int, list, tuple, dict with str keys, and
+    str without NUL. Its schema is not validated: a key may be missing or have the wrong type, and
+    `name` and `version` are None unless they are strings.
+
+    Checksums are 32 raw bytes, and `size` is the file size. `files` lists the contents in archive
+    order, and is empty if only the metadata was read. `warnings` are shown to the publisher.
     """
 
     name: str | None
@@ -76,38 +77,38 @@ class Tarball:
 
 
 class TakesLonger(Exception):
-    """The tarball is too large to be read at once. It may be valid or not."""
+    """The tarball is too large to read on the event loop. It may still be valid."""
 
 
 def read(data: Buffer) -> Tarball:
-    """Read a whole tarball as strictly as publishing demands. Raises Malformed.
+    """Parse and fully validate a tarball. Raises Malformed.
 
-    Takes memory for the metadata and the list of files only: contents are inflated in passing.
+    The contents are streamed, so only the metadata and the file list are held in memory.
     """
     return _read(data, contents=True)
 
 
 def read_quickly(data: Buffer) -> Tarball:
-    """`read` for small tarballs. Raises Malformed, and TakesLonger for larger ones.
+    """Like `read`, but raise NotSmall unless the tarball is small enough for the event loop.
 
-    For these a thread gains nothing: it holds the interpreter lock, so the event loop waits as long.
+    A thread does not help with small tarballs: it holds the GIL, so the loop waits just as long.
     """
     return _read(data, contents=True, quick=True)
 
 
 def read_metadata(data: Buffer) -> Tarball:
-    """Read all but the contents of a tarball: who may publish depends on the name inside. Raises Malformed."""
+    """Parse a tarball without its contents, to authorize by package name. Raises Malformed."""
     return _read(data, contents=False)
 
 
 def description(head: bytes) -> str | None:
-    """What a verified tarball says that it is, from its first bytes; None where they do not tell."""
+    """Return the package description from the first bytes of a verified tarball, or None."""
     try:
         for header, data in read_tar([head]):
             if header.name == "metadata.config":
                 found = _metadata(b"".join(data)).get("description")
                 return found if isinstance(found, str) else None
-    except Malformed:  # metadata that is longer than the head
+    except Malformed:  # the metadata extends beyond `head`
         pass
     return None
 
@@ -118,7 +119,7 @@ def _read(data: Buffer, *, contents: bool, quick: bool = False) -> Tarball:
             return _read_view(view, contents=contents, quick=quick)
         except Malformed as error:
             problem = str(error)
-    # A new error: the old one's traceback refers to slices of the view, and a mapped file could not be closed.
+    # Raise a new error: the original traceback references the view, which prevents closing an mmap.
     raise Malformed(problem)
 
 
@@ -169,14 +170,14 @@ def _outer_files(view: memoryview) -> dict[str, memoryview]:
     return files
 
 
-def _check_inner(said: bytes, parts: tuple[memoryview, ...]) -> bytes:
-    """The inner checksum, computed and compared with what CHECKSUM says."""
-    if _CHECKSUM.fullmatch(said) is None:
+def _check_inner(declared: bytes, parts: tuple[memoryview, ...]) -> bytes:
+    """Compute the inner checksum and verify it against the CHECKSUM file."""
+    if _CHECKSUM.fullmatch(declared) is None:
         raise Malformed("invalid checksum: CHECKSUM must be 64 hex digits")
     found = sha256(*parts)
-    if found != bytes.fromhex(said.decode("ascii")):
+    if found != bytes.fromhex(declared.decode("ascii")):
         raise Malformed(
-            f"tarball checksum mismatch: CHECKSUM says {said.decode('ascii').lower()}, "
+            f"tarball checksum mismatch: CHECKSUM says {declared.decode('ascii').lower()}, "
             f"the files have {found.hex()}"
         )
     return found
@@ -192,7 +193,7 @@ def _metadata(config: bytes) -> dict[str, object]:
 
 
 def _check_texts(value: object) -> None:
-    """Every text is UTF-8 without NUL, so that it can be stored, shown and put into any format."""
+    """Require UTF-8 without NUL in all strings, so that any format can represent them."""
     match value:
         case bytes():
             raise Malformed("a text is not UTF-8")
@@ -213,7 +214,7 @@ def _check_texts(value: object) -> None:
 def _contents(
     archive: memoryview, tree: FileTree, *, quick: bool
 ) -> Iterator[tuple[ArchiveEntry, Iterator[bytes | memoryview]]]:
-    """The entries of contents.tar.gz with their data, checked as one tree at the end."""
+    """Yield the entries of contents.tar.gz with their data, then validate the whole tree."""
     tar = inflate([archive], size_max=tar_size_max(), too_big="too big (uncompressed)")
     if quick:
         tar = _at_most(QUICK_CONTENTS_MAX, tar)
@@ -238,7 +239,7 @@ def _prefixed(prefix: str, items: Iterator[T]) -> Iterator[T]:
 
 
 def _warnings(metadata: dict[str, object], tree: FileTree) -> Iterator[str]:
-    """The first WARNINGS_MAX oddities that are no reason to refuse."""
+    """Return up to WARNINGS_MAX problems that do not prevent publishing."""
     return islice(
         chain(_case_clashes(tree), _unlike_list(metadata.get("files"), tree)), WARNINGS_MAX
     )

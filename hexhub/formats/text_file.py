@@ -1,4 +1,4 @@
-"""The text of a file that a person's program saved: in UTF-8 or UTF-16, with or without a mark."""
+"""Decodes user-supplied text files in UTF-8 or UTF-16, with or without a byte order mark (BOM)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hexhub.errors import Malformed
 
 _MARKS = (
     (codecs.BOM_UTF8, "utf-8"),
-    # That of UTF-32 begins with the one of UTF-16.
+    # UTF-32 comes first, because its BOM starts with the UTF-16 BOM.
     (codecs.BOM_UTF32_LE, "utf-32-le"),
     (codecs.BOM_UTF32_BE, "utf-32-be"),
     (codecs.BOM_UTF16_LE, "utf-16-le"),
@@ -21,9 +21,9 @@ _PIECE = 64 * 1024
 
 
 def decode(data: bytes) -> str:
-    """The text, without its byte-order mark and with plain line ends. Raises Malformed.
+    """Decode a file, removing the BOM and normalizing line endings to LF. Raises Malformed.
 
-    A code page is never guessed: the same bytes are other letters in each.
+    Legacy code pages are never guessed, because they cannot be told apart.
     """
     encoding, mark = _encoding(data)
     try:
@@ -33,7 +33,7 @@ def decode(data: bytes) -> str:
 
 
 def lines(file: BinaryIO) -> Iterator[str]:
-    """The lines of a file that may be too long to keep, read as `decode` does. Raises Malformed."""
+    """Stream the lines of a large file, decoded as in `decode`. Raises Malformed."""
     piece = file.read(4)
     encoding, mark = _encoding(piece)
     decoder = IncrementalNewlineDecoder(codecs.getincrementaldecoder(encoding)(), translate=True)
@@ -52,11 +52,11 @@ def lines(file: BinaryIO) -> Iterator[str]:
 
 
 def _encoding(data: bytes) -> tuple[str, int]:
-    """The encoding of a text by its beginning, and the length of its mark."""
+    """Detect the encoding from the first bytes. Return it and the length of the BOM."""
     for mark, encoding in _MARKS:
         if data.startswith(mark):
             return encoding, len(mark)
-    # The text formats that we read begin with ASCII and hold no NUL: one there is half a letter.
+    # Supported formats start with ASCII and contain no NUL, so a zero byte indicates UTF-16.
     if data[1:2] == b"\0":
         return "utf-16-le", 0
     return ("utf-16-be" if data[:1] == b"\0" else "utf-8"), 0

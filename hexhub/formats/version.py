@@ -1,4 +1,4 @@
-"""Versions and requirements as Elixir's `Version` reads, orders and matches them."""
+"""Parses, orders and matches versions and requirements like Elixir's `Version` module."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from hexhub.errors import Malformed
 from hexhub.formats.quoted import quoted
 
 TEXT_MAX = 1024  # characters; also keeps int() of a hostile number cheap
-KEYS_MAX = 8192  # versions whose order is remembered: packages share most of theirs
+KEYS_MAX = 8192  # cached sort keys; most version strings recur across packages
 
 Operator: TypeAlias = Literal["==", "!=", ">", ">=", "<", "<=", "~>"]
 SortKey: TypeAlias = tuple[int, int, int, int, tuple[tuple[int, int, str], ...]]
@@ -28,7 +28,7 @@ _JOINER = re.compile(" +(and|or)(?= )")
 @total_ordering
 @dataclass(frozen=True, slots=True, eq=False)
 class Version:
-    """One version. `pre` holds numbers and texts; `build` takes no part in order or equality."""
+    """A semantic version. `build` is ignored for ordering and equality."""
 
     major: int
     minor: int
@@ -46,7 +46,7 @@ class Version:
 
     @property
     def sort_key(self) -> SortKey:
-        """A key that orders like the version itself: numbers below texts, pre-releases below their release."""
+        """A key in SemVer order: numbers before strings, pre-releases before their release."""
         pre = tuple((0, each, "") if isinstance(each, int) else (1, 0, each) for each in self.pre)
         return (self.major, self.minor, self.patch, 0 if pre else 1, pre)
 
@@ -101,7 +101,7 @@ class Condition:
 
 @dataclass(frozen=True, slots=True)
 class Requirement:
-    """Alternatives, each a run of conditions that must all hold (`and` binds tighter than `or`)."""
+    """A version requirement: an `or` of alternatives, each an `and` of conditions."""
 
     text: str
     alternatives: tuple[tuple[Condition, ...], ...]
@@ -126,7 +126,7 @@ class Requirement:
         return cls(text, tuple(map(tuple, alternatives)))
 
     def matches(self, version: Version, allow_pre: bool = True) -> bool:
-        """Whether `version` satisfies the requirement; `allow_pre` as in Elixir's `Version.match?`."""
+        """Whether `version` satisfies the requirement. `allow_pre` is as in `Version.match?`."""
         return any(
             all(condition.matches(version, allow_pre) for condition in conditions)
             for conditions in self.alternatives
@@ -138,17 +138,17 @@ class Requirement:
 
 @lru_cache(KEYS_MAX)
 def sort_key(text: str) -> SortKey:
-    """`Version.parse(text).sort_key`, for sorting many. Raises Malformed."""
+    """Return the cached sort key of a version string. Raises Malformed."""
     return Version.parse(text).sort_key
 
 
 def is_stable(text: str) -> bool:
-    """Whether this version, which parses, is no pre-release."""
+    """Whether a valid version string has no pre-release part."""
     return not sort_key(text)[4]
 
 
 def latest(versions: Iterable[Version]) -> Version | None:
-    """The newest stable version, or the newest at all when none is stable; None of nothing."""
+    """Return the newest stable version, else the newest pre-release. None for an empty list."""
     return max(versions, key=lambda version: (not version.pre, version.sort_key), default=None)
 
 

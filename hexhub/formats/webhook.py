@@ -1,4 +1,4 @@
-"""Signatures of webhooks, as the Standard Webhooks specification has them (its version 1)."""
+"""Webhook secrets and signatures, following version 1 of the Standard Webhooks specification."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from hexhub.errors import Malformed
 PREFIX = "whsec_"
 SECRET_SIZE = 24
 SECRET_SIZES = range(24, 65)
-"""Those that the specification allows."""
+"""The secret sizes in bytes that the specification allows."""
 
 
 def written(secret: bytes) -> str:
-    """A secret as people copy it: `whsec_…`."""
+    """Encode a signing secret as `whsec_…`."""
     return PREFIX + base64.b64encode(secret).decode()
 
 
 def read(secret: str) -> bytes:
-    """What `written` wrote, or another program. Raises Malformed."""
+    """Decode a `whsec_…` signing secret. The prefix is optional. Raises Malformed."""
     try:
         found = base64.b64decode(secret.strip().removeprefix(PREFIX), validate=True)
     except ValueError:
@@ -32,7 +32,7 @@ def read(secret: str) -> bytes:
 
 
 def headers(id: str, timestamp: int, body: bytes, secrets: Iterable[bytes]) -> dict[str, str]:
-    """The headers of a message; while a secret is replaced, both sign."""
+    """Return a delivery's signature headers. During a rotation, both secrets sign."""
     signed = f"{id}.{timestamp}.".encode() + body
     signatures = (hmac.new(secret, signed, hashlib.sha256).digest() for secret in secrets)
     return {
