@@ -93,15 +93,15 @@ def _checked(claims: dict[str, object], now: datetime | None) -> Claims:
     subject, jti, scope = claims.get("sub"), claims.get("jti"), claims.get("scope")
     expires, begins = claims.get("exp"), claims.get("nbf")
     if claims.get("iss") != ISSUER or claims.get("aud") != AUDIENCE:
-        raise Malformed("access token: made by or for another")
+        raise Malformed("access token: wrong issuer or audience")
     if not (isinstance(subject, str) and isinstance(jti, str) and isinstance(scope, str)):
         raise Malformed("access token: claims are missing")
     if type(expires) is not int or type(begins) is not int:
-        raise Malformed("access token: times are missing")
+        raise Malformed("access token: exp or nbf is missing")
     if now is not None and not begins <= now.timestamp() < expires:
-        raise Malformed("access token: not valid now")
+        raise Malformed("access token: expired or not yet valid")
     try:
         moment = datetime.fromtimestamp(expires, UTC)
     except (ValueError, OverflowError, OSError):
-        raise Malformed("access token: times are out of range") from None
+        raise Malformed("access token: exp is out of range") from None
     return Claims(subject, jti, tuple(scope.split()), moment)

@@ -66,14 +66,14 @@ def unseal(body: bytes, key: RSAPublicKey) -> dict[str, Any]:
         payload = base64.b64decode(envelope.payload, validate=True)
         signatures = [base64.b64decode(each.sig, validate=True) for each in envelope.signatures]
     except (msgspec.DecodeError, binascii.Error, ValueError) as error:
-        raise Malformed("provenance: no DSSE envelope") from error
+        raise Malformed("provenance: invalid DSSE envelope") from error
     if envelope.payload_type != PAYLOAD_TYPE or not any(
         _is_signed(payload, signature, key) for signature in signatures
     ):
         raise Malformed("provenance: not signed by this hub")
     found = msgspec.json.decode(payload, type=dict[str, Any])
     if found.get("_type") != STATEMENT or found.get("predicateType") != PREDICATE:
-        raise Malformed("provenance: no statement about a build")
+        raise Malformed("provenance: not a SLSA provenance statement")
     return found
 
 

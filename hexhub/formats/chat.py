@@ -27,7 +27,10 @@ def slack(text: str, link: str) -> dict[str, object]:
         "unfurl_links": False,
         "blocks": [
             {"type": "section", "text": {"type": "plain_text", "text": text, "emoji": False}},
-            {"type": "context", "elements": [{"type": "mrkdwn", "text": f"<{link}|Look at it>"}]},
+            {
+                "type": "context",
+                "elements": [{"type": "mrkdwn", "text": f"<{link}|View in HexHub>"}],
+            },
         ],
     }
 
@@ -39,7 +42,7 @@ def teams(text: str, link: str) -> dict[str, object]:
         "type": "AdaptiveCard",
         "version": "1.4",
         "body": [{"type": "TextBlock", "text": _plain(text), "wrap": True}],
-        "actions": [{"type": "Action.OpenUrl", "title": "Look at it", "url": link}],
+        "actions": [{"type": "Action.OpenUrl", "title": "View in HexHub", "url": link}],
     }
     kind = "application/vnd.microsoft.card.adaptive"
     return {
@@ -51,7 +54,7 @@ def teams(text: str, link: str) -> dict[str, object]:
 def discord(text: str, link: str) -> dict[str, object]:
     """Build a Discord message with mentions disabled."""
     return {
-        "content": f"{_plain(text)} [Look at it](<{link}>)",
+        "content": f"{_plain(text)} [View in HexHub](<{link}>)",
         "allowed_mentions": {"parse": []},
     }
 

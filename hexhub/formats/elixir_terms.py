@@ -101,7 +101,7 @@ def read_terms(text: str, tokens: re.Pattern[str], blanks: re.Pattern[str]) -> l
             stack.append(_Container(token))
         elif kind == "close":
             if len(stack) == 1 or _CLOSES[top.opening] != token or top.keys:
-                raise Malformed(f"{_at(text, position)}: {token} closes nothing")
+                raise Malformed(f"{_at(text, position)}: {token} is unexpected")
             stack.pop()
             stack[-1].add(top.value())
         elif kind == "key":
@@ -122,10 +122,10 @@ def read_terms(text: str, tokens: re.Pattern[str], blanks: re.Pattern[str]) -> l
     position = rest.end() if rest else position
     if position < len(text):
         seen = text[position : position + _SHOWN].partition("\n")[0]
-        what = "a text without an end" if seen.startswith('"') else "not a term"
+        what = "unterminated string" if seen.startswith('"') else "not a term"
         raise Malformed(f"{_at(text, position)}: {what}: {seen}")
     if len(stack) > 1 or outer.keys:
-        raise Malformed(f"{_at(text, position)}: ends in the middle")
+        raise Malformed(f"{_at(text, position)}: unexpected end of file")
     return outer.items
 
 

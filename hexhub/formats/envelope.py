@@ -107,7 +107,7 @@ def _inflate(body: bytes, size_max: int) -> bytes:
     if len(data) > size_max:
         raise Malformed(f"registry resource: more than {size_max} bytes uncompressed")
     if not inflate.eof:
-        raise Malformed("registry resource: the gzip stream is cut")
+        raise Malformed("registry resource: the gzip stream is truncated")
     if inflate.unused_data:
         raise Malformed("registry resource: bytes after the gzip member")
     return data

@@ -226,7 +226,7 @@ class _Reader:
             return self._atom_text(tag)
         key = _text_or_bytes(self._take(self._number(4))) if tag == Tag.BINARY else None
         if not isinstance(key, str):
-            raise Malformed("erlang term: a key of a map must be text")
+            raise Malformed("erlang term: map keys must be strings")
         return key
 
     def _atom_text(self, tag: int) -> str:
@@ -263,7 +263,7 @@ class _Reader:
     def _fits(self, size: int) -> None:
         # Check before allocating: the count comes from the sender.
         if size > len(self._data) - self._position:
-            raise Malformed("erlang term: cut short")
+            raise Malformed("erlang term: truncated input")
 
     def _spend(self, terms: int) -> None:
         self._terms_left -= terms

@@ -76,7 +76,7 @@ def parse_config(data: bytes, *, unique: bool = False) -> dict[str, object]:
     metadata: dict[str, object] = {}
     for key, value in parse_pairs(data):
         if not isinstance(key, str):
-            raise Malformed("a key of the metadata is not text")
+            raise Malformed("metadata keys must be strings")
         if unique and key in metadata and key in IDENTITY:
             raise Malformed(f"the key {quoted(key)} appears twice")
         metadata[key] = value
@@ -95,7 +95,7 @@ def parse_pairs(data: bytes) -> list[tuple[object, object]]:
             raise
         # No client can read what `mix hex.build` writes for such a text.
         raise Malformed(
-            f"{error} (does a text end in a backslash? No client can read that)"
+            f"{error} (Hex clients cannot parse strings that end in a backslash)"
         ) from None
     pairs = [form for form in forms if isinstance(form, tuple) and len(form) == 2]
     if len(pairs) != len(forms):
@@ -234,7 +234,7 @@ class _Parser:
         key = self._term(depth)
         # Only text as keys: integers could be chosen so that they collide in a dict.
         if not isinstance(key, str | bytes | bool | None):
-            raise Malformed("a key of a map is not text")
+            raise Malformed("map keys must be strings")
         self._take("=>")
         return key, self._term(depth)
 

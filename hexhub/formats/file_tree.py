@@ -102,7 +102,7 @@ class FileTree:
         if len(self.entries) >= ENTRIES_MAX:
             raise Malformed(f"more than {ENTRIES_MAX:,} files, folders and links")
         if self._names_size > NAMES_SIZE_MAX:
-            raise Malformed("the paths together are too long")
+            raise Malformed("the combined file paths are too long")
 
     def _place(self, entry: ArchiveEntry, segments: list[str]) -> None:
         parent = self._root

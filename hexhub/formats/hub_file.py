@@ -193,9 +193,7 @@ def read(text: str, *, secrets: bool = False, check_rule: RuleCheck | None = Non
     if not found:
         raise errors[0]
     if any(each != found[0] for each in found):
-        raise Malformed(
-            "tabs and spaces begin its lines, which can be read in two ways: use spaces"
-        )
+        raise Malformed("the indentation mixes tabs and spaces and is ambiguous: use spaces")
     return found[0]
 
 
@@ -282,7 +280,7 @@ class _Reader:
 
     def _struct(self, node: Any, kind: inspect.StructType) -> dict[str, Any]:
         if kind.cls is Secret and not self._secrets and _holds_secret(node):
-            raise _wrong(node, "a secret must not stand here: write {env: NAME} or {file: PATH}")
+            raise _wrong(node, "literal secrets are not allowed: use {env: NAME} or {file: PATH}")
         fields = {field.name: field for field in kind.fields}
         found = {}
         for name, (key, item) in self._pairs(node).items():
@@ -344,7 +342,7 @@ class _Reader:
                 continue
             name = _text(key, None)
             if name in found:
-                raise _wrong(key, f"{name[:80]} is there twice")
+                raise _wrong(key, f"{name[:80]} appears twice")
             found[name] = (key, item)
         return merged | found
 
@@ -390,7 +388,7 @@ def _number(node: Any, kind: object) -> int:
 def _truth(node: Any, kind: object) -> bool:
     found = TRUTHS.get(_text(node, kind).lower())
     if found is None:
-        raise _wrong(node, f"{node.value[:80]!r} is neither yes nor no")
+        raise _wrong(node, f"{node.value[:80]!r} must be true or false")
     return found
 
 

@@ -40,7 +40,7 @@ def inflate(
                 if not data and len(chunk) < CHUNK_SIZE:
                     break
     if not stream.eof:
-        raise Malformed("the gzip stream is cut")
+        raise Malformed("the gzip stream is truncated")
 
 
 def _decompress(stream: zlib._Decompress, data: bytes | memoryview) -> bytes:

@@ -165,7 +165,7 @@ def _checksum(term: object, name: str) -> str | None:
 
 def _invalid_entry(kind: str, entry: object) -> Malformed:
     name = entry[0] if isinstance(entry, tuple) and entry else entry
-    return Malformed(f"{kind}: not an entry: {name[:60] if isinstance(name, str) else 'no name'}")
+    return Malformed(f"{kind}: invalid entry: {name[:60] if isinstance(name, str) else 'no name'}")
 
 
 def _mix(text: str) -> Iterator[Locked | External]:
@@ -256,7 +256,7 @@ def _gleam(text: str) -> Iterator[Locked | External]:
     for package in packages:
         name, version, source = (package.get(key) for key in ("name", "version", "source"))
         if not all(isinstance(each, str) for each in (name, version, source)):
-            raise Malformed("manifest.toml: a package without name, version or source")
+            raise Malformed("manifest.toml: each package must have a name, version and source")
         needs = package.get("requirements")
         requires = tuple(filter(_string, needs)) if isinstance(needs, list) else None
         direct = name in required if isinstance(required, dict) else None

@@ -51,10 +51,10 @@ def parse(url: str) -> MailServer:
     secure = parts.scheme == "smtps"
     start_tls = _word(options, "tls")
     if secure and start_tls is False:
-        raise Malformed("must not say tls=no together with smtps://: use smtp://")
+        raise Malformed("must not combine tls=no with smtps://: use smtp://")
     verify, ca_file = _word(options, "verify"), options.get("ca") or None
     if ca_file is not None and not ca_file.startswith("/"):
-        raise Malformed("must give the file of ca= by its absolute path")
+        raise Malformed("must use an absolute path for ca=")
     if verify is None:
         # A mail server on this machine usually has a self-signed certificate.
         verify = ca_file is not None or not _is_this_machine(parts.hostname)
@@ -76,7 +76,7 @@ def _word(options: dict[str, str], name: str) -> bool | None:
         return None
     found = WORDS.get(options[name].lower())
     if found is None:
-        raise Malformed(f"must say {name}=yes or {name}=no")
+        raise Malformed(f"must use {name}=yes or {name}=no")
     return found
 
 
@@ -96,7 +96,9 @@ def parse_sender(text: str) -> Address:
     except (IndexError, ValueError, MessageError):  # how the library reports an invalid address
         valid = False
     if not valid:
-        raise Malformed("must be one address, such as hub@example.org or HexHub <hub@example.org>")
+        raise Malformed(
+            "must be a single email address, such as hub@example.org or HexHub <hub@example.org>"
+        )
     assert isinstance(found, Address)
     return found
 

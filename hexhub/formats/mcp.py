@@ -98,7 +98,7 @@ def _decoded(value: str | None) -> str | None:
 
 def _unsupported(version: str) -> Refused:
     data = {"supported": list(STATELESS), "requested": version[:40]}
-    return Refused(UNSUPPORTED_VERSION, "this revision of the protocol is not supported", data)
+    return Refused(UNSUPPORTED_VERSION, "unsupported protocol version", data)
 
 
 def agreed(wanted: object) -> str:

@@ -61,7 +61,7 @@ def _deep(value: object) -> object:
 
 def _guess_build_tools(files: object) -> list[str]:
     if not isinstance(files, list) or not all(isinstance(file, str | bytes) for file in files):
-        raise Malformed("files: not a list of texts")
+        raise Malformed("files: must be a list of strings")
     return sorted({_TOOL_OF_FILE[file] for file in files if file in _TOOL_OF_FILE})
 
 
@@ -75,6 +75,6 @@ def _map(pairs: list[tuple[object, object]]) -> dict[str, object]:
     result: dict[str, object] = {}
     for key, value in pairs:
         if not isinstance(key, str):
-            raise Malformed("a key of the metadata is not text")
+            raise Malformed("metadata keys must be strings")
         result[key] = value
     return result

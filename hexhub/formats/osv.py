@@ -104,13 +104,13 @@ def read_export(data: bytes, problems: list[str]) -> Iterator[list[tuple[object,
     if batch:
         yield batch
     elif problems:
-        raise Malformed(f"no OSV export: {'; '.join(problems[:3])}")
+        raise Malformed(f"invalid OSV export: {'; '.join(problems[:3])}")
 
 
 def _skip(problems: list[str], place: str, reason: object) -> None:
     if len(problems) >= MEMBERS_MAX:
         raise Malformed(
-            f"no OSV export: more than {MEMBERS_MAX:,} errors, the first: {problems[0]}"
+            f"invalid OSV export: more than {MEMBERS_MAX:,} errors, the first: {problems[0]}"
         )
     problems.append(f"{place} skipped: {reason}")
 
@@ -123,7 +123,7 @@ def _documents(data: bytes, problems: list[str]) -> Iterator[tuple[str, object]]
         else:
             yield from _decoded(data, "", problems)
     except _READ_ERRORS as error:
-        raise Malformed(f"no OSV export: {error}") from None
+        raise Malformed(f"invalid OSV export: {error}") from None
 
 
 def _zipped(data: bytes, problems: list[str]) -> Iterator[tuple[str, object]]:

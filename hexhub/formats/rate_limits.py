@@ -65,7 +65,7 @@ def parse(text: str) -> RateLimits:
         match = _PAIR.fullmatch(pair)
         if match is None or not 1 <= int(match[3]) <= MOST:
             raise Malformed(
-                "must be true, false, or requests a minute such as"
+                "must be true, false, or requests per minute, such as"
                 " ip=100 user=500 organization=500 auth.ip=20"
             )
         limits = _with(limits, match[1], match[2], int(match[3]))

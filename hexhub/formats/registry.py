@@ -367,7 +367,7 @@ def _require(message: Message, *fields: str) -> None:
 
 def _check_positions(positions: tuple[int, ...], count: int) -> None:
     if any(not 0 <= position < count for position in positions):
-        raise Malformed("registry resource: a position outside the list of versions")
+        raise Malformed("registry resource: version index out of range")
 
 
 def _moment(message: pb.Names.Package | pb.Release, field: str) -> datetime | None:
@@ -380,4 +380,4 @@ def _moment(message: pb.Names.Package | pb.Release, field: str) -> datetime | No
     try:
         return EPOCH + timedelta(seconds=stamp.seconds, microseconds=stamp.nanos // 1_000)
     except OverflowError:
-        raise Malformed("registry resource: a time out of range") from None
+        raise Malformed("registry resource: timestamp out of range") from None

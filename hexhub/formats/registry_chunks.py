@@ -25,7 +25,7 @@ def split(payload: bytes) -> tuple[str, dict[str, bytes]]:
             size, start = _length(payload, position + 1)
             stop = start + size
             if stop > end:
-                raise Malformed("registry resource: an entry is cut")
+                raise Malformed("registry resource: truncated entry")
             if tag == _PACKAGES:
                 chunks[_name(payload, start, stop)] = payload[position:stop]
             elif tag == _REPOSITORY:
@@ -45,7 +45,7 @@ def _name(payload: bytes, start: int, stop: int) -> str:
         raise Malformed("registry resource: an entry without a name")
     size, start = _length(payload, start + 1)
     if start + size > stop:
-        raise Malformed("registry resource: a name is cut")
+        raise Malformed("registry resource: truncated name")
     return payload[start : start + size].decode()
 
 

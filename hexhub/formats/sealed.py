@@ -42,12 +42,12 @@ def wrap(root: bytes, purpose: str, value: bytes, nonce: bytes, schema: int = 1)
 def unwrap(root: bytes, purpose: str, wrapped: bytes) -> bytes:
     """Decrypt a value. Raises Malformed if the root secret is wrong or the data was modified."""
     if not wrapped or wrapped[0] not in SINCE:
-        raise Malformed(f"{purpose}: wrapped by a newer version of this program")
+        raise Malformed(f"{purpose}: encrypted by a newer version of HexHub")
     nonce, sealed = wrapped[1 : 1 + NONCE_SIZE], wrapped[1 + NONCE_SIZE :]
     try:
         return AESGCM(derive(root, purpose)).decrypt(nonce, sealed, purpose.encode())
     except (InvalidTag, ValueError):
-        raise Malformed(f"{purpose}: does not open with this secret") from None
+        raise Malformed(f"{purpose}: cannot be decrypted with this secret") from None
 
 
 def keyed_hash(key: bytes, secret: str) -> str:

@@ -34,9 +34,9 @@ def load_private_key(pem: bytes, *, known: bool = False) -> RSAPrivateKey:
     try:
         key = load_pem_private_key(_plain(pem), password=None, unsafe_skip_rsa_key_validation=known)
     except TypeError:
-        raise Malformed("signing key: the PEM is encrypted; give it without a password") from None
+        raise Malformed("signing key: the PEM is encrypted; remove the password first") from None
     except (ValueError, UnsupportedAlgorithm):
-        raise Malformed("signing key: not a PEM of a private key") from None
+        raise Malformed("signing key: not a PEM private key") from None
     if not isinstance(key, RSAPrivateKey):
         raise Malformed("signing key: not an RSA key")
     if not BITS_MIN <= key.key_size <= BITS_MAX:
@@ -49,7 +49,7 @@ def load_public_key(pem: bytes) -> RSAPublicKey:
     try:
         key = load_pem_public_key(_plain(pem))
     except (ValueError, UnsupportedAlgorithm):
-        raise Malformed("public key: not a PEM of a public key") from None
+        raise Malformed("public key: not a PEM public key") from None
     if not isinstance(key, RSAPublicKey):
         raise Malformed("public key: not an RSA key")
     if not BITS_MIN <= key.key_size <= PUBLIC_BITS_MAX:

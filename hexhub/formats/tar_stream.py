@@ -210,7 +210,7 @@ def _pax(data: bytes) -> dict[str, str]:
         if not equals or not record.endswith(b"\n") or position + length > len(data):
             raise Malformed("a malformed PAX record")
         if key in seen or key.startswith(b"GNU.sparse"):
-            raise Malformed(f"a PAX record twice, or of a sparse file: {key[:40]!r}")
+            raise Malformed(f"duplicate or sparse-file PAX record: {key[:40]!r}")
         seen.add(key)
         if key in (b"path", b"linkpath", b"size"):
             said[key.decode()] = _long_text(value[:-1])
@@ -224,7 +224,7 @@ def _long_name(data: bytes, key: str) -> dict[str, str]:
 
 def _long_text(data: bytes) -> str:
     if not data or b"\0" in data:
-        raise Malformed("a long name that is empty or holds a NUL")
+        raise Malformed("a long name is empty or contains a NUL")
     try:
         return data.decode("utf-8")
     except UnicodeDecodeError:

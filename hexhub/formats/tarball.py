@@ -196,17 +196,17 @@ def _check_texts(value: object) -> None:
     """Require UTF-8 without NUL in all strings, so that any format can represent them."""
     match value:
         case bytes():
-            raise Malformed("a text is not UTF-8")
+            raise Malformed("a string is not UTF-8")
         case str():
             if "\0" in value:
-                raise Malformed("a text holds a NUL")
+                raise Malformed("a string contains a NUL")
         case list() | tuple():
             for each in value:
                 _check_texts(each)
         case dict():
             for key, each in value.items():
                 if not isinstance(key, str):
-                    raise Malformed("a key of a map is not text")
+                    raise Malformed("map keys must be strings")
                 _check_texts(key)
                 _check_texts(each)
 

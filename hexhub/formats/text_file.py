@@ -64,5 +64,5 @@ def _encoding(data: bytes) -> tuple[str, int]:
 
 def _broken(encoding: str, line: int) -> Malformed:
     if encoding != "utf-8":
-        return Malformed(f"begins as {encoding.upper()} and is broken later on")
-    return Malformed(f"line {line} is not UTF-8: save the file as UTF-8 (or UTF-16 with its mark)")
+        return Malformed(f"is not valid {encoding.upper()}: save the file as UTF-8")
+    return Malformed(f"line {line} is not UTF-8: save the file as UTF-8 (or UTF-16 with a BOM)")

@@ -146,15 +146,15 @@ async def test_files_are_read_as_people_mean_them(node: Node, tmp_path: Path) ->
         ("organizations:\n  acme:\n    memebers: {}\n", 2, "line 3: unknown key memebers (did"),
         ("rules: [\n", 2, "line 2"),
         ("organizations: {acme: {seats: many}}\n", 2, "'many' is not a whole number"),
-        ("rules: []\nrules: []\n", 2, "line 2: rules is there twice"),
+        ("rules: []\nrules: []\n", 2, "line 2: rules appears twice"),
         ("issuers: {x: {url: 'https://x.example'}}\n", 2, "kind is missing"),
         ("organizations: {acme: {members: {mara: write}}}\n", 5, "needs a member with the role"),
         ("organizations: {acme: {members: {mara: admin, 'no body': read}}}\n", 5, "acme no body"),
         ("rules: [forbid x]\n", 5, "line 1: rule 'forbid x': kind must be allow, deny"),
         (f"hooks:\n  a:\n    url: {CHAT}\n", 5, "keep it out of the file"),
-        ("hooks:\n  a:\n    url: {value: x}\n", 2, "line 3: a secret must not stand here"),
+        ("hooks:\n  a:\n    url: {value: x}\n", 2, "line 3: literal secrets are not allowed"),
         ("hooks:\n  a: {url: 'https://x.example', secret: abc}\n", 2, "write {env: NAME}"),
-        ("hooks:\n  a: {url: 'https://x.example', active: maybe}\n", 2, "neither yes nor no"),
+        ("hooks:\n  a: {url: 'https://x.example', active: maybe}\n", 2, "must be true or false"),
     ],
 )
 async def test_a_mistake_is_named_and_nothing_is_done(

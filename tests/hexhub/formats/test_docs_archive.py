@@ -46,7 +46,7 @@ def test_the_stricter_cases_exist() -> None:
     ("data", "text"),
     [
         (bytes(ARCHIVE_SIZE_MAX + 1), "too big"),
-        (b"", "the gzip stream is cut"),
+        (b"", "the gzip stream is truncated"),
         (file("index.html") + END, "not gzip, or damaged"),
         (docs(b"") + docs(b""), "bytes after the gzip member"),
         (gzip([END]), "index.html missing"),

@@ -55,7 +55,7 @@ def test_a_text_means_what_the_real_library_says(case: dict[str, Any]) -> None:
         with pytest.raises(Malformed, match=f"^{kind}"):
             parse_config(config)
     elif case["id"] in KEY_NOT_TEXT:
-        with pytest.raises(Malformed, match="not text"):
+        with pytest.raises(Malformed, match="keys must be strings"):
             parse_config(config)
     elif case["id"] in MEANINGLESS_ATOM:
         with pytest.raises(UnknownAtom):
@@ -165,13 +165,13 @@ def test_an_integer_has_a_bound() -> None:
 
 @pytest.mark.parametrize("key", [b"1", b"[]", b"{<<1>>}", b'"a"', b"#{}"])
 def test_a_map_key_that_is_not_text_is_malformed(key: bytes) -> None:
-    with pytest.raises(Malformed, match="not text"):
+    with pytest.raises(Malformed, match="keys must be strings"):
         parse_config(text(b"#{" + key + b" => 1}"))
 
 
 @pytest.mark.parametrize("key", ["requirements", "links", "extra"])
 def test_a_pair_whose_key_is_not_text_is_malformed(key: str) -> None:
-    with pytest.raises(Malformed, match="not text"):
+    with pytest.raises(Malformed, match="keys must be strings"):
         parse_config(b'{<<"' + key.encode() + b'">>,[{1,2}]}.')
 
 

@@ -83,14 +83,14 @@ def test_an_encrypted_key_is_refused_with_a_hint() -> None:
     pem = load_private_key(PKCS1).private_bytes(
         Encoding.PEM, PrivateFormat.PKCS8, BestAvailableEncryption(b"secret")
     )
-    with pytest.raises(Malformed, match="without a password"):
+    with pytest.raises(Malformed, match="remove the password"):
         load_private_key(pem)
 
 
 def test_a_public_key_is_no_private_key() -> None:
-    with pytest.raises(Malformed, match="not a PEM of a private key"):
+    with pytest.raises(Malformed, match="not a PEM private key"):
         load_private_key(read("registry/public_key_spki.pem"))
-    with pytest.raises(Malformed, match="not a PEM of a public key"):
+    with pytest.raises(Malformed, match="not a PEM public key"):
         load_public_key(PKCS1)
 
 
