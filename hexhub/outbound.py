@@ -28,11 +28,11 @@ CONNECT_S = 3.0
 
 
 class NotAllowed(Exception):
-    """An address that this client has no business to connect to."""
+    """The URL's scheme, port or IP address is not allowed."""
 
 
 class TooLarge(Exception):
-    """An answer of more bytes than were asked for."""
+    """The response exceeds the size limit."""
 
 
 EMBEDDING = tuple(
@@ -46,11 +46,11 @@ EMBEDDING = tuple(
         "2002::/16",
     )
 )
-"""IPv6 addresses that stand for an IPv4 address."""
+"""IPv6 ranges that embed an IPv4 address."""
 
 
 class PublicAddresses(AbstractResolver):
-    """Looks names up, and finds nothing but addresses of the public network."""
+    """DNS resolver that returns only allowed IP addresses."""
 
     def __init__(self, allowed: Callable[[str], bool]) -> None:
         self._allowed = allowed
@@ -62,7 +62,7 @@ class PublicAddresses(AbstractResolver):
         found = await self._resolver.resolve(host, port, family)
         public = [each for each in found if self._allowed(each["host"])]
         if not public:
-            raise OSError(f"{host} is no public address")
+            raise OSError(f"{host} does not resolve to a public address")
         return public
 
     async def close(self) -> None:
@@ -70,7 +70,7 @@ class PublicAddresses(AbstractResolver):
 
 
 def is_public(address: str) -> bool:
-    """Whether an IP address is one of the public network, and hides no other."""
+    """Whether an IP address is global unicast and does not embed an IPv4 address."""
     try:
         found = ipaddress.ip_address(address.partition("%")[0])
     except ValueError:
@@ -86,7 +86,7 @@ def is_ip_literal(host: str) -> bool:
 
 
 def proxy_for(url: str) -> str | None:
-    """The proxy that the environment names for an address (HTTPS_PROXY, HTTP_PROXY, NO_PROXY)."""
+    """Return the proxy for a URL according to HTTPS_PROXY, HTTP_PROXY and NO_PROXY."""
     parts = urlsplit(url)
     proxies = urllib.request.getproxies_environment()
     if urllib.request.proxy_bypass(parts.netloc.rpartition("@")[2]):
@@ -95,9 +95,9 @@ def proxy_for(url: str) -> str | None:
 
 
 class Client:
-    """Requests to other servers, with one time limit for each; redirects are never followed.
+    """HTTP client with a total timeout per request. It never follows redirects.
 
-    `allowed` judges the IP addresses that may be connected to, and `ports` their ports; None: all.
+    `allowed` and `ports` restrict destination IP addresses and ports; None allows all.
     A proxy resolves the name again, possibly to a private address. With `proxy_https_only`, only
     HTTPS requests use it, since a private server has no certificate for the user's host name.
     """
@@ -127,7 +127,7 @@ class Client:
     async def open(
         self, method: str, url: URL | str, **options: Any
     ) -> AsyncIterator[ClientResponse]:
-        """The answer, its body not read yet. Raises NotAllowed, ClientError, OSError, ValueError."""
+        """Yield the response, body unread. Raises NotAllowed, ClientError, OSError, ValueError."""
         url = URL(url)
         self._check(url)
         proxy = None if self._proxy_https_only and url.scheme != "https" else proxy_for(str(url))
@@ -142,7 +142,7 @@ class Client:
             yield response
 
     async def get(self, url: URL | str, size_max: int, **options: Any) -> tuple[int, bytes]:
-        """Status and body. Raises what `open` raises, and TooLarge."""
+        """Return the status and body. Raises TooLarge and the errors of `open`."""
         async with self.open("GET", url, **options) as response:
             return response.status, await read(response, size_max)
 
@@ -150,24 +150,24 @@ class Client:
         host = (url.host or "").strip("[]")
         fine = url.scheme in ("http", "https") and bool(host)
         fine = fine and (self._ports is None or url.port in self._ports)
-        # The resolver does not see a host that is an address already, in whatever spelling.
+        # IP literals bypass the resolver, so check them here.
         if self._allowed and is_ip_literal(host):
             fine = fine and self._allowed(host)
         if not fine:
-            raise NotAllowed(f"{url.host} may not be asked")
+            raise NotAllowed(f"requests to {url.host} are not allowed")
 
     async def _look(self, url: URL) -> None:
-        """Raise NotAllowed for a name of this network; one that only the proxy knows is the proxy's."""
+        """Reject a name with a private address. Unresolvable names are left to the proxy."""
         if self._allowed is None:
             return
         resolver = ThreadedResolver()
         with contextlib.suppress(socket.gaierror):
             found = await resolver.resolve(url.host or "", url.port or 0, socket.AF_UNSPEC)
             if not all(self._allowed(each["host"]) for each in found):
-                raise NotAllowed(f"{url.host} is no public address")
+                raise NotAllowed(f"{url.host} resolves to a non-public address")
 
     def _session(self, *, proxied: bool) -> ClientSession:
-        """Connections to allowed addresses only, or to the proxy wherever it is."""
+        """Return the direct or the proxied session. The proxy itself may have a private address."""
         if proxied not in self._sessions:
             guarded = self._allowed is not None and not proxied
             resolver = PublicAddresses(self._allowed) if self._allowed and guarded else None
@@ -186,7 +186,7 @@ class Client:
 
 
 async def read(response: ClientResponse, size_max: int) -> bytes:
-    """The body. Raises TooLarge as soon as there is more."""
+    """Read the body. Raises TooLarge as soon as it exceeds `size_max`."""
     body = bytearray()
     async for piece in response.content.iter_chunked(64 * 1024):
         body += piece

@@ -17,9 +17,9 @@ P = ParamSpec("P")
 T = TypeVar("T")
 
 WAITING_MAX = 64
-"""Checks that may wait for a thread.
+"""Limit on queued and running operations.
 
-Each takes 64 MiB and a tenth of a second of a processor, so an unlimited queue could stop the node.
+Each takes 64 MiB and 0.1 s of CPU time, so an unbounded queue could stall the node.
 """
 
 
@@ -34,7 +34,7 @@ class Passwords:
 
     @property
     def waiting(self) -> int:
-        """How many are running or waiting."""
+        """Number of queued and running operations."""
         return self._waiting
 
     async def hash(self, password: str) -> str:
@@ -42,7 +42,7 @@ class Passwords:
         return await self._run(self._hasher.hash, password)
 
     async def matches(self, stored: str | None, password: str) -> bool:
-        """Whether this is the password; `stored` is None for a user without one."""
+        """Verify a password. If `stored` is None, verify a decoy hash so that timing is equal."""
         if self._decoy is None:
             self._decoy = await self.hash("a password that nobody has")
         correct = await self._run(self._verify, stored or self._decoy, password)
@@ -56,7 +56,7 @@ class Passwords:
 
     async def _run(self, work: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
         if self._waiting >= WAITING_MAX:
-            raise Unavailable("too many sign-ins at once")
+            raise Unavailable("too many concurrent sign-ins; try again shortly")
         self._waiting += 1
         try:
             return await asyncio.get_running_loop().run_in_executor(

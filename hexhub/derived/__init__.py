@@ -1,1 +1,1 @@
-"""What is derived from the tables, and how to know when it is out of date. Imports nothing: readers stay small."""
+"""Values derived from the tables, and their invalidation. No imports, to keep readers small."""

@@ -1,8 +1,8 @@
-"""Change counters in memory that all processes of a node share, and until when its lease is valid.
+"""Change counters and the read lease deadline, in memory shared by a node's processes.
 
-Only the main process writes. A value made from rows is kept together with the counters of that
-moment, and is valid while they stay the same: a counter moves before anyone learns that a change
-was applied. Each is one aligned word, so no process reads half of it.
+Only the main process writes. A cached value stores the counters it was built under, and is valid
+while they are unchanged. A counter is incremented before its change is acknowledged. Each counter
+is one aligned word, so reads are never torn.
 """
 
 from __future__ import annotations
@@ -15,19 +15,17 @@ import time
 from collections.abc import Iterable
 
 EVERYTHING, NETWORKS, LEASE = range(3)
-"""Three counters of their own: for changes that may matter to
-everything, for address rules, and the lease.
-"""
+"""Reserved slots: global changes, IP address rules, and the lease deadline."""
 FIRST = 8
 SLOTS = 1 << 16
 SIZE = 8 * (FIRST + SLOTS)
 
 Stamp = tuple[tuple[int, int], ...]
-"""Counters by their place, and the values they had."""
+"""Pairs of a counter's slot and its value at one point in time."""
 
 
 class ChangeCounters:
-    """The counters. `fd` is the shared memory of another process; without it new memory is made."""
+    """Maps the shared memory in `fd`, or creates new shared memory if `fd` is None."""
 
     def __init__(self, fd: int | None = None) -> None:
         self.fd = _memory() if fd is None else fd
@@ -36,7 +34,7 @@ class ChangeCounters:
         self._lock = threading.Lock()
 
     def move(self, places: Iterable[int]) -> None:
-        """Move counters, from any thread of the main process."""
+        """Increment counters. Safe on any thread of the main process."""
         with self._lock:
             for place in places:
                 self.words[place] += 1
@@ -45,11 +43,11 @@ class ChangeCounters:
         return self.words[place]
 
     def stamp(self, places: Iterable[int]) -> Stamp:
-        """The current values, to be taken before reading the rows that they stand for."""
+        """Snapshot counters. Call this before reading the rows that they cover."""
         return tuple([(place, self.words[place]) for place in places])
 
     def holds(self, stamp: Stamp) -> bool:
-        """Whether none of these counters has moved."""
+        """Whether every counter in the stamp is unchanged."""
         words = self.words
         for place, number in stamp:  # noqa: SIM110 - a generator would cost more than the rest
             if words[place] != number:
@@ -57,9 +55,7 @@ class ChangeCounters:
         return True
 
     def set_lease(self, seconds: float) -> None:
-        """Allow reads with credentials to be answered without the
-        leader for so many seconds; 0 ends it.
-        """
+        """Allow authenticated reads without contacting the leader. 0 revokes the lease."""
         until = time.monotonic_ns() + int(seconds * 1e9) if seconds > 0 else 0
         self.words[LEASE] = until
 
@@ -74,7 +70,7 @@ class ChangeCounters:
 
 
 def place(*parts: str) -> int:
-    """The counter for a name. Two names may share one, and then change together."""
+    """Return the counter slot for a key. A collision only causes extra invalidations."""
     return FIRST + hash(parts) % SLOTS
 
 

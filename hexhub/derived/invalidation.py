@@ -1,10 +1,8 @@
-"""Which rows move which change counter, so that values made
-from rows can be kept until they change.
+"""Maps row changes to change counters, to invalidate cached values.
 
-Whoever keeps a value notes the counters before reading a view, and may use the value while they
-stay the same. A counter moves twice: on the thread that applied a change, before anyone learns of
-it, and again once this process has handled it, in case something was made from an older value in
-between.
+A cache takes a stamp before reading a view, and may use its value while the stamp is current. Each
+change increments a counter twice: on the apply thread, before the change is acknowledged, and again
+on the event loop, in case a value was built from another stale cache in between.
 """
 
 from __future__ import annotations
@@ -40,15 +38,15 @@ if TYPE_CHECKING:
     from cluster import Store
 
 Topic: TypeAlias = tuple[str, str]
-"""Repository and package; the package is empty for what concerns all packages of a repository."""
+"""Repository and package. An empty package stands for the whole repository."""
 
 OF_A_PACKAGE: frozenset[type[Record]] = frozenset({Package, Release, Owner, Publisher})
 OF_EVERYTHING: frozenset[type[Record]] = frozenset(
     {Advisory, AllowedName, Organization, ReservedName, Rule, Setting, User}
 )
-"""Rows that rarely change and may change any answer. Others, such as counters, change none."""
+"""Tables that rarely change but can affect any response. Unlisted tables invalidate nothing."""
 ROWS_APART: frozenset[type[Record]] = frozenset({Key, Membership, Session, Token})
-"""Rows that give permissions to one caller, with a counter for each."""
+"""Tables whose rows authorize a single caller. Each row has its own counter."""
 
 T = TypeVar("T")
 
@@ -56,7 +54,7 @@ KEPT_MAX = 10_000
 
 
 class TopicCounters:
-    """Moves the counters of a topic when its rows change, and tells whether they have moved since."""
+    """Increments a topic's counter when its rows change."""
 
     def __init__(self, store: Store, counters: ChangeCounters | None = None) -> None:
         self.counters = counters or ChangeCounters()
@@ -64,14 +62,11 @@ class TopicCounters:
         store.subscribe(self._changed)
 
     def stamp(self, topic: Topic, *more: int) -> Stamp:
-        """The current counters of a topic, to be taken before reading its rows.
-
-        `more`: further counters.
-        """
+        """Snapshot the counters of a topic and the slots in `more`. Call before reading rows."""
         return self.counters.stamp((EVERYTHING, place(*topic), *more))
 
     def holds(self, stamp: Stamp) -> bool:
-        """Whether nothing has changed since."""
+        """Whether nothing covered by the stamp has changed."""
         return self.counters.holds(stamp)
 
     def file_changed(self, path: str) -> None:
@@ -79,7 +74,7 @@ class TopicCounters:
         self.counters.move((of_file(path),))
 
     def forget_all(self) -> None:
-        """Make every kept value invalid."""
+        """Invalidate every cached value."""
         self.counters.move((EVERYTHING, NETWORKS))
 
     def _changed(self, change: Change) -> None:
@@ -87,12 +82,12 @@ class TopicCounters:
 
 
 def of_row(record: type[Record], *key: str) -> int:
-    """The counter that moves when this row of `ROWS_APART` changes."""
+    """Return the counter slot of a row in one of the `PER_ROW_TABLES`."""
     return place(record.__name__, *key)
 
 
 def of_file(path: str) -> int:
-    """The counter that moves when a mirrored file is replaced or evicted."""
+    """Return the counter slot incremented when a mirrored file is replaced or evicted."""
     return place(path)
 
 
@@ -105,7 +100,7 @@ def _places(change: Change) -> Iterator[int]:
             yield place(key[0], key[1])
             yield place(key[0], "")
             if key[0] != PUBLIC:
-                # A name published here is withheld from the upstream's part of the public addresses.
+                # A private package hides the upstream package of the same name.
                 yield place(PUBLIC, key[1])
         elif record in OF_EVERYTHING:
             yield EVERYTHING
@@ -116,14 +111,14 @@ def _places(change: Change) -> Iterator[int]:
 
 
 class Memo(Generic[T]):
-    """Values made from the rows of a topic, kept until one of these rows changes."""
+    """LRU cache of values derived from a topic's rows, invalidated when those rows change."""
 
     def __init__(self, topics: TopicCounters) -> None:
         self._topics = topics
         self._kept: LRUCache[tuple[Topic, str], tuple[Stamp, T]] = LRUCache(KEPT_MAX)
 
     def get(self, topic: Topic, variant: str, make: Callable[[], T]) -> T:
-        """The kept value, else a new one from `make`, which reads a view and does not wait."""
+        """Return the cached value, or compute it synchronously with `make`."""
         kept = self._kept.get((topic, variant))
         if kept is not None and self._topics.holds(kept[0]):
             return kept[1]

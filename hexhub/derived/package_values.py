@@ -1,7 +1,7 @@
-"""Values derived from the rows of each package, kept up to date in memory in short steps.
+"""Maintains one derived value per package in memory, incrementally.
 
-With as many packages as hex.pm has, the first reading takes seconds of processor time. No step
-holds the event loop for long, so other requests are answered meanwhile.
+At hex.pm's scale the initial load takes seconds of CPU time, so it runs in short time slices that
+do not block the event loop.
 """
 
 from __future__ import annotations
@@ -22,13 +22,13 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 MANY = 1000
-"""Values that are worth being left out of each garbage collection."""
+"""Number of values from which `gc.freeze` is worthwhile."""
 
 
 class PerPackage(Generic[T]):
     """A value for each package whose key begins with `prefix`, read when first needed.
 
-    The owner reports changes: with `stale`, or with `forget` when everything may have changed.
+    The owner reports changes with `invalidate` or `invalidate_all`.
     """
 
     def __init__(
@@ -38,47 +38,47 @@ class PerPackage(Generic[T]):
         *prefix: str,
         changed: Callable[[Name, T | None, T | None], None],
     ) -> None:
-        """`changed` gets the value before and after; None where there is no package."""
+        """`changed` receives the old and new value; None if the package did not or does not exist."""
         self._store = store
         self._make = make
         self._prefix = prefix
-        self._tell = changed
+        self._on_change = changed
         self.values: dict[Name, T] = {}
         self._stale: set[Name] = set()
         self._read_to: Name | None = None
-        self._whole = False
-        self._turn = asyncio.Lock()
+        self._scanned = False
+        self._lock = asyncio.Lock()
         self._saved: SavedValues[T] | None = None
         self._basis: Callable[[View, Name], Basis] = lambda view, key: ()
         self._bases: dict[Name, Basis] = {}
         self._unsaved = False
 
     def keep_in(self, saved: SavedValues[T], basis: Callable[[View, Name], Basis]) -> None:
-        """Begin with the values of this file that still hold: those with the same basis."""
+        """Persist values in `saved`, and reuse saved values whose basis is unchanged."""
         self._saved, self._basis = saved, basis
 
     async def save(self) -> None:
         """Write all values to the file, if there are new ones or it is old."""
-        if self._saved is None or not self._whole:
+        if self._saved is None or not self._scanned:
             return
         if self._unsaved or self._saved.is_old(self._store):
             self._unsaved = False
             await self._saved.save(self._store, self.values, self._bases)
 
     def stale(self, key: Name) -> None:
-        """Read a package again before `fresh` returns."""
+        """Mark a package for recomputation by the next `refresh`."""
         self._stale.add(key)
 
     def forget(self) -> None:
-        """Read everything again. Packages that are gone are dropped at the end."""
-        self._whole, self._read_to = False, None
+        """Mark every package for recomputation. Deleted packages are dropped after the rescan."""
+        self._scanned, self._read_to = False, None
         self._stale = set(self.values)
 
     async def fresh(self) -> None:
         """Return once every value is up to date."""
-        if self._whole and not self._stale:
+        if self._scanned and not self._stale:
             return
-        async with self._turn:
+        async with self._lock:
             if self._saved is not None and not self.values:
                 await self._saved.load(self._store)
             while True:
@@ -87,21 +87,21 @@ class PerPackage(Generic[T]):
                 await asyncio.sleep(0)
 
     def _take_turn(self) -> bool:
-        """Read for a moment. Returns whether nothing is left to read."""
+        """Work for one time slice. Returns whether all values are up to date."""
         until = time.monotonic() + TURN_S
         with self._store.view() as view:
-            if not self._whole:
+            if not self._scanned:
                 for package in view.scan(Package, *self._prefix, after=self._read_to):
                     key = (package.repository, package.name)
                     self._put(view, key, package)
                     self._read_to = key
                     if time.monotonic() >= until:
                         return False
-                self._whole = True
+                self._scanned = True
                 if self._saved is not None:
                     self._saved.drop()
                 if len(self.values) >= MANY:
-                    # They stay: to walk over all of them again and again would hold up requests.
+                    # These objects are long-lived, and repeated GC traversals would delay requests.
                     gc.freeze()
             while self._stale:
                 key = next(iter(self._stale))
@@ -119,7 +119,7 @@ class PerPackage(Generic[T]):
             self.values.pop(key, None)
             self._bases.pop(key, None)
         if before is not None or after is not None:
-            self._tell(key, before, after)
+            self._on_change(key, before, after)
         self._stale.discard(key)
 
     def _value(self, view: View, key: Name, package: Package) -> T:

@@ -1,8 +1,7 @@
-"""Values derived from the rows of packages, in a file: the next start need not read all rows again.
+"""Persists per-package derived values in a file, to speed up the next start.
 
-The file is never trusted. It names the log entry up to which the rows had been read, which must be
-in the history of the present rows, and for each value the revision of the rows that it was made
-from. A value that does not fit is made again.
+The file is validated on load. Its log position must be in the current database's history, and each
+value's row revisions must still match. Any other value is recomputed.
 """
 
 from __future__ import annotations
@@ -28,15 +27,15 @@ T = TypeVar("T")
 Name: TypeAlias = tuple[str, str]
 """Repository and package."""
 Basis: TypeAlias = tuple[int | str, ...]
-"""What a value was made from: as long as it is the same, so is the value."""
+"""The input revisions of a value. An equal basis implies an equal value."""
 _Found: TypeAlias = dict[Name, tuple[Basis, msgspec.Raw]]
 
 FORMAT = 1
 ENTRIES_MAX = 16_384
-"""Log entries after which a file is old; only the newest 65,536 can be recognised."""
+"""Log entries after which the file is rewritten. History covers only the last 65,536."""
 DIGEST_SIZE = 32
 AT_ONCE = 100
-"""Values that are encoded before other threads get a turn."""
+"""Values encoded between releases of the GIL."""
 
 
 class _Content(msgspec.Struct, array_like=True):
@@ -62,7 +61,7 @@ class SavedValues(Generic[T]):
         self._applied = 0
 
     async def load(self, store: Store) -> None:
-        """Read the file, if it is whole, of this version, and from the history of these rows."""
+        """Load the file, unless it is corrupt or from another version or database history."""
         read = await asyncio.to_thread(self._read)
         if read is None:
             return
@@ -72,11 +71,11 @@ class SavedValues(Generic[T]):
                 self._applied, self._found = applied, found
 
     def is_old(self, store: Store) -> bool:
-        """Whether the log went on so far that the file will soon be of no use."""
+        """Whether the file should be rewritten before its log position leaves the history."""
         return store.applied - self._applied > ENTRIES_MAX
 
     def take(self, name: Name, basis: Basis) -> T | None:
-        """The value of a package, if it was made from the same rows."""
+        """Pop a package's loaded value; None if it is missing or its basis differs."""
         before, raw = self._found.pop(name, ((), None))
         if raw is None or before != basis:
             return None
@@ -86,13 +85,13 @@ class SavedValues(Generic[T]):
             return None
 
     def drop(self) -> None:
-        """Forget what was loaded and not taken."""
+        """Discard the loaded values that were not used."""
         self._found = {}
 
     async def save(
         self, store: Store, values: Mapping[Name, T], bases: Mapping[Name, Basis]
     ) -> None:
-        """Replace the file. What keeps it from being written is logged: nothing depends on it."""
+        """Replace the file. A failure is only logged, because the file is just a cache."""
         with store.view() as view:
             applied, history = view.applied, view.history
         try:
@@ -100,7 +99,9 @@ class SavedValues(Generic[T]):
             self._applied = applied
         except Exception as error:
             structlog.get_logger().warning(
-                "the next start will take longer", path=str(self._path), reason=str(error)
+                "failed to save derived data; the next start will take longer",
+                path=str(self._path),
+                reason=str(error),
             )
 
     def _read(self) -> tuple[int, bytes, _Found] | None:

@@ -1,4 +1,4 @@
-"""Reads long parts of tables in short steps on the event loop, so that requests are answered meanwhile."""
+"""Scans large tables in short time slices, so that the event loop keeps serving requests."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ if TYPE_CHECKING:
 R = TypeVar("R", bound=Record)
 
 TURN_S = 0.002
-"""How long one step holds the event loop."""
+"""Length of a time slice."""
 PAUSE_S = 0.03
-"""The pause between two steps: nobody waits for these scans, and several may run at once."""
+"""Pause between the slices of a background scan. Several scans may run concurrently."""
 SETTLE_S = 1.0
 """Much longer than the time between a change becoming visible and its notification."""
 
@@ -26,9 +26,9 @@ SETTLE_S = 1.0
 async def rows(
     store: Store, record: type[R], *, pause_s: float | None = None
 ) -> AsyncIterator[list[R]]:
-    """Every row of a table, in key order. Changes during the scan may be seen or not.
+    """Yield a table's rows in batches, in key order. Concurrent changes may or may not be seen.
 
-    `pause_s` between two steps: PAUSE_S, or less where somebody waits.
+    `pause_s` defaults to PAUSE_S. Pass a smaller value when a client is waiting.
     """
     fields = store.schema.of(record).key
     after: tuple[str, ...] | None = None
@@ -48,7 +48,7 @@ async def rows(
 
 
 async def listed(store: Store, record: type[R], *prefix: str, index: str | None = None) -> list[R]:
-    """What `View.scan` finds, or with an index `View.find`: read in turns, for somebody who waits."""
+    """Collect `View.scan`, or `View.find` for an `index`, in time slices without pauses."""
     table = store.schema.of(record)
     fields = (*(table.indexes[index].attributes if index else ()), *table.key)
     found: list[R] = []
@@ -72,7 +72,7 @@ async def listed(store: Store, record: type[R], *prefix: str, index: str | None 
 
 
 async def pointed_to(store: Store, *, settle_s: float | None = None) -> set[bytes]:
-    """The checksums of all objects that the tables refer to when this returns, and perhaps more.
+    """Return a superset of the checksums of all objects referenced when this returns.
 
     A reference may move from a row that was not read yet to one that was: rows that changed during
     the scan are read again at its end. Before that it waits for `settle_s`, since a change can

@@ -1,4 +1,4 @@
-"""Long lists made in short turns of the event loop, so that requests are answered meanwhile."""
+"""Builds long lists in short time slices, so that the event loop keeps serving requests."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ V = TypeVar("V")
 
 
 async def gather(items: Iterable[T], *, turn_s: float = TURN_S) -> list[T]:
-    """All that an iterator makes. Each step of it must be short, and hold no view between two."""
+    """Collect an iterable. Each step must be short, and no view may stay open between steps."""
     found: list[T] = []
     until = time.monotonic() + turn_s
     for item in items:
@@ -31,7 +31,7 @@ async def gather(items: Iterable[T], *, turn_s: float = TURN_S) -> list[T]:
 async def read(
     store: Store, items: Iterable[T], make: Callable[[View, T], V], *, turn_s: float = TURN_S
 ) -> list[V]:
-    """What `make` finds in the tables for each item. A view lasts for one turn."""
+    """Return `make(view, item)` for each item. Each time slice opens a new view."""
     left = iter(items)
     found: list[V] = []
     while True:

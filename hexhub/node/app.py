@@ -89,7 +89,7 @@ UNPACKING_THREADS = 2
 
 
 def router(metrics: Metrics, docs_host: str | None = None) -> Router:
-    """Every route of the public site; documentation perhaps on a host of its own."""
+    """Build the public router. With `docs_host`, documentation is served on that host."""
     site = Router(
         [
             *ops.routes.under(""),
@@ -109,7 +109,7 @@ def router(metrics: Metrics, docs_host: str | None = None) -> Router:
 
 @dataclass(frozen=True, slots=True)
 class _Tables:
-    """The tables of a node, and the secrets that they are opened with."""
+    """A node's database, root secret and signing key."""
 
     node: Node
     store: Store
@@ -119,7 +119,7 @@ class _Tables:
 
 @dataclass(frozen=True, slots=True)
 class _Files:
-    """Objects by checksum, and what is read out of them."""
+    """Object storage and the caches built on it."""
 
     storage: Storage
     spool: Spool
@@ -137,19 +137,19 @@ async def open_hub(
     linked: bool = False,
     reloading: Reloading | None = None,
 ) -> AsyncIterator[Hub]:
-    """Everything of a node but its listening sockets; closed in reverse.
+    """Open a node's services, except the HTTP listeners, and close them in reverse order.
 
-    `linked`: it listens for other members; otherwise it is alone. `wait` is called when there are
-    no tables yet, and returns when there are.
+    With `linked`, the node accepts connections from other members. If the database is not
+    initialized, `wait` is called and must return once the cluster has formed.
     """
     async with AsyncExitStack() as stack:
         if unfinished(config.data_dir):
             raise CannotStart(
-                f"a restore into {config.data_dir} was cut off: run `hexhub backup restore` again"
+                f"a restore into {config.data_dir} was interrupted: run `hexhub backup restore` again"
             )
         root = keyring.root_secret(config)
-        meeting = await stack.enter_async_context(PeerDiscovery.open(config))
-        discovery = meeting.discovery if linked else None
+        peers = await stack.enter_async_context(PeerDiscovery.open(config))
+        discovery = peers.discovery if linked else None
         tables = await _open_tables(stack, config, root, discovery, wait or until_formed)
         node, store, key = tables.node, tables.store, tables.key
         topics = TopicCounters(store)
@@ -239,7 +239,7 @@ async def open_hub(
             test_mode=config.hex_test_mode,
             first_run_token=os.urandom(24).hex(),
             first_run_until=now() + FIRST_RUN_GOOD_FOR,
-            find_peer=meeting.resolve,
+            find_peer=peers.resolve,
             now=now,
         )
         await _begin(stack, config, hub)
@@ -256,7 +256,7 @@ async def _open_tables(
     discovery: Discovery | None,
     wait: Callable[[Node], Awaitable[None]],
 ) -> _Tables:
-    """The tables, as far as the other members have come, and the key that signs the registry."""
+    """Open the database, catch up with the cluster, and load the registry signing key."""
     node = await _open_node(config, root, discovery)
     stack.push_async_callback(node.close)
     node.store.around = tracing.span
@@ -284,7 +284,6 @@ async def _open_files(stack: AsyncExitStack, config: Config, node: Node) -> _Fil
 def _open_docs_search(
     stack: AsyncExitStack, config: Config, store: Store, unpacked: Unpacked
 ) -> DocsSearch:
-    """The search in documentation, which fills its index in the background."""
     index = config.data_dir / "search" / "docs.sqlite3"
     docs_search = DocsSearch(store, unpacked, index, upstream=config.upstream_enabled)
     stack.push_async_callback(docs_search.close)
@@ -294,7 +293,7 @@ def _open_docs_search(
 def _open_mirror(
     stack: AsyncExitStack, config: Config, node: Node, files: _Files, active_rules: ActiveRules
 ) -> Mirror | None:
-    """The mirror, if there is an upstream; in a cluster members fetch for one another."""
+    """Open the mirror, if enabled, with fetch deduplication in a cluster."""
     mirror = open_mirror(
         config, node.store, files.storage, files.small_blobs, files.spool, active_rules
     )
@@ -309,7 +308,7 @@ def _open_mirror(
 
 
 async def _begin(stack: AsyncExitStack, config: Config, hub: Hub) -> None:
-    """Start what runs beside the requests, and make the first administrator."""
+    """Start indexing and backfill, create the first administrator, and resume a hub.yaml apply."""
     stack.push_async_callback(_last_flush, hub)
     stack.push_async_callback(hub.jobs.close)
     tasks = [hub.docs_search.task()]
@@ -324,7 +323,7 @@ async def _begin(stack: AsyncExitStack, config: Config, hub: Hub) -> None:
 
 
 async def _open_node(config: Config, root: bytes, discovery: Discovery | None) -> Node:
-    """The tables. With a way to others it listens for them. Raises CannotStart."""
+    """Open the cluster node, listening for peers if `discovery` is given. Raises CannotStart."""
     about = NodeSettings(
         name=config.node_name,
         directory=config.data_dir / "cluster",
@@ -352,7 +351,7 @@ async def _open_node(config: Config, root: bytes, discovery: Discovery | None) -
 
 
 def _has_tables(store: Store) -> bool:
-    """Whether this node knows the keys of its hub, so that it can serve reads without a leader."""
+    """Whether the hub's keys are stored locally, so that reads can be served without a leader."""
     with store.view() as view:
         return settings.get(view, settings.HASHING_KEY) is not None
 
@@ -363,7 +362,7 @@ async def end(task: asyncio.Task[object]) -> None:
 
 
 async def _first_administrator(config: Config, hub: Hub) -> None:
-    """The administrator that the environment names, when there is none yet."""
+    """Create the administrator from HEXHUB_ADMIN_* if the hub has none."""
     if config.admin_user is None or config.admin_password is None:
         return
     with hub.store.view() as view:
@@ -380,20 +379,20 @@ async def _first_administrator(config: Config, hub: Hub) -> None:
             hub.now(),
         )
     except NotFound:
-        return  # another node of this cluster was faster
+        return  # another member created one first
     except (Invalid, ClusterError) as error:
         raise CannotStart(f"HEXHUB_ADMIN_*: {error}") from None
 
 
 async def _last_flush(hub: Hub) -> None:
-    """Keep what was counted, unless nobody leads: when all nodes stop at once, the last cannot."""
+    """Flush usage counters with a timeout: the last node to stop has no quorum."""
     with suppress(TimeoutError):
         async with asyncio.timeout(LAST_FLUSH_S):
             await hub.counters.flush()
 
 
 async def _caught_up(node: Node) -> None:
-    """Come as far as the others before anything is answered; alone in a minority, go on as it is."""
+    """Catch up before serving requests. Without a quorum, continue with the local state."""
     if node.removed:
         return
     with suppress(ClusterError):
@@ -401,7 +400,7 @@ async def _caught_up(node: Node) -> None:
 
 
 async def until_formed(node: Node) -> None:
-    """Until there is a cluster, and this node has come as far as it."""
+    """Wait until the cluster has formed and this node has caught up."""
     while True:
         try:
             return await node.store.barrier()
@@ -412,10 +411,10 @@ async def until_formed(node: Node) -> None:
 def public_site(
     config: Config, hub: Hub, metrics: Metrics, log: Log, *, hot: bool = True
 ) -> HttpServer:
-    """What listens on the public port; without `hot` every answer is made again."""
+    """Build the public HTTP server. `hot` enables the response cache."""
     routes = router(metrics, config.docs_host)
     if hot:
-        # The system's own clock costs a tenth of a datetime, and this is asked for each answer.
+        # Called for every response, and `time.time` is ten times faster than a datetime.
         now = time.time if hub.now is utc_now else lambda: hub.now().timestamp()
         cache = CacheLookup(
             ResponseCache(hub.topics.counters),

@@ -21,7 +21,7 @@ PICTURES = (
 
 
 def read(config: Config) -> Branding:
-    """What the settings say; a logo that cannot be shown is named in the log, and left out."""
+    """Load the configured title and logo. An invalid logo is logged and omitted."""
     branding = Branding(title=config.title.strip() or "HexHub")
     if config.logo is not None:
         try:
@@ -29,7 +29,7 @@ def read(config: Config) -> Branding:
         except (OSError, ValueError) as error:
             said = error.strerror if isinstance(error, OSError) else str(error)
             structlog.get_logger().warning(
-                "the logo is not shown", file=str(config.logo), reason=said
+                "failed to load the logo", file=str(config.logo), reason=said
             )
     return branding
 
@@ -38,17 +38,17 @@ def _logo(path: Path) -> Logo:
     with path.open("rb") as file:
         body = file.read(LOGO_MAX + 1)
     if len(body) > LOGO_MAX:
-        raise ValueError(f"it has more than {LOGO_MAX // 1024} KiB")
+        raise ValueError(f"the file is larger than {LOGO_MAX // 1024} KiB")
     suffix, content_type = _kind(body)
     name = hashlib.sha256(body).hexdigest()[:12]
     return Logo(f"/assets/logo-{name}.{suffix}", body, content_type)
 
 
 def _kind(body: bytes) -> tuple[str, str]:
-    """What the bytes are; the file may have any name."""
+    """Detect the file extension and media type from the content."""
     for start, suffix, content_type in PICTURES:
         if body.startswith(start):
             return suffix, content_type
     if b"<svg" in body[:4096]:
         return "svg", "image/svg+xml"
-    raise ValueError("it is no SVG, PNG, JPEG, GIF or WebP")
+    raise ValueError("the file is not an SVG, PNG, JPEG, GIF or WebP image")

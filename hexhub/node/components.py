@@ -1,4 +1,4 @@
-"""Parts of a node, made as its settings say: storage, mirror, pictures, backups."""
+"""Builds a node's components from its configuration: storage, mirror, OIDC, images, backups."""
 
 from __future__ import annotations
 
@@ -34,15 +34,15 @@ from hexhub.storage.s3 import Bucket, S3Storage
 from hexhub.storage.spool import Spool
 
 ISSUER_S = 10.0
-"""How long somebody waits for an issuer at most."""
+"""Timeout for requests to an OIDC issuer."""
 VERSIONS = (
-    "it keeps versions: allow s3:ListBucketVersions and s3:DeleteObjectVersion, or let a lifecycle "
-    "rule end noncurrent versions"
+    "versioning is enabled: allow s3:ListBucketVersions and s3:DeleteObjectVersion, or add a "
+    "lifecycle rule that expires noncurrent versions"
 )
 
 
 async def open_storage(config: Config) -> LocalStorage | S3Storage | HybridStorage:
-    """This node's objects, as STORAGE_TYPE says. Raises CannotStart for a bucket that cannot work."""
+    """Open the backend selected by STORAGE_TYPE. Raises CannotStart for a misconfigured bucket."""
     if config.storage_type == "local":
         return await _open_local(config)
     bucket = await S3Storage.connect(bucket_of(config))
@@ -50,9 +50,9 @@ async def open_storage(config: Config) -> LocalStorage | S3Storage | HybridStora
     try:
         await bucket.check()
         if not bucket.removes_for_good:
-            structlog.get_logger().warning("removed objects stay in the bucket", fix=VERSIONS)
-    except Unavailable as error:  # it may come back: reads of what is here go on meanwhile
-        structlog.get_logger().warning("the bucket does not answer", reason=str(error))
+            structlog.get_logger().warning("deleted objects remain in the bucket", fix=VERSIONS)
+    except Unavailable as error:  # start anyway, and serve local data until it recovers
+        structlog.get_logger().warning("the bucket is unavailable", reason=str(error))
     except BaseException:
         await bucket.close()
         raise
@@ -67,7 +67,7 @@ async def open_storage(config: Config) -> LocalStorage | S3Storage | HybridStora
 
 
 async def _open_local(config: Config) -> LocalStorage:
-    journals = config.data_dir / "arriving"  # there, since one process at most uses DATA_DIR
+    journals = config.data_dir / "arriving"  # only one process at a time uses DATA_DIR
     folder = config.storage_path
     if config.storage_type == "hybrid" and (folder / MARKERS).exists():
         folder /= "cache"  # a cluster stores its objects here, and cache eviction would delete them
@@ -75,7 +75,7 @@ async def _open_local(config: Config) -> LocalStorage:
 
 
 def bucket_of(config: Config) -> Bucket:
-    """The bucket that the settings name. Raises CannotStart when they name none."""
+    """Build the S3 bucket settings. Raises CannotStart if S3_BUCKET is not set."""
     if config.s3_bucket is None:
         raise CannotStart("S3_BUCKET is not set")
     secret, token = config.aws_secret_access_key, config.aws_session_token
@@ -83,7 +83,7 @@ def bucket_of(config: Config) -> Bucket:
     if sources["aws_session_token"] == "environment AWS_SESSION_TOKEN" and (
         sources["aws_access_key_id"] != "environment AWS_ACCESS_KEY_ID"
     ):
-        token = None  # it belongs to other keys than those of the hub
+        token = None  # it belongs to the ambient AWS credentials, not the hub's
     endpoint = None
     if config.aws_s3_host is not None:
         port = f":{config.aws_s3_port}" if config.aws_s3_port else ""
@@ -105,7 +105,7 @@ def bucket_of(config: Config) -> Bucket:
 
 
 def shared(config: Config, node: Node, spool: Spool, storage: Storage) -> Storage:
-    """Local objects are held by several nodes; what is elsewhere is shared already."""
+    """Add peer replication to local storage, or restrict a bucket's garbage collection."""
     if isinstance(storage, S3Storage | HybridStorage):
         bucket = storage.bucket if isinstance(storage, HybridStorage) else storage
         bucket.may_sweep = partial(_may_sweep_bucket, node)
@@ -116,7 +116,7 @@ def shared(config: Config, node: Node, spool: Spool, storage: Storage) -> Storag
 
 
 def _may_sweep_bucket(node: Node, applied: int) -> bool:
-    """The bucket is everybody's: one node sweeps, and only what no member can still point to."""
+    """Only the leader collects garbage in the shared bucket, once every member has caught up."""
     state = node.status()
     return state.role == "leader" and all(
         member.reachable and member.applied >= applied for member in state.members
@@ -124,6 +124,7 @@ def _may_sweep_bucket(node: Node, applied: int) -> bool:
 
 
 def catch_up(storage: PeerStorage, store: Store) -> Backfill:
+    """Create the backfill that fetches missing objects from peers."""
     return Backfill(
         storage, store, objects.CARRIERS, objects.of, partial(table_scans.pointed_to, settle_s=0)
     )
@@ -137,7 +138,7 @@ def open_mirror(
     spool: Spool,
     active_rules: ActiveRules,
 ) -> Mirror | None:
-    """The mirror of the upstream; None when there is no upstream. Nothing is asked yet."""
+    """Create the mirror without sending a request; None if the upstream is disabled."""
     if not config.upstream_enabled:
         return None
     auth_key = config.upstream_auth_key
@@ -162,7 +163,8 @@ def open_mirror(
         structlog.get_logger().warning(KEY_UNKNOWN, upstream=config.upstream_url, do=KEY_LINE)
     if settings.auth_key is not None and config.upstream_repo_url.startswith("http:"):
         structlog.get_logger().warning(
-            "UPSTREAM_AUTH_KEY crosses the network in clear", upstream=config.upstream_repo_url
+            "UPSTREAM_AUTH_KEY is sent unencrypted; use an HTTPS upstream",
+            upstream=config.upstream_repo_url,
         )
     return Mirror(
         Upstream(settings, spool, active_rules.now),
@@ -177,7 +179,7 @@ def open_mirror(
 
 
 def open_issuers(config: Config, now: Callable[[], datetime]) -> Issuers:
-    """Who signs for people and CI jobs. An operator names them, so their addresses may be private."""
+    """Create the OIDC issuer client. Operators configure issuers, so private hosts are allowed."""
     client = Client(
         user_agent=f"HexHub/{__version__} (sign-in and trusted publishing)",
         time_s=ISSUER_S,
@@ -187,7 +189,7 @@ def open_issuers(config: Config, now: Callable[[], datetime]) -> Issuers:
 
 
 def open_provider(config: Config, issuers: Issuers) -> Provider:
-    """Where people sign in. The operator names it, so its address may be private."""
+    """Create the SSO provider client. Operators configure it, so private hosts are allowed."""
     client = Client(
         user_agent=f"HexHub/{__version__} (sign-in)",
         time_s=ISSUER_S,
@@ -197,7 +199,7 @@ def open_provider(config: Config, issuers: Issuers) -> Provider:
 
 
 def provider_settings(config: Config) -> ProviderSettings | None:
-    """How this hub is known to the provider; None where people sign in here only."""
+    """Build the SSO client settings; None if SSO is not configured."""
     if config.oidc_issuer is None or config.oidc_client_id is None:
         return None
     secret = config.oidc_client_secret

@@ -1,6 +1,4 @@
-"""The secrets of a hub: the root secret on this machine, and
-the keys in the tables that it encrypts.
-"""
+"""Loads or generates the root secret, and the keys that it encrypts in the database."""
 
 from __future__ import annotations
 
@@ -68,7 +66,7 @@ def links_secret(config: Config, root: bytes) -> bytes:
 def _existing(path: Path) -> bytes:
     secret = path.read_bytes().strip()
     if len(secret) < 32:
-        raise CannotStart(f"the secret at {path} is too short to be one of ours")
+        raise CannotStart(f"the secret at {path} is too short: it must have at least 32 bytes")
     return secret
 
 
@@ -84,16 +82,16 @@ def _make(path: Path, secret: str | None = None) -> None:
 
 
 async def open_signing_key(config: Config, store: Store, root: bytes) -> RSAPrivateKey:
-    """The hub's signing key; generated, or read from SIGNING_KEY_FILE, when there is none yet.
+    """Load the signing key. On first start, import SIGNING_KEY_FILE or generate a key.
 
-    Raises CannotStart when the secret does not open it, or the file has another key. An existing key is
-    never replaced, since every client would need the new one.
+    Raises CannotStart if decryption fails or the file contains a different key. An existing key is
+    never replaced, because every client would need the new one.
     """
-    brought = await asyncio.to_thread(_brought, config.signing_key_file)
+    imported = await asyncio.to_thread(_brought, config.signing_key_file)
     with store.view() as view:
         wrapped = settings.get(view, settings.SIGNING_KEY)
     if wrapped is None:
-        new = brought
+        new = imported
         if new is None:
             new = await asyncio.to_thread(rsa.generate_private_key, 65537, KEY_BITS)
         pem = signing_key.private_key_pem(new)
@@ -102,10 +100,10 @@ async def open_signing_key(config: Config, store: Store, root: bytes) -> RSAPriv
         )
         wrapped = await store.transact(settings.put_once, settings.SIGNING_KEY, wrapped)
     key = signing_key.load_private_key(_unwrap(root, settings.SIGNING_KEY, wrapped), known=True)
-    if brought is not None and brought.private_numbers() != key.private_numbers():
+    if imported is not None and imported.private_numbers() != key.private_numbers():
         raise CannotStart(
-            "SIGNING_KEY_FILE holds another key than this hub signs with; it is read only once, "
-            "before a hub has a key. Unset it to go on with the hub's own key, "
+            "SIGNING_KEY_FILE does not match this hub's signing key. The file is imported only on "
+            "the first start. Unset it to continue with the existing key, "
             f"{signing_key.fingerprint(key)}."
         )
     return key
@@ -123,7 +121,7 @@ def _brought(path: Path | None) -> RSAPrivateKey | None:
 
 
 async def open_hashing_key(store: Store, root: bytes) -> bytes:
-    """The key for the hashes of API keys."""
+    """Load the key for hashing API keys, generating it on first start."""
     with store.view() as view:
         wrapped = settings.get(view, settings.HASHING_KEY)
     if wrapped is None:
@@ -143,6 +141,6 @@ def _unwrap(root: bytes, name: str, wrapped: bytes) -> bytes:
         return sealed.unwrap(root, name, wrapped)
     except Malformed:
         raise CannotStart(
-            "the secret does not fit this data: the signing key does not open with it. Set "
-            "SECRET_KEY_BASE, or put back the file `secret`, as it was when the data was made."
+            "the secret does not match this data: it cannot decrypt the signing key. Set "
+            "SECRET_KEY_BASE to its original value, or restore the original `secret` file."
         ) from None

@@ -1,4 +1,4 @@
-"""Answers requests while a node waits to form or join a cluster."""
+"""Handles requests while a node waits to form or join a cluster."""
 
 from __future__ import annotations
 
@@ -19,31 +19,31 @@ if TYPE_CHECKING:
 
 
 class Waiting:
-    """Answers every request while there are no tables."""
+    """Returns 503 for everything except liveness checks until the database is ready."""
 
     def __init__(self, node: Node, *, insider: bool, now: Callable[[], datetime] = utc_now) -> None:
         self._node = node
         self._now = now
         self._insider = insider
-        self._patience = RetryAfter()
+        self._retry_after = RetryAfter()
 
     async def __call__(self, request: BaseRequest) -> Response:
         try:
             path = "/" + "/".join(routes.segments(request.raw_path))
-        except Exception:  # the same response to every request
+        except Exception:  # a malformed path gets the same 503
             path = ""
         if path in ("/status", "/health/live"):
             return Response(status=200, headers={"Cache-Control": "no-store"})
         if path in ("/cluster", "/api/cluster/status"):
             value: object = cluster_members.state(self._node, 0, insider=self._insider)
         else:
-            message = "this node is not part of a cluster yet, try again or ask another"
+            message = "this node is not part of a cluster yet; retry or use another node"
             if (seen := self._node.status()).lacks:
-                message += f"; it waits for {cluster_members.waits_for(seen)}"
+                message += f"; waiting for {cluster_members.waits_for(seen)}"
             if seen.refused:
                 message += f"; {cluster_members.refusals(seen)}"
             value = {"status": 503, "message": message}
-        seconds = self._patience.seconds("waiting", responses.RETRY_AFTER_S, self._now())
+        seconds = self._retry_after.seconds("waiting", responses.RETRY_AFTER_S, self._now())
         return Response(
             status=503,
             body=msgspec.json.encode(value),

@@ -1,4 +1,4 @@
-"""How nodes find one another: by the settings, and by what an operator writes as `name@host`."""
+"""Peer discovery, resolution of `name@host` targets, and the cluster port."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ UNSPECIFIED = frozenset({"0.0.0.0", "::"})
 
 
 class LocalNodes:
-    """The nodes of one home on this machine, as they announce themselves in its files."""
+    """Discovers nodes on this machine through the files in their shared home directory."""
 
     def __init__(self, home: Path) -> None:
         self._home = home
@@ -46,34 +46,34 @@ class LocalNodes:
 
 
 class PeerDiscovery:
-    """The ways of one node to others; open from start to end."""
+    """The discovery mechanisms of one node."""
 
     def __init__(self, config: Config) -> None:
         self._config = config
-        self._neighbours = LocalNodes(config.home)
+        self._local_nodes = LocalNodes(config.home)
         self._mdns: Mdns | None = None
         self.port = config.cluster_port
 
     @classmethod
     @asynccontextmanager
     async def open(cls, config: Config) -> AsyncIterator[PeerDiscovery]:
-        """Announce this node where it is to be found by mDNS; that takes a moment, behind us."""
-        meeting = cls(config)
+        """Start discovery. The mDNS announcement is slow, so it runs in the background."""
+        discovery = cls(config)
         announcing = None
-        if meeting._announces:
-            announcing = asyncio.create_task(meeting._announce())
+        if discovery._announces:
+            announcing = asyncio.create_task(discovery._announce())
         try:
-            yield meeting
+            yield discovery
         finally:
             if announcing is not None:
                 announcing.cancel()
                 await asyncio.gather(announcing, return_exceptions=True)
-            if meeting._mdns is not None:
-                await meeting._mdns.close()
+            if discovery._mdns is not None:
+                await discovery._mdns.close()
 
     @property
     def _announces(self) -> bool:
-        """On the loopback a checkout's files tell of its nodes; only a cluster-to-be says more."""
+        """Whether to use mDNS. On loopback, local files suffice unless clustering is enabled."""
         config = self._config
         wanted = config.clustering_enabled or not is_loopback(config.cluster_advertise)
         return wanted and config.cluster_discovery_type == "mdns"
@@ -83,11 +83,11 @@ class PeerDiscovery:
         try:
             self._mdns = await _listen(host, Peer(self._config.node_name, host, port))
         except OSError as error:
-            structlog.get_logger().warning("no mDNS here", reason=str(error))
+            structlog.get_logger().warning("mDNS is unavailable", reason=str(error))
 
     @property
     def discovery(self) -> Discovery:
-        """What proposes members, by CLUSTER_DISCOVERY_TYPE."""
+        """The source of candidate members selected by CLUSTER_DISCOVERY_TYPE."""
         config = self._config
         if config.cluster_discovery_type == "nodes":
             return _Listed(self, config.cluster_nodes)
@@ -96,16 +96,17 @@ class PeerDiscovery:
 
             return Dns(config.cluster_dns_hostname, config.cluster_port)
         if is_loopback(config.cluster_advertise):
-            return Several([self._neighbours, _Announced(self)])
+            return Several([self._local_nodes, _Announced(self)])
         return _Announced(self)
 
     async def announced(self) -> list[Peer]:
-        """Who announces itself by mDNS now."""
+        """Return the peers currently announced through mDNS."""
         return await self._mdns.peers() if self._mdns is not None else []
 
     async def resolve(self, target: str) -> Peer:
-        """Where `name@host[:port]` listens for members: without a port by this checkout's files, by
-        mDNS, and else at the default port. Raises Invalid.
+        """Resolve `name@host[:port]` to a cluster address. Raises Invalid.
+
+        A missing port is taken from local nodes, then mDNS, then the default.
         """
         try:
             name, host, port = split(target)
@@ -117,16 +118,16 @@ class PeerDiscovery:
         for found in (await self.of_checkout(peer), await self._of_mdns(peer)):
             ports = {each.port for each in found}
             if len(ports) > 1:
-                raise Invalid({"target": f"several nodes are called {peer.name}: give the port"})
+                raise Invalid({"target": f"several nodes are named {peer.name}: specify the port"})
             if ports:
                 return Peer(peer.name, peer.host, ports.pop())
         return peer
 
     async def of_checkout(self, peer: Peer) -> list[Peer]:
-        """Nodes of that name in this checkout, if the address is of this machine."""
+        """Return local nodes with the peer's name, if its host is a loopback address."""
         if not is_loopback(peer.host):
             return []
-        return [each for each in await self._neighbours.peers() if each.name == peer.name]
+        return [each for each in await self._local_nodes.peers() if each.name == peer.name]
 
     async def _of_mdns(self, peer: Peer) -> list[Peer]:
         if self._mdns is not None:
@@ -142,10 +143,10 @@ class PeerDiscovery:
 
 
 class _Listed:
-    """The nodes of CLUSTER_NODES; one without a port has this node's, or is of this checkout."""
+    """The peers in CLUSTER_NODES. A missing port is a matching local node's, else this node's."""
 
-    def __init__(self, meeting: PeerDiscovery, texts: tuple[str, ...]) -> None:
-        self._meeting = meeting
+    def __init__(self, discovery: PeerDiscovery, texts: tuple[str, ...]) -> None:
+        self._discovery = discovery
         self._texts = texts
 
     async def peers(self) -> list[Peer]:
@@ -153,8 +154,8 @@ class _Listed:
 
     async def _peer(self, text: str) -> Peer:
         name, host, port = split(text)
-        peer = Peer(name, host, self._meeting.port if port is None else port)
-        found = [] if port is not None else await self._meeting.of_checkout(peer)
+        peer = Peer(name, host, self._discovery.port if port is None else port)
+        found = [] if port is not None else await self._discovery.of_checkout(peer)
         return Peer(name, host, found[0].port) if found else peer
 
     async def close(self) -> None:
@@ -162,38 +163,36 @@ class _Listed:
 
 
 class _Announced:
-    def __init__(self, meeting: PeerDiscovery) -> None:
-        self._meeting = meeting
+    def __init__(self, discovery: PeerDiscovery) -> None:
+        self._discovery = discovery
 
     async def peers(self) -> list[Peer]:
-        return await self._meeting.announced()
+        return await self._discovery.announced()
 
     async def close(self) -> None:
         pass
 
 
 def advertised(config: Config) -> tuple[str, int]:
-    """Where other members dial this node: CLUSTER_ADVERTISE, or the name of a machine that listens
-    everywhere.
-    """
+    """Return the address that peers connect to. A wildcard becomes this machine's host name."""
     host = config.cluster_advertise
     return (socket.gethostname() if host in UNSPECIFIED else host), config.cluster_port
 
 
 def bound(config: Config) -> tuple[str, int]:
-    """Where this node listens for members: at CLUSTER_ADVERTISE; where HTTP does if that is a name."""
+    """Return the cluster bind address: CLUSTER_ADVERTISE, or the HTTP host if that is a name."""
     host = config.cluster_advertise
     is_name = not (host in UNSPECIFIED or is_loopback(host) or _is_address(host))
     return (config.host if is_name else host), config.cluster_port
 
 
 def with_free_cluster_port(config: Config) -> Config:
-    """These settings, with the next free cluster port where another program has the default one.
+    """Return the configuration with the next free cluster port if the default one is in use.
 
-    Only for a node that is alone: a member keeps the port at which the others know it.
+    Only a standalone node changes ports. A member keeps the port that its peers have recorded.
     """
-    told = config.sources.get("cluster_port") != DEFAULT or config.clustering_enabled
-    if told or _is_free(*bound(config)):
+    explicit = config.sources.get("cluster_port") != DEFAULT or config.clustering_enabled
+    if explicit or _is_free(*bound(config)):
         return config
     directory = config.data_dir / "cluster"
     try:
@@ -201,7 +200,7 @@ def with_free_cluster_port(config: Config) -> Config:
             _, port = addresses_on_disk(directory).get(config.node_name, ("", 0))
             return replace(config, cluster_port=port or config.cluster_port)
     except (ClusterError, OSError):
-        pass  # no data yet, or what the start itself will refuse
+        pass  # no data yet, or an error that startup will report
     for port in range(config.cluster_port + 1, min(config.cluster_port + PORTS_TRIED, 1 << 16)):
         other = replace(config, cluster_port=port)
         if port != config.port and _is_free(*bound(other)):
@@ -210,7 +209,7 @@ def with_free_cluster_port(config: Config) -> Config:
 
 
 def _is_free(host: str, port: int) -> bool:
-    """Whether this node could listen there; what else stands against it, the start says."""
+    """Whether the port is unused. Other bind errors are left for startup to report."""
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     with socket.socket(family, socket.SOCK_STREAM) as tried:
         tried.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -233,5 +232,5 @@ async def _listen(address: str, me: Peer | None) -> Mdns:
 
 
 def _best(found: list[Peer], host: str) -> list[Peer]:
-    """Those at this very host, if any is."""
+    """Prefer the peers on exactly this host."""
     return [peer for peer in found if peer.host == host] or found

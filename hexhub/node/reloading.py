@@ -1,4 +1,4 @@
-"""Takes up changed settings while a node runs: those that may change are applied, others named."""
+"""Reloads settings at runtime, and reports changes that require a restart."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ Again = Callable[[], Config]
 
 
 def access_settings_of(config: Config) -> AccessSettings:
-    """What these settings allow to whom."""
+    """Extract the access control settings from a configuration."""
     return AccessSettings(
         anonymous_read=config.anonymous_read,
         registration_open=config.registration == "open",
@@ -40,19 +40,19 @@ def access_settings_of(config: Config) -> AccessSettings:
 
 
 class Reloading:
-    """The settings that hold on a node; `hub` is there while it serves."""
+    """Holds and reloads a node's effective settings. `hub` is set while the node serves."""
 
     def __init__(self, config: Config, again: Again | None = None) -> None:
-        """`again` reads the settings again, from the same sources."""
+        """`again` rereads the settings from their original sources."""
         self.config = config
         self.hub: Hub | None = None
         self._again = again
         self._task: asyncio.Future[None] | None = None
 
     async def reload(self) -> Reloaded:
-        """Read the settings again and take up what may change. Raises CannotStart, then nothing did."""
+        """Reread the settings and apply reloadable ones. On CannotStart, nothing has changed."""
         if self._again is None:
-            raise CannotStart("this node cannot read its settings again")
+            raise CannotStart("this node cannot reload its settings")
         new = await asyncio.to_thread(self._again)
         names = [name for name in declared() if getattr(new, name) != getattr(self.config, name)]
         live = [name for name in names if declared()[name].live]
@@ -74,25 +74,27 @@ class Reloading:
         return reloaded
 
     def on_signal(self) -> None:
-        """Reload because of a signal; the log has the result."""
+        """Reload in the background and log the result."""
         self._task = asyncio.ensure_future(self._reload_and_say())
 
     async def _reload_and_say(self) -> None:
         try:
             await self.reload()
         except CannotStart as error:
-            structlog.get_logger().error("the old settings stay", reason=str(error))
+            structlog.get_logger().error(
+                "settings reload failed; keeping the previous settings", reason=str(error)
+            )
 
 
 def _say(reloaded: Reloaded) -> None:
     log = structlog.get_logger()
-    log.info("settings read again", changed=reloaded.changed)
+    log.info("settings reloaded", changed=reloaded.changed)
     if reloaded.needs_restart:
-        log.warning("settings that need a restart", settings=reloaded.needs_restart)
+        log.warning("changed settings require a restart", settings=reloaded.needs_restart)
 
 
 def apply(config: Config, hub: Hub) -> None:
-    """Have a hub go on with the live ones of these settings."""
+    """Apply the reloadable settings to a running hub."""
     hub.access_settings.take(access_settings_of(config))
     hub.branding.take(branding.read(config))
     hub.set_up_file.take(config.apply, prune=config.apply_prune)
@@ -119,5 +121,5 @@ def apply(config: Config, hub: Hub) -> None:
         bucket.redirects = config.s3_redirect
     if isinstance(storage, HybridStorage):
         storage.size_max = config.s3_cache_size
-    # An answer may have been kept because everybody could read it.
+    # Responses may have been cached under more permissive access settings.
     hub.topics.forget_all()

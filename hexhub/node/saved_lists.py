@@ -1,4 +1,4 @@
-"""Keeps lists that are made from all rows in files, from one run of a node to the next."""
+"""Persists the registry lists and the package catalog across restarts."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ FIRST_SAVE_S = 60.0
 
 @asynccontextmanager
 async def saved_lists(hub: Hub, data_dir: Path) -> AsyncIterator[None]:
-    """Begin with what is saved there; save now and then, for a crash, and at the end."""
+    """Reuse saved lists. Save them on exit, and periodically in case of a crash."""
     hub.own.keep_in(data_dir / FOLDER / "registry")
     hub.catalogue.keep_in(data_dir / FOLDER / "catalogue")
     task = Task("saved_lists", lambda: _save(hub), SAVE_EVERY_S, initial_delay_s=FIRST_SAVE_S)

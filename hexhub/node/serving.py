@@ -1,4 +1,4 @@
-"""Runs a node: its sockets, readers and signals, its start and its end."""
+"""Runs a node: sockets, reader processes, signals, startup and graceful shutdown."""
 
 from __future__ import annotations
 
@@ -50,13 +50,11 @@ from hexhub.task_runner import Task, TaskRunner
 from hexhub.telemetry import logs
 
 DRAIN_S = 30.0
-"""The longest time for a stop with all its parts;
-supervisors are configured to wait a little longer.
-"""
+"""Upper bound for a whole shutdown. Supervisors are configured to wait slightly longer."""
 IN_FLIGHT_S = 20.0
 COMMANDS_S = 3.0
 CUT_OFF_S = 1.0
-"""Twice: for a handler that is told that its client is gone, and for its end."""
+"""aiohttp's shutdown timeout. It applies twice: before and after a handler is canceled."""
 HAND_OVER_S = 3.0
 GOODBYE_S = 0.5
 SILENT_S = 1.0
@@ -65,7 +63,7 @@ LOOKS_MAX = 10
 
 
 def _allow_descriptors() -> None:
-    """Raise the limit of connections and files of this process as far as allowed."""
+    """Raise the soft file descriptor limit to the hard limit."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with suppress(OSError, ValueError):
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
@@ -78,14 +76,14 @@ async def serve(
 ) -> None:
     """Run a node until SIGTERM or SIGINT, then drain for up to 30 s.
 
-    `again` reads the settings again, on SIGHUP and when the operator asks for it.
+    `again` rereads the settings, on SIGHUP or an operator's reload command.
     """
     check_listening(config)
     _check_port(config)
     free = with_free_cluster_port(config)
     if free.cluster_port != config.cluster_port:
         log.info(
-            "another program listens at the cluster port",
+            "the default cluster port is in use; using the next free port",
             taken=config.cluster_port,
             cluster_port=free.cluster_port,
         )
@@ -103,7 +101,7 @@ async def serve(
         make_data_dir(config)
         if kind := network_file_system(config.data_dir):
             log.warning(
-                "tables can be damaged on a network file system: move DATA_DIR to a local disk",
+                "a network file system can corrupt the database: move DATA_DIR to a local disk",
                 data_dir=str(config.data_dir),
                 file_system=kind,
             )
@@ -136,15 +134,15 @@ async def serve(
 
 
 def _keeping_port(again: Callable[[], Config] | None, default: int, port: int) -> Config:
-    """The settings, read again, with the cluster port that was free at the start."""
+    """Reread the settings, preserving the cluster port chosen at startup."""
     if again is None:
-        raise CannotStart("this node cannot read its settings again")
+        raise CannotStart("this node cannot reload its settings")
     new = again()
     return replace(new, cluster_port=port) if new.cluster_port == default else new
 
 
 def _read_again(frontend: Frontend) -> None:
-    """SIGHUP is sent to make the node read files again, not to end it."""
+    """Reload certificates and settings, and renew the reader processes."""
     if frontend.certificates is not None:
         frontend.certificates.look_now.set()
     if frontend.metrics.processes.readers is not None:
@@ -160,7 +158,7 @@ def _certificates(config: Config) -> Certificates | None:
 
 @dataclass(frozen=True, slots=True)
 class Frontend:
-    """What stays when a node gets other tables: its socket, settings and log."""
+    """State that survives reopening the database: the socket, settings, metrics and log."""
 
     reloading: Reloading
     sock: socket.socket
@@ -179,7 +177,7 @@ class Frontend:
 
 
 async def _live(frontend: Frontend, stop: asyncio.Event) -> None:
-    """Serve until told to stop, or until this node has joined or left a cluster."""
+    """Serve until shutdown, or until this node joins or leaves a cluster."""
     config, log = frontend.config, frontend.log
     async with AsyncExitStack() as stack:
         try:
@@ -204,24 +202,26 @@ async def _live(frontend: Frontend, stop: asyncio.Event) -> None:
         log.info("listening", node=config.node_name, url=config.url, version=__version__)
         _say_who_is_missing(hub.node, log)
         await _until_told_to_stop(frontend, hub, stop)
-        log.info("stopping" if stop.is_set() else "opening again", node=config.node_name)
+        log.info("stopping" if stop.is_set() else "reopening", node=config.node_name)
         if stop.is_set():
             hub.stopping.set()
         await _hand_over(hub.node)
         if stop.is_set():
             await _let_in(frontend.sock)
-            frontend.sock.close()  # new connections are refused from here on, and tried elsewhere
+            frontend.sock.close()  # refuse new connections, so that they go to other nodes
 
 
 def _say_who_is_missing(node: Node, log: structlog.typing.FilteringBoundLogger) -> None:
     state = node.status()
     missing = [member.name for member in state.members if not member.reachable]
     if missing and not state.quorum:
-        log.warning("writes are refused until more members can be reached", missing=missing)
+        log.warning(
+            "no quorum; writes are rejected until more members are reachable", missing=missing
+        )
 
 
 async def _let_in(sock: socket.socket) -> None:
-    """Stop queueing new connections, and accept those that wait: closing would drop them."""
+    """Shrink the listen backlog and accept queued connections, which closing would reset."""
     sock.listen(0)
     queue = select.poll()
     queue.register(sock, select.POLLIN)
@@ -235,9 +235,9 @@ async def _let_in(sock: socket.socket) -> None:
 async def _listening(
     frontend: Frontend, public: Server, operator: Server, readers: Readers | None = None
 ) -> AsyncIterator[None]:
-    """Answer on the operator's socket and on the public one, and drain at the end.
+    """Serve the control socket and the public socket, and drain both on exit.
 
-    The public socket stays open: clients that connect between two runs wait in the kernel.
+    The public socket stays open, so connections queue in the kernel while the hub reopens.
     """
     data_dir = frontend.config.data_dir
     async with AsyncExitStack() as stack:
@@ -263,7 +263,7 @@ async def listen(
     readers: Readers | None,
     stack: AsyncExitStack,
 ) -> None:
-    """Accept connections, here and in readers, until the stack is left."""
+    """Accept connections in this process and the readers until the stack closes."""
     sock = frontend.sock.dup()
     site: SockSite | SharedSite
     if readers is not None and isinstance(server, HttpServer):
@@ -302,7 +302,7 @@ def _beginning(config: Config) -> Begin:
 
 
 def readers_of(frontend: Frontend, hub: Hub, server: HttpServer) -> Readers | None:
-    """The reader processes of this node."""
+    """Create the reader process pool; None with a single worker."""
     frontend.metrics.processes.readers = None
     if frontend.config.workers == 1:
         return None
@@ -325,17 +325,17 @@ def readers_of(frontend: Frontend, hub: Hub, server: HttpServer) -> Readers | No
 
 
 class Stopped(Exception):
-    """The node was told to stop before it could serve."""
+    """Shutdown was requested before the node was ready."""
 
 
 async def _wait_for_tables(frontend: Frontend, stop: asyncio.Event, node: Node) -> None:
-    """Answer that this node waits for others, until it is part of a cluster. Raises Stopped."""
+    """Serve 503 responses until this node is part of a cluster. Raises Stopped."""
     public, operator = (Server(Waiting(node, insider=each)) for each in (False, True))
     formed = asyncio.ensure_future(until_formed(node))
     stopped = asyncio.ensure_future(stop.wait())
     try:
         async with _listening(frontend, public, operator), TaskRunner().running(frontend.tasks()):
-            # A node that is alone has formed before anybody could read that it waits.
+            # A standalone node forms almost immediately, so delay the log message.
             ends = {formed, stopped}
             done, _ = await asyncio.wait(ends, timeout=SILENT_S, return_when=FIRST_COMPLETED)
             if not done:
@@ -374,7 +374,7 @@ def _check_port(config: Config) -> None:
     for node in nodes.nodes(config.home):
         if node.port == config.port and node.host == config.host and node.pid != os.getpid():
             raise CannotStart(
-                f"port {config.port} is taken by {node.name} (process {node.pid}): "
+                f"port {config.port} is in use by {node.name} (process {node.pid}): "
                 "stop it, or set another PORT"
             )
 

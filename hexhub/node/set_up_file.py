@@ -1,4 +1,4 @@
-"""Applies the file that HEXHUB_APPLY names: on the leader, once per change."""
+"""Watches the hub.yaml file in HEXHUB_APPLY, and applies each change once, on the leader."""
 
 from __future__ import annotations
 
@@ -20,11 +20,11 @@ from hexhub.sites.shared.hub_setup import apply
 from hexhub.task_runner import Task
 
 LOOK_EVERY_S = 5.0
-"""Whether this node leads now, and what another one has applied."""
+"""Poll interval for file changes, leadership, and applies by other members."""
 BY_FILE = Origin(operator=True, user_agent="HEXHUB_APPLY")
 REPLACED = (
-    "was applied before and replaced since, so it is left alone: change it, if only a comment, to "
-    "have it applied again"
+    "skipped: this content was applied before and has been replaced. To reapply it, edit the file "
+    "(a comment is enough)"
 )
 
 
@@ -69,7 +69,7 @@ class _Watcher:
 
 
 async def _read(hub: Hub, path: Path) -> tuple[list[HubFile], str]:
-    """The files, and a hash of all that they say; an empty one when there is nothing to apply."""
+    """Return the parsed files and their digest, which is empty if there is nothing to apply."""
     try:
         files, content = await asyncio.to_thread(hub_files.read_whole, path)
     except Malformed as error:
@@ -97,7 +97,7 @@ async def settle(
             _say(hub, REPLACED, "bad")
             return None
     if not hub.node.leading:
-        _say(hub, "waits for the leader, which needs the same file", "note")
+        _say(hub, "waiting for the leader, which needs the same file", "note")
         return None
     now, of = hub.now(), hub.set_up_file
     note = partial(
@@ -106,7 +106,7 @@ async def settle(
     try:
         changes, _ = await apply(hub, BY_FILE, files, now, prune=of.prune, first=note)
     except MemberTooOld as error:
-        _say(hub, f"waits for the upgrade: {error}", "note")
+        _say(hub, f"waiting for the upgrade: {error}", "note")
         return None
     except (StateConflict, ClusterError):
         return None  # The next poll retries.
@@ -114,7 +114,9 @@ async def settle(
         said = _words(error.errors) if isinstance(error, Invalid) else str(error)
         _say(hub, f"refused: {said}", "bad")
         return None
-    structlog.get_logger().info("set-up applied", file=str(of.path), changes=len(changes))
+    structlog.get_logger().info(
+        "hub configuration applied", file=str(of.path), changes=len(changes)
+    )
     return await settle(hub, files, digest)
 
 
@@ -126,9 +128,11 @@ def _words(errors: Errors) -> str:
 
 
 def _say(hub: Hub, state: str, level: str) -> None:
-    """Keep it for `hexhub doctor`, and log it once."""
+    """Record the state for `hexhub doctor`, and log it if it changed."""
     of = hub.set_up_file
     if state != of.state:
         of.state, of.level = state, level
         log = structlog.get_logger()
-        (log.warning if level == "bad" else log.info)("set-up file", file=str(of.path), state=state)
+        (log.warning if level == "bad" else log.info)(
+            "hub configuration file", file=str(of.path), state=state
+        )

@@ -1,4 +1,4 @@
-"""What a person who starts a node needs next."""
+"""Prints the startup banner and next steps."""
 
 from __future__ import annotations
 
@@ -15,21 +15,21 @@ from hexhub.schema import Key
 
 
 def greet(config: Config, hub: Hub) -> None:
-    """Where the hub is, and how it gets its first administrator.
+    """Print the hub's URL and, if needed, how to create the first administrator.
 
-    The link for that goes to a terminal and a file, never to a log.
+    The first-run link is a secret: it is written to a terminal and a file, never to a log.
     """
     path = config.data_dir / "first-run"
     with hub.store.view() as view:
         needs_administrator = not users.administrators(view)
-    print(f"HexHub {__version__} runs at {hub.url}")
+    print(f"HexHub {__version__} is running at {hub.url}")
     if hub.node.former_member:
         print(former_member.MESSAGE)
     elif needs_administrator:
         link = f"{hub.url}/first-run?token={hub.first_run_token}"
         path.unlink(missing_ok=True)
         private_files.create(path, link + "\n")
-        print("\nMake the first administrator, within 24 hours:")
+        print("\nCreate the first administrator within 24 hours:")
         print(f"  {link if sys.stdout.isatty() else f'the link in {path}'}")
         print(f"Then see how to publish and fetch packages:\n  {hub.url}/setup\n")
     else:
@@ -40,13 +40,13 @@ def greet(config: Config, hub: Hub) -> None:
 
 
 def tell_narrowed(keys: Sequence[Key]) -> None:
-    """What to type for each key that an upgrade keeps from administering its organization."""
+    """Print the grant command for each organization key that lost permissions in an upgrade."""
     if not keys:
         return
     print(
-        "\nThese keys of organizations changed members, settings, policies, owners or keys lately,"
-        "\nor may have done so by an access token. That takes a permission now. They go on fetching"
-        "\nand publishing; to let them do the rest:\n"
+        "\nThese organization keys recently changed members, settings, policies, owners or keys,"
+        "\nor may have done so through an access token. That now requires a separate permission."
+        "\nThey can still fetch and publish. To grant the permission, run:\n"
     )
     for key in keys:
         print(f"  {organization_keys.grant_command(key)}")

@@ -1,4 +1,4 @@
-"""Search: packages by their data, documentation by its text.
+"""Package metadata search and full-text documentation search.
 
 Both are derived from tables and stored archives on each node, and can be rebuilt at any time.
 """

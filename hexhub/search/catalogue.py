@@ -1,7 +1,6 @@
-"""All packages of the hub in memory, as lists show them: searched, sorted and counted.
+"""In-memory catalog of hosted packages, for searching, sorting and totals.
 
-Derived from the tables. A changed package is read again and moved in the sorted lists before the next search is
-answered.
+Derived from the tables. Changed packages are reloaded and reindexed before the next query.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ SORTS = ("name", "recent_downloads", "total_downloads", "inserted_at", "updated_
 PUBLISHED_MAX = 5
 
 LISTED = 2
-"""Raise it when `_listed` makes something else of the same rows: saved values are then left alone."""
+"""Increment when the computation of catalog entries changes, to invalidate saved ones."""
 
 EVERYTHING = Query()
 
@@ -45,7 +44,7 @@ Asked = tuple[frozenset[str], Query, str]
 
 
 class Published(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """One published release: what, by whom and when."""
+    """A release with its publisher and publication time."""
 
     repository: str
     package: str
@@ -55,7 +54,7 @@ class Published(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Listed(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A package as lists show it. `requires` holds `repository/package` of any release."""
+    """A package summary. `requires` has the dependencies of all releases as `repository/package`."""
 
     repository: str
     name: str
@@ -82,7 +81,7 @@ class Listed(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Catalogue:
-    """The packages, the changes that were not read yet, and the published releases by time."""
+    """Package summaries with their search indexes, sort orders and recent releases."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -97,7 +96,7 @@ class Catalogue:
         self._found: LRUCache[Asked, list[Listed]] = LRUCache(REMEMBERED_MAX)
         self._totals: dict[str, tuple[int, int, int]] = {}
         self.made: dict[str, Any] = {}
-        """Values that others derived from all packages; dropped when one changes."""
+        """Cache for values that callers derive from all packages. Cleared on any change."""
         store.subscribe(self._changed)
 
     def _changed(self, change: Change) -> None:
@@ -112,16 +111,16 @@ class Catalogue:
                 self._packages.stale((key[0], key[1]))
 
     def keep_in(self, path: Path) -> None:
-        """Begin with what an earlier run saved in this file."""
+        """Persist the catalog in this file, and reuse entries saved before a restart."""
         self._packages.keep_in(SavedValues(path, Listed, _shared), self._basis)
 
     async def save(self) -> None:
-        """Save what a later run can begin with."""
+        """Save the catalog to disk to speed up the next start."""
         await self._packages.save()
 
     def _basis(self, view: View, key: Name) -> Basis:
         counted, newest = view.revision(Downloads, *key)
-        # How many downloads are recent is another number tomorrow.
+        # The recent download count depends on the date.
         day = str(self._day) if counted else ""
         return (
             LISTED,
@@ -133,7 +132,7 @@ class Catalogue:
         )
 
     async def ready(self, today: date) -> None:
-        """Read the changed packages; the first time all, and once a day those with downloads."""
+        """Load new and changed packages. Once a day, also reload those with downloads."""
         if self._day != today:
             self._day = today
             counted = {key for key, each in self.listed.items() if each.total_downloads}
@@ -184,7 +183,7 @@ class Catalogue:
         if found is None:
             found = self._find(wanted, query, sort)
             if query.owner is not None:
-                return found  # who owns a package changes without the package
+                return found  # ownership changes do not invalidate the cache
             self._found[asked] = found
         return found
 
@@ -236,7 +235,7 @@ class Catalogue:
         return shown[:count]
 
     def get(self, repository: str, name: str) -> Listed | None:
-        """A package as it was last read; call after `ready`, `find` or `recent`."""
+        """Return a package as last loaded. Call after `refresh`, `find` or `recent`."""
         return self.listed.get((repository, name))
 
     def totals(self, repositories: Iterable[str]) -> tuple[int, int, int]:
@@ -277,7 +276,7 @@ def _listed(view: View, package: Package, today: date) -> Listed:
 
 
 def _shared(listed: Listed) -> Listed:
-    """The same, with texts that many packages have in common kept once."""
+    """Intern the strings that many packages share, to save memory."""
     intern = sys.intern
     return replace(
         listed,
@@ -330,13 +329,13 @@ def _matching(listed: list[Listed], query: Query) -> list[Listed]:
 
 
 def _required(depends: str) -> str:
-    """`repository/package` of what was asked as `package` or `repository:package`."""
+    """Normalize `package` or `repository:package` to `repository/package`."""
     repository, _, name = depends.rpartition(":")
     return f"{repository or PUBLIC}/{name}"
 
 
 def _rank(each: Listed, text: str, words: list[str]) -> tuple[int, int, int]:
-    """Exact names first, then beginnings, then names with all words, then the rest; popular ones first."""
+    """Rank by name match (exact, prefix, substring, all words, none), then by popularity."""
     name = each.name.lower()
     order = 0 if name == text else 1 if name.startswith(text) else 2 if text in name else 4
     if order == 4 and all(word in name for word in words):

@@ -1,6 +1,6 @@
 """Full-text search over documentation: the newest docs of each package, indexed when they change.
 
-Of the upstream's packages, the newest cached documentation is searched.
+For upstream packages, the newest cached documentation is indexed.
 """
 
 from __future__ import annotations
@@ -34,9 +34,9 @@ T = TypeVar("T")
 POLL_EVERY_S = 600.0
 LIMIT_MAX = 50
 KEPT_ITEMS_MAX = 1_000_000
-"""With this many entries in the index, no more documentation of the upstream is added."""
+"""Index size at which upstream documentation is no longer added."""
 WAITING_MAX = 8
-"""Searches that may wait for the index at one time; further ones find nothing."""
+"""Limit on queued searches. Further searches return no results."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +56,7 @@ class DocsSearch:
     def __init__(
         self, store: Store, unpacked: Unpacked, path: Path, *, upstream: bool = False
     ) -> None:
-        """`upstream`: whether there is one, whose cached documentation is indexed too."""
+        """With `upstream`, cached upstream documentation is indexed too."""
         self._store = store
         self._upstream = upstream
         self._unpacked = unpacked
@@ -65,7 +65,7 @@ class DocsSearch:
         self._index: Index | None = None
         self._stale: set[tuple[str, str]] = set()
         self._indexed: set[Name] = set()
-        """Packages that the index may have: the file need not be asked about any other."""
+        """Superset of the indexed packages, to avoid SQLite lookups for all others."""
         self._all = True
         self._wake = asyncio.Event()
         self._wake.set()
@@ -158,12 +158,12 @@ class DocsSearch:
             await self._update(changed, await self._known(changed))
 
     async def _known(self, names: Iterable[Name]) -> dict[Name, str]:
-        """Which archive each of these was indexed from. Most publishes are of none."""
+        """Return the checksum of the indexed archive for each of these packages that has one."""
         asked = [name for name in names if name in self._indexed]
         return await self._run(lambda index: index.sources_of(asked)) if asked else {}
 
     async def _update(self, changed: Iterable[Name], known: Mapping[Name, str]) -> None:
-        """Index these packages again; `known`: which archive each was indexed from."""
+        """Reindex the packages whose newest archive differs from its checksum in `known`."""
         for repository, package in changed:
             self._stale.discard((repository, package))
             found = self._newest(repository, package)

@@ -14,7 +14,7 @@ FORMAT = 1
 BATCH = 500
 MATCH_WORDS_MAX = 8
 TIME_STEPS_MAX = 400
-"""Progress reports (one for ten thousand steps of SQLite) after which a search is given up."""
+"""A query is aborted after this many progress callbacks (10,000 SQLite steps each)."""
 
 STOP_WORD = re.compile(
     "a|an|and|are|can|do|does|for|from|how|i|in|is|it|my|of|on|should|the|to|we|what|when|where"
@@ -53,7 +53,7 @@ class Hit:
 
 
 class Index:
-    """The file. Every call blocks: run it on a thread."""
+    """The SQLite index. Every method blocks, so call it on a thread."""
 
     def __init__(self, path: Path) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
@@ -84,7 +84,7 @@ class Index:
         return {(repository, package): checksum for repository, package, checksum in rows}
 
     def sources_of(self, names: Iterable[tuple[str, str]]) -> dict[tuple[str, str], str]:
-        """The same of these packages alone."""
+        """Like `sources`, but only for the given packages."""
         found = {}
         for name in names:
             row = self._connection.execute(

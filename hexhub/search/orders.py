@@ -35,7 +35,7 @@ class Sortable(Protocol):
 
 
 def sort_key(sort: str) -> Callable[[Sortable], Key]:
-    """The sort key of a package: highest first, then by name. No two packages have the same."""
+    """Return the key function for a sort order. Name and repository break ties."""
     match sort:
         case "recent_downloads":
             return lambda each: (-each.recent_downloads, *_by_name(each))
@@ -63,7 +63,7 @@ class Order(Generic[T]):
         self._keys = [key(each) for each in self.values]
 
     def move(self, before: T | None, after: T | None) -> None:
-        """Replace a value by another; None stands for no value."""
+        """Replace a value. Pass None as `before` to insert, or as `after` to delete."""
         if before is not None:
             at = bisect_left(self._keys, self._key(before))
             del self._keys[at], self.values[at]
@@ -75,17 +75,17 @@ class Order(Generic[T]):
 
 
 class Recent(Generic[T]):
-    """The newest of many values, newest first; to be built again when `exhausted`."""
+    """A bounded list of the newest values, newest first. Rebuild it when `exhausted`."""
 
     def __init__(self, values: Iterable[T], moment: Callable[[T], datetime]) -> None:
         self._moment = moment
         self.values = heapq.nlargest(RECENT_MAX, values, key=moment)
         self.complete = len(self.values) < RECENT_MAX
-        """Whether these are all values there are."""
+        """Whether the list is untruncated."""
 
     @property
     def exhausted(self) -> bool:
-        """Whether so many were removed that values outside this list may be newer than its last one."""
+        """Whether removals have left a truncated list too short."""
         return not self.complete and len(self.values) < RECENT_MIN
 
     def move(self, before: Sequence[T], after: Sequence[T]) -> None:

@@ -46,7 +46,7 @@ STOP_WORDS = frozenset(
         "with",
     ]
 )
-"""Words that say nothing about a package."""
+"""Words ignored in descriptions."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,11 +64,11 @@ class Query:
     owner: str | None = None
     repository: str | None = None
     ignored: tuple[str, ...] = field(default=(), compare=False)
-    """Filters that are unknown, or have a value that means nothing; they restrict nothing either."""
+    """Unknown or invalid filters, which are not applied."""
 
     @classmethod
     def parse(cls, text: str) -> Query:
-        """Parse a search as a person or a client writes it. Never fails."""
+        """Parse a search string. Never raises."""
         whole, free = text[:LENGTH_MAX].strip(), []
         filters: dict[str, str] = {}
         extra: list[tuple[str, ...]] = []
@@ -128,7 +128,7 @@ def pattern_matches(repository: str, name: str, pattern: str) -> bool:
 
 
 def stems(text: str) -> frozenset[str]:
-    """The words of a text without their endings, so that singular and plural match."""
+    """Return the stemmed words of a text, without stop words."""
     words = "".join(char if char.isalnum() else " " for char in text.lower()).split()
     return frozenset(_stem(word) for word in words if word not in STOP_WORDS)
 
@@ -148,7 +148,7 @@ def _stem(word: str) -> str:
 
 
 def contains(extra: Mapping[str, Any], wanted: tuple[str, ...]) -> bool:
-    """Whether `extra` has the last part as the value below the keys before it."""
+    """Whether `extra` contains the value `wanted[-1]` at the key path `wanted[:-1]`."""
     value: Any = extra
     for key in wanted[:-1]:
         if not isinstance(value, Mapping) or key not in value:
@@ -159,7 +159,7 @@ def contains(extra: Mapping[str, Any], wanted: tuple[str, ...]) -> bool:
 
 
 def _same(value: object, wanted: str) -> bool:
-    """Whether a value is the wanted one; digits stand for a number."""
+    """Compare a value with a filter string. A numeric string matches only an integer."""
     if re.fullmatch(r"-?\d{1,18}", wanted):
         return isinstance(value, int) and not isinstance(value, bool) and value == int(wanted)
     return value == wanted

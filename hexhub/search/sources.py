@@ -1,7 +1,6 @@
-"""Extracts the searchable text of a documentation archive:
-ExDoc's search data, or the text of its pages.
+"""Extracts searchable text from a docs archive: ExDoc's search data, or else the HTML pages.
 
-Archives come from strangers: their scripts never run, and the number and length of entries are limited.
+Archives are untrusted. Their scripts never run, and the number and length of entries are limited.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Names that somebody may have meant who typed a slightly different one."""
+"""Spelling suggestions for package names."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ FOUND_MAX = 5
 
 
 def close(typed: str, names: Iterable[str]) -> list[str]:
-    """The names most like a text, the likest first; few, and often none.
+    """Return up to five names similar to the input, best match first.
 
-    Comparing two texts is slow, so only names that begin or end like the text are compared.
+    Comparison is slow, so only names with the same first letter or ending are considered.
     """
     wanted = "_".join(typed.lower().split())
     if len(wanted) < LENGTH_MIN:

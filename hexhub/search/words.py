@@ -1,4 +1,4 @@
-"""Finds packages by a text in their name or a word in their description, without looking at each.
+"""Indexes packages by name substring and by description word.
 
 All names are in one string, which Python searches a thousand times faster than it loops over
 packages.
@@ -16,13 +16,13 @@ END = "\n"
 
 
 class Holders:
-    """Keys of packages by the texts that each of them holds."""
+    """Maps each term to the packages that have it."""
 
     def __init__(self) -> None:
         self._keys: defaultdict[str, set[Name]] = defaultdict(set)
 
     def move(self, key: Name, was: frozenset[str], is_now: frozenset[str]) -> None:
-        """Update a package that held the texts `was`."""
+        """Replace a package's terms."""
         for text in is_now - was:
             self._keys[text].add(key)
         for text in was - is_now:
@@ -31,12 +31,12 @@ class Holders:
                 del self._keys[text]
 
     def of(self, text: str) -> Collection[Name]:
-        """The packages that hold it."""
+        """Return the packages that have a term."""
         return self._keys.get(text, ())
 
 
 class Words:
-    """Keys of packages by their folded names and by the stems of their descriptions."""
+    """Indexes packages by lowercase name and by the stems in their description."""
 
     def __init__(self) -> None:
         self._by_name: dict[str, tuple[Name, ...]] = {}
@@ -47,7 +47,7 @@ class Words:
         """New names, which are appended before the next search."""
 
     def move(self, key: Name, before: frozenset[str] | None, after: frozenset[str] | None) -> None:
-        """Update a package: it is new, has another description, or was removed. None stands for no package."""
+        """Update a package's stems. `before` is None for a new one, `after` for a deleted one."""
         if before is None:
             self._add_name(key)
         elif after is None:
@@ -71,8 +71,9 @@ class Words:
             self._names = None
 
     def matching(self, text: str) -> set[Name]:
-        """Packages with this text in their name or `repository/name`, or one of its words in their
-        description. Several words also stand for a name that has all of them: `nimble parsec`.
+        """Return packages that match by name, `repository/name` or any description word.
+
+        Several words also match a name that contains all of them, as in `nimble parsec`.
         """
         found = self.having(language.stems(text)) | self.named(text)
         words = text.split()
@@ -86,17 +87,17 @@ class Words:
         return found
 
     def having(self, stems: Iterable[str]) -> set[Name]:
-        """Packages with any of these in their description."""
+        """Return packages whose description has any of these stems."""
         return set().union(*(self._by_word.of(stem) for stem in stems))
 
     def named(self, text: str) -> set[Name]:
-        """Packages whose folded name holds a text, or equals one that is shorter than ANYWHERE_MIN."""
+        """Match names by substring, or exactly if the text is shorter than ANYWHERE_MIN."""
         if len(text) < language.ANYWHERE_MIN:
             return set(self._by_name.get(text, ()))
         return self.holding(text)
 
     def holding(self, text: str) -> set[Name]:
-        """Packages with this text anywhere in their folded name."""
+        """Return packages whose lowercase name contains the text."""
         found: set[Name] = set()
         if END in text:
             return found

@@ -1,4 +1,4 @@
-"""Fetches the security advisories of a configured address once a day, on the node that leads."""
+"""Imports security advisories from a configured URL daily, on the leader."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ FEED = audit.Origin(operator=True, user_agent="advisory feed")
 
 
 class AdvisoryFeed:
-    """`ca_file` has an authority for the address or its proxy, in addition to the system's."""
+    """Downloads and imports an OSV export. `ca_file` adds trusted certificate authorities."""
 
     def __init__(
         self, node: Node, url: str, now: Callable[[], datetime], ca_file: Path | None = None
@@ -68,7 +68,7 @@ class AdvisoryFeed:
         Raises Malformed, ClientError.
         """
         data = await self._download()
-        # thousands of small files, so they are read on a thread
+        # An export has thousands of files, so parse it on a thread.
         problems: list[str] = []
         batches = await asyncio.to_thread(_read_batches, data, problems)
         for problem in problems[:PROBLEMS_LOGGED_MAX]:
@@ -94,13 +94,13 @@ class AdvisoryFeed:
                     if "Location" not in response.headers or response.status < 300:
                         return await outbound.read(response, SIZE_MAX)
                     url = url.join(URL(response.headers["Location"]))
-            raise Malformed("the address of the advisories redirects in circles")
+            raise Malformed("the advisory feed sent too many redirects")
         except outbound.TooLarge:
-            raise Malformed(f"an export of more than {SIZE_MAX} bytes") from None
+            raise Malformed(f"the advisory export is larger than {SIZE_MAX} bytes") from None
         except aiohttp.ClientError:
             raise
         except (outbound.NotAllowed, ValueError) as error:
-            raise Malformed(f"the address of the advisories leads nowhere: {error}") from None
+            raise Malformed(f"invalid advisory feed URL or redirect: {error}") from None
         finally:
             await client.close()
 
@@ -110,7 +110,7 @@ def _read_batches(data: bytes, problems: list[str]) -> Sequence[list[osv.Vulnera
     entries = [entry for batch in batches for entry in batch]
     if entries and not any(entry.affected or entry.withdrawn_at for entry in entries):
         raise Malformed(
-            f"none of {len(entries)} advisories names a Hex package, as in an index; "
-            f"OSV's export is {OSV_OF_HEX}"
+            f"none of {len(entries)} advisories names a Hex package. The URL may point to an index; "
+            f"use OSV's full export, {OSV_OF_HEX}"
         )
     return batches

@@ -1,4 +1,4 @@
-"""Gives audit records their places in the hash chain, about a second after they were written.
+"""Appends audit records to the hash chain, about a second after they are written.
 
 domain/audit.py explains why the transactions that write them do not do this.
 """
@@ -17,7 +17,7 @@ SEAL_EVERY_S = 1.0
 
 
 async def seal_waiting(store: Store) -> int:
-    """Add every waiting record to the chain. Returns how many there were."""
+    """Append all pending records to the chain, and return their number."""
     sealed = 0
     while True:
         with store.view() as view:

@@ -1,7 +1,7 @@
-"""Compares the clocks of the members, over the cluster port.
+"""Measures clock skew between members, over the cluster port.
 
-The log does not read clocks. But links expire, backups are named and certificates are checked by
-them, and whoever looks for a fault compares log lines of two nodes.
+Raft does not depend on wall clocks, but link expiry, backup names, certificate validation and log
+correlation do.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _moment = msgspec.msgpack.Decoder(float)
 
 
 class ClockSkew:
-    """Asks the others for their time, and answers them. `now` is this node's clock."""
+    """Client and server of the clock comparison. `now` is this node's clock."""
 
     def __init__(
         self,
@@ -41,7 +41,7 @@ class ClockSkew:
         streams.serve(SERVICE, self._answer)
 
     async def ahead(self) -> dict[str, float | None]:
-        """How many seconds each other member is ahead of this one; None when it does not answer."""
+        """Return how many seconds each peer's clock is ahead; None if it does not respond."""
         names = [member.name for member in self._members() if member.name != self._me]
         return dict(zip(names, await asyncio.gather(*map(self._ask, names)), strict=True))
 

@@ -1,6 +1,6 @@
-"""Deletes sessions, tokens, codes and links some time after they expired, and releases that nobody approved.
+"""Deletes expired sessions, tokens, codes, links and unapproved releases.
 
-Each exchange of a key leaves a token behind, every half hour: the table would only grow.
+Clients exchange a key for a new token every half hour, so that table would otherwise grow forever.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ if TYPE_CHECKING:
 
 EVERY_S = 600.0
 CHUNK = 500
-"""Rows that are read in one step, and the most that one transaction deletes."""
+"""Rows per read and per delete transaction."""
 
 
 async def forget_ended(store: Store, now: datetime) -> int:
-    """Delete everything that has expired. Returns how much it was."""
+    """Delete expired credentials and return their number."""
     gone = 0
     for kind in expiry.KINDS:
         after, more = "", True

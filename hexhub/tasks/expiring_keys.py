@@ -1,4 +1,4 @@
-"""Tells people a week before their API keys expire, on the leader."""
+"""Notifies users a week before their API keys expire. Runs on the leader."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ CHUNK = 500
 
 
 async def tell_due(store: Store, now: datetime) -> int:
-    """Tell of all keys that expire within a week. Returns how many there were."""
+    """Queue reminders for keys that expire within a week, and return the number of keys."""
     after, more, due = "", True, []
     with store.view() as view:
         told = expiring_keys.told_until(view, now)

@@ -1,4 +1,4 @@
-"""Gives people what their groups give: after a source told of them, and after a mapping changed."""
+"""Synchronizes roles with SSO and SCIM groups after a user's groups or a mapping change."""
 
 from __future__ import annotations
 
@@ -20,17 +20,17 @@ if TYPE_CHECKING:
 
 EVERY_S = 600.0
 AT_ONCE = 50
-"""People in one transaction, and in one look at the tables."""
+"""Users per transaction and per view."""
 NEXT = timedelta(microseconds=1)
-"""Each transaction has a time of its own: the audit log counts the records of one moment."""
+"""Each transaction gets its own timestamp, because audit records are numbered per timestamp."""
 LENGTH_AT_ONCE = 100_000
-"""Characters in the names of their groups: a transaction has a greatest size."""
+"""Total length of group names per transaction, to stay below the transaction size limit."""
 
 
 async def apply(
     store: Store, username: str, groups: Collection[str], source: str, now: datetime
 ) -> list[str]:
-    """Give somebody what these groups give; the organizations that have no seat left for them."""
+    """Apply a user's groups. Returns the organizations that had no free seat."""
     full = await apply_to_each(store, {username: groups}, source, now)
     return full.get(username, [])
 
@@ -38,7 +38,7 @@ async def apply(
 async def apply_to_each(
     store: Store, people: Mapping[str, Collection[str]], source: str, now: datetime
 ) -> dict[str, list[str]]:
-    """The same for several people, by name. Mostly nothing changes, and nothing is written."""
+    """Apply several users' groups, writing only changes. Returns full organizations by user."""
     full: dict[str, list[str]] = {}
     for some in _parts(people, lambda name: sum(map(len, people[name]))):
         with store.view() as view:
@@ -58,15 +58,15 @@ async def apply_to_each(
 async def take(
     store: Store, failures: Failures, username: str, groups: Groups, now: datetime
 ) -> None:
-    """Give somebody what comes from the groups that the provider names, and tell what stands against it.
+    """Apply the groups reported by the SSO provider, and record any problems.
 
-    Where it names none, what they have stays.
+    If the provider did not report groups, the user's memberships are unchanged.
     """
     if groups.names is None:
         with store.view() as view:
             known_otherwise = bool(group_roles.by_directory(view, username))
         if groups.why and not known_otherwise:
-            event = "memberships by groups stay as they are"
+            event = "SSO groups are unavailable; memberships are unchanged"
             failures.note(groups.why, now, username, event=event)
         return
     for organization in await apply(store, username, groups.names, OIDC, now):
@@ -75,7 +75,7 @@ async def take(
 
 
 async def apply_to_all(store: Store, now: datetime) -> int:
-    """Give everybody what their groups give by now. Returns for how many that was something else."""
+    """Reapply the current mappings to all users. Returns the number of users changed."""
     changed = 0
     async for rows in table_scans.rows(store, UserGroups, pause_s=0):
         for some in _parts(dict.fromkeys(row.username for row in rows)):
@@ -90,7 +90,7 @@ async def apply_to_all(store: Store, now: datetime) -> int:
 
 
 def _parts(names: Iterable[str], length: Callable[[str], int] = len) -> Iterator[list[str]]:
-    """As many at once as a transaction may change; `length` is what each adds to it."""
+    """Split names into transaction-sized batches. `length` returns the size of each."""
     some: list[str] = []
     left = LENGTH_AT_ONCE
     for name in names:

@@ -1,4 +1,4 @@
-"""What a webhook gets: an audit record as JSON, or as a sentence for a chat room."""
+"""Builds webhook payloads from audit records: JSON events or chat messages."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ GONE = frozenset(
 )
 """Events after which a release has no page."""
 VERSION = 1
-"""Of the shape of the JSON: it changes when a receiver would have to."""
+"""Payload schema version. Increment it for a breaking change."""
 
 
 def body(hook: Hook, delivery: Delivery, record: AuditRecord, url: str) -> bytes:
-    """The message; the same at each try. `url` is the hub's."""
+    """Build the request body, which is identical for every attempt. `url` is the hub's URL."""
     link = url + path_of(record)
     if hook.format == hooks.JSON:
         return msgspec.json.encode(event(delivery, record, url, link))
@@ -28,7 +28,7 @@ def body(hook: Hook, delivery: Delivery, record: AuditRecord, url: str) -> bytes
 
 
 def event(delivery: Delivery, record: AuditRecord, url: str, link: str) -> dict[str, object]:
-    """The shape that docs/webhooks.md describes."""
+    """Build the JSON event described in docs/webhooks.md."""
     kind, _, name = record.by.partition(":")
     return {
         "type": record.action,
@@ -45,14 +45,16 @@ def event(delivery: Delivery, record: AuditRecord, url: str, link: str) -> dict[
 
 
 def said(record: AuditRecord) -> str:
-    """What happened, in a sentence of one line."""
+    """Describe an event in one line."""
     _, _, name = record.by.partition(":")
-    who = {"operator": "The operator", "nobody": record.user or "Somebody"}.get(record.by, name)
+    who = {"operator": "The operator", "nobody": record.user or "An anonymous user"}.get(
+        record.by, name
+    )
     return without_controls(events.sentence(who, record.action, record.params))
 
 
 def _subject(record: AuditRecord) -> str | None:
-    """The name of what was changed: `acme/core 2.1.0`, a key, a person."""
+    """Return the name of the changed resource, such as `acme/core 2.1.0`, a key or a user."""
     found = events.names(record.params)
     if "package" in found:
         return " ".join(filter(None, (found["package"], found.get("version"))))
@@ -61,7 +63,7 @@ def _subject(record: AuditRecord) -> str | None:
 
 
 def path_of(record: AuditRecord) -> str:
-    """The page of what was changed, or of the log that tells of it."""
+    """Return the URL path of the changed resource, or else of the audit log."""
     found, kind = events.names(record.params), record.action.partition(".")[0]
     package, version = found.get("package"), found.get("version")
     removed = record.action in ("package.remove", "organization.delete")

@@ -1,9 +1,8 @@
-"""Sends events to webhooks, on the leader: one hook after another gets its own, in order.
+"""Delivers webhook events from the leader, in order for each webhook.
 
-What came of the tries is written together, so that ten thousand waiting events are not ten thousand
-entries in the log. When the leader ends between a try and its note, the next one sends the event
-again, with the same id. A receiver that fails is left alone for a while, and nobody waits for it.
-Requests go first: the more a node has to do, the slower it sends.
+Outcomes are recorded in batches to limit Raft log entries. Delivery is at least once: if the leader
+stops before recording an attempt, its successor resends the event with the same ID. A failing
+receiver is backed off without delaying the others. Delivery slows down when the node is busy.
 """
 
 from __future__ import annotations
@@ -37,30 +36,30 @@ if TYPE_CHECKING:
 
 TIME_S = 10.0
 AT_ONCE = 16
-"""Receivers that are spoken to at the same time."""
+"""Limit on concurrent receivers."""
 BATCH_MAX = 20
 BATCH_S = 1.0
 LOOK_EVERY_S = 5.0
 TOGETHER_S = 0.05
-"""How long changes are gathered before the hooks are looked at again."""
+"""Debounce interval for new deliveries."""
 FORGET_EVERY_S = 600.0
 REST_S = 5.0
 REST_MAX_S = 300.0
-"""How long a receiver that fails is left alone, twice as long each time."""
+"""Upper limit of the exponential backoff for a failing receiver."""
 
 GAP_S = 0.002
-"""The least time between the beginnings of two tries; what it takes longer tells how busy the node is."""
+"""Minimum gap between attempts. Oversleeping it measures event loop lag."""
 GIVES_WAY = 20
-"""How many times as long as it was late the next try waits, up to `PAUSE_MAX_S`."""
+"""Each attempt waits this multiple of the event loop lag, up to `PAUSE_MAX_S`."""
 PAUSE_MAX_S = 0.1
 
 HookKey = tuple[str, str]
 
 
 class HookSender:
-    """`hosts` are those to which members' hooks may go wherever they are, through a proxy too.
+    """Delivers queued events. `hosts` are exempt from the SSRF checks for organization webhooks.
 
-    With `offline` hooks reach no others, nor do those of the hub.
+    With `offline`, all webhooks, including hub-wide ones, are limited to `hosts`.
     """
 
     def __init__(
@@ -97,7 +96,7 @@ class HookSender:
         self._delivery_error: Exception | None = None
         self._turns = asyncio.Lock()
         self._work: dict[HookKey, asyncio.Task[None]] = {}
-        self._rests: dict[HookKey, tuple[float, float]] = {}
+        self._backoffs: dict[HookKey, tuple[float, float]] = {}
 
     def task(self) -> Task:
         """Deliver queued events."""
@@ -140,15 +139,15 @@ class HookSender:
         if change.keys is None or any(record in (Delivery, Hook) for record, _ in change.keys):
             self._wake.set()
         for record, key in change.keys or ():
-            if record is Hook:  # somebody has looked after it
-                self._rests.pop((key[0], key[1]), None)
+            if record is Hook:  # an edited webhook is retried immediately
+                self._backoffs.pop((key[0], key[1]), None)
 
     async def _delete_old(self) -> None:
         while await self._store.transact(deliveries.forget_old, self._now()):
             pass
 
     def _begin(self, at: float) -> None:
-        """Set to work on the hooks that something waits for, as many as fit; those left come next."""
+        """Start delivery for webhooks with due events, up to the concurrency limit."""
         now = self._now()
         with self._store.view() as view:
             waiting = [
@@ -156,16 +155,16 @@ class HookSender:
                 for hook in view.scan(Hook)
                 if hook.off is None
                 and (hook.organization, hook.id) not in self._work
-                and self._rests.get((hook.organization, hook.id), (0.0, 0.0))[0] <= at
+                and self._backoffs.get((hook.organization, hook.id), (0.0, 0.0))[0] <= at
                 and deliveries.due(view, hook, now, 1)
             ]
-        random.shuffle(waiting)
+        random.shuffle(waiting)  # so that no webhook starves
         for hook in waiting[: max(AT_ONCE - len(self._work), 0)]:
             key = (hook.organization, hook.id)
             self._work[key] = asyncio.create_task(self._send_due(hook, key))
 
     async def _send_due(self, hook: Hook, key: HookKey) -> None:
-        """Send some of what waits for a hook, and note what came of it."""
+        """Send one batch of a webhook's due events, and record the outcomes."""
         clock = asyncio.get_running_loop().time
         began, outcomes, noted = clock(), dict[str, Outcome](), False
         try:
@@ -182,23 +181,25 @@ class HookSender:
                 if not outcome.good:
                     self._rest(key, outcome)
                     break
-                self._rests.pop(key, None)
+                self._backoffs.pop(key, None)
                 if clock() - began >= BATCH_S:
                     break
             await self._store.transact(deliveries.settle, *key, outcomes, self._now())
             noted = True
         except ClusterError as error:
-            _log().warning("events are sent again later", hook=hook.id, error=str(error))
+            _log().warning(
+                "failed to record webhook deliveries; will resend", hook=hook.id, error=str(error)
+            )
         except Exception as error:
             self._delivery_error = error  # nothing awaits this task; `_dispatch` reports it
         finally:
-            if not noted:  # whatever it was, it is not tried again at once
-                self._rests[key] = (clock() + REST_S, REST_S)
+            if not noted:  # back off after any failure, to avoid a busy loop
+                self._backoffs[key] = (clock() + REST_S, REST_S)
             del self._work[key]
             self._wake.set()
 
     async def _turn(self) -> None:
-        """Let requests go first: an idle node sends hundreds of events a second, a busy one ten."""
+        """Yield to requests: an idle node sends hundreds of events a second, a busy one ten."""
         clock = asyncio.get_running_loop().time
         async with self._turns:
             began = clock()
@@ -207,14 +208,14 @@ class HookSender:
             await asyncio.sleep(min(late * GIVES_WAY, PAUSE_MAX_S))
 
     def _rest(self, key: HookKey, outcome: Outcome) -> None:
-        before = self._rests.get(key, (0.0, REST_S / 2))[1]
+        before = self._backoffs.get(key, (0.0, REST_S / 2))[1]
         asked = outcome.retry_after.total_seconds() if outcome.retry_after else 0.0
         rest = min(before * 2, REST_MAX_S)
         until = asyncio.get_running_loop().time() + max(rest, asked)
-        self._rests[key] = (until, rest)
+        self._backoffs[key] = (until, rest)
 
     async def _send(self, hook: Hook, row: Delivery) -> Outcome:
-        """One try. What goes wrong is an outcome, never an exception."""
+        """Attempt one delivery. Failures are returned as outcomes."""
         began, at = asyncio.get_running_loop().time(), self._now()
 
         def outcome(**what: object) -> Outcome:
@@ -224,12 +225,12 @@ class HookSender:
         with self._store.view() as view:
             record = hooks.record_of(view, row)
         if record is None:
-            return outcome(error="its audit record is not there")
+            return outcome(error="the event's audit record is missing")
         try:
             url = URL(self._open(hook.url).decode())
             secrets = [self._open(each) for each in hooks.signing(hook, at)]
         except (Malformed, ValueError):
-            return outcome(error="its address does not open with the secret of this hub")
+            return outcome(error="the webhook URL cannot be decrypted with this hub's secret")
         if self._offline and (url.host or "").lower() not in self._hosts:
             return outcome(error="this hub is offline: HEXHUB_HOOK_HOSTS can allow this host")
         body = hook_messages.body(hook, row, record, self._url)
@@ -246,15 +247,15 @@ class HookSender:
                     retry_after=_retry_after(response, at),
                 )
         except TimeoutError:
-            return outcome(error=f"no answer within {TIME_S:.0f} s")
+            return outcome(error=f"no response within {TIME_S:.0f} s")
         except NotAllowed:
-            return outcome(error="this address is not public: HEXHUB_HOOK_HOSTS can allow its host")
+            return outcome(error="the host is not public: add it to HEXHUB_HOOK_HOSTS to allow it")
         except (ClientError, OSError, ValueError) as error:
-            # The text of an error may hold the address, which may be a secret.
-            return outcome(error=f"no connection ({type(error).__name__})")
+            # The error text may contain the URL, which can be a secret.
+            return outcome(error=f"connection failed ({type(error).__name__})")
 
     def _client(self, hook: Hook, url: URL) -> Client:
-        """Operators may name any address; members only public ones, and hosts that are listed."""
+        """Hub-wide webhooks may use any host; organization ones only public or allowlisted hosts."""
         trusted = not hook.organization or (url.host or "").lower() in self._hosts
         return self._trusted if trusted else self._guarded
 
@@ -263,7 +264,7 @@ class HookSender:
 
 
 async def _beginning(response: ClientResponse) -> str:
-    """The first kilobyte of an answer as text; the rest is not read."""
+    """Read only the first kilobyte of a response, as text."""
     body = bytearray()
     async for piece in response.content.iter_chunked(deliveries.ANSWER_LENGTH_MAX):
         body += piece
@@ -274,7 +275,7 @@ async def _beginning(response: ClientResponse) -> str:
 
 
 def _retry_after(response: ClientResponse, now: datetime) -> timedelta | None:
-    """How long the receiver wants to be left alone, in seconds or as a date."""
+    """Parse the Retry-After header, given in seconds or as a date."""
     text = response.headers.get("Retry-After", "").strip()
     if text.isascii() and text.isdigit():
         return timedelta(seconds=min(int(text[:9]), deliveries.LAST_RETRY.total_seconds()))

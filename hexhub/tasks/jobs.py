@@ -1,7 +1,7 @@
 """Runs background jobs on this node, and shows their progress on all nodes.
 
-A request starts a job and is answered at once. Any node can ask it to stop. A job that was
-interrupted by the end of its node is not continued.
+The request that starts a job returns immediately. A job can be canceled from any node. A job
+interrupted by a node's shutdown is not resumed.
 """
 
 from __future__ import annotations
@@ -31,14 +31,14 @@ AT_ONCE_MAX = 4
 
 
 class Progress:
-    """What a job reports; read by the task that stores it."""
+    """A job's progress, which a separate task writes to the database."""
 
     def __init__(self, job: Job) -> None:
         self.job = job
         self.moved = asyncio.Event()
 
     def step(self, count: int = 1, *, failed: bool = False, note: str = "") -> None:
-        """Report progress; `note` is a line worth reading, above all about a failure."""
+        """Report completed items. `note` is shown to the user, typically for a failure."""
         job = self.job
         notes = (*job.notes, note) if note and len(job.notes) < jobs.NOTES_MAX else job.notes
         self.job = msgspec.structs.replace(
@@ -53,7 +53,7 @@ class Progress:
 
 
 Work: TypeAlias = Callable[[Progress], Awaitable[str]]
-"""The work: it reports progress and returns its result in words."""
+"""A job's body. It reports progress and returns a summary."""
 
 
 class Jobs:
@@ -74,7 +74,7 @@ class Jobs:
         total: int | None = None,
         unit: str = "",
     ) -> str:
-        """Start a job and return its id. `unit`: what is counted, `bytes` or a noun.
+        """Start a job and return its ID. `unit` is `bytes` or a noun for the counted items.
 
         Raises StateConflict while the same job, or too many, are running here.
         """
@@ -106,12 +106,12 @@ class Jobs:
             said = await work(progress)
             state = "done"
         except asyncio.CancelledError:
-            state, said = "stopped", "Stopped before it was done."
+            state, said = "stopped", "Stopped before completion."
         except (HubError, ClusterError, OSError) as error:
             said = str(error) or type(error).__name__
         except Exception:
-            structlog.get_logger().exception("background work failed", kind=progress.job.kind)
-            said = "An unexpected error; see the log of this node."
+            structlog.get_logger().exception("background job failed", kind=progress.job.kind)
+            said = "An unexpected error occurred. See the node's log."
         finally:
             writing.cancel()
             await asyncio.gather(writing, return_exceptions=True)
@@ -136,11 +136,11 @@ class Jobs:
     async def _write(self, job: Job) -> None:
         try:
             await self._store.transact(jobs.write, job)
-        except ClusterError as error:  # the next report says as much
-            structlog.get_logger().warning("progress is not noted", reason=str(error))
+        except ClusterError as error:  # progress is cumulative, so the next write covers this one
+            structlog.get_logger().warning("failed to record job progress", reason=str(error))
 
     def _changed(self, change: Change) -> None:
-        """Stop jobs that somebody asked to stop, on whichever node."""
+        """Cancel local jobs whose stop was requested on any node."""
         if not self._running or change.keys is None:
             return
         for record, key in change.keys:

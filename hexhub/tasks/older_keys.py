@@ -1,4 +1,4 @@
-"""Once after an upgrade: what the audit log knows of the keys of organizations is noted on them."""
+"""Backfills the history of organization keys from the audit log, once after an upgrade."""
 
 from __future__ import annotations
 
@@ -18,9 +18,9 @@ BATCH_MAX = 200
 
 
 async def settle(store: Store, now: Callable[[], datetime]) -> list[Key]:
-    """The keys that administered their organization lately and no longer may, as found just now.
+    """Backfill older keys. Return those that recently used administrative access they now lack.
 
-    Costs a look at the keys where nothing is to do, and else one reading of the audit log.
+    The audit log is scanned once, and only if such older keys exist.
     """
     older = []
     async for some in table_scans.rows(store, Key, pause_s=0):

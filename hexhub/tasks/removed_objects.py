@@ -1,7 +1,7 @@
-"""Deletes the objects of what an administrator removed, on every node and in the bucket.
+"""Erases the objects of releases that an administrator removed, on every node and in the bucket.
 
-Each node learns of a removal from the table and deletes what it has. At its start it checks every
-removal again, since it may have missed some.
+Each node watches the removals table and deletes its own copies. At startup it rechecks every
+removal, since it may have missed some.
 """
 
 from __future__ import annotations

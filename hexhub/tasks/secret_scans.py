@@ -58,8 +58,8 @@ async def with_live_keys(
     return replace(scanned, found=(*keys, *others), candidates={})
 
 
-def row_of(release: Release, said: Scanned, now: datetime) -> SecretScan:
-    """What was said of a release, as the tables keep it."""
+def row_of(release: Release, result: Scanned, now: datetime) -> SecretScan:
+    """Build the row that stores a release's scan result."""
     return with_result(
         SecretScan(
             repository=release.repository,
@@ -68,22 +68,22 @@ def row_of(release: Release, said: Scanned, now: datetime) -> SecretScan:
             checksum=release.outer_checksum,
             scanned_at=now,
         ),
-        said,
+        result,
         now,
     )
 
 
-def with_result(row: SecretScan, said: Scanned, now: datetime) -> SecretScan:
-    """The same row with the result of another search."""
+def with_result(row: SecretScan, result: Scanned, now: datetime) -> SecretScan:
+    """Return a copy of the row with a new scan result."""
     return msgspec.structs.replace(
         row,
         found=tuple(
             SecretFinding(file=each.file, line=each.line, kind=each.kind, key=each.key)
-            for each in said.found
+            for each in result.found
         ),
-        ignore=said.ignore,
-        ignored=said.ignored,
-        why_not=said.why_not,
+        ignore=result.ignore,
+        ignored=result.ignored,
+        why_not=result.why_not,
         scanned_at=now,
     )
 
@@ -97,9 +97,9 @@ def scanning(
     repository: str | None,
     package: str | None,
 ) -> Work:
-    """The job that searches all releases, or those of a repository or a package.
+    """Create a job that scans all releases, or those of one repository or package.
 
-    Releases that were searched before are searched again: the rules may know more by now.
+    Previously scanned releases are included, because the detection rules may have changed.
     """
 
     async def work(progress: Progress) -> str:
@@ -112,7 +112,7 @@ def scanning(
             ]
         progress.expect(len(wanted))
         marked = undone = 0
-        said: list[SecretScan] = []
+        pending: list[SecretScan] = []
         for release in wanted:
             name = f"{release.repository}/{release.package} {release.version}"
             try:
@@ -130,13 +130,13 @@ def scanning(
             marked, undone = marked + bool(row.found), undone + bool(row.why_not)
             note = f"{name}: {secret_scans.sentence(row.found)}" if row.found else ""
             progress.step(failed=row.why_not is not None, note=note)
-            said.append(row)
-            if len(said) >= ROWS_AT_ONCE:
-                await store.transact(secret_scans.keep, said)
-                said = []
-        await store.transact(secret_scans.keep, said)
-        words = f"Searched {len(wanted):,}; {marked:,} have what looks like secrets"
-        return f"{words}; {undone:,} could not be searched." if undone else f"{words}."
+            pending.append(row)
+            if len(pending) >= ROWS_AT_ONCE:
+                await store.transact(secret_scans.keep, pending)
+                pending = []
+        await store.transact(secret_scans.keep, pending)
+        words = f"Scanned {len(wanted):,}; {marked:,} with possible secrets"
+        return f"{words}; {undone:,} could not be scanned." if undone else f"{words}."
 
     return work
 

@@ -1,6 +1,6 @@
-"""Looks for organizations, and a hub, that nobody administers any more, and tells the operators.
+"""Notifies operators when the hub or an organization has no active administrator.
 
-The company's directory suspends the last administrator like everybody else.
+This can happen because deprovisioning also suspends the last administrator.
 """
 
 from __future__ import annotations
@@ -23,9 +23,9 @@ EVERY_S = 300.0
 
 
 async def find(store: Store) -> list[str]:
-    """The names of organizations without an administrator who can sign in; first `unattended.HUB`.
+    """Return the organizations with no active administrator, after `unattended.HUB` if affected.
 
-    A hub that never had one is run by its commands alone, and misses nobody.
+    A hub that never had an administrator is managed through the CLI, and is not reported.
     """
     lost = hub = False
     async for users in table_scans.rows(store, User, pause_s=0):
@@ -50,10 +50,10 @@ async def find(store: Store) -> list[str]:
 
 
 async def tell(store: Store, operator: str | None, now: datetime) -> None:
-    """Tell the operators what nobody administers, once."""
+    """Notify the operators once about each newly missing administrator."""
     new = await store.transact(unattended.tell, await find(store), operator, now)
     if new:
-        structlog.get_logger().warning("nobody who can sign in administers these", names=new)
+        structlog.get_logger().warning("no active administrator", names=new)
 
 
 def task(store: Store, operator: str | None, now: Callable[[], datetime]) -> Task:

@@ -1,7 +1,6 @@
-"""Counts what happens with every request: downloads, and uses of keys and sessions.
+"""Tracks download counts and the last use of keys and sessions.
 
-Sums are kept in memory and written every few seconds and at the end, since each write costs a log
-entry.
+Each write costs a Raft log entry, so values are buffered and flushed periodically and at shutdown.
 """
 
 from __future__ import annotations
@@ -30,7 +29,7 @@ USER_AGENT_LENGTH_MAX = 255
 
 
 class UsageCounters:
-    """The sums of one node. A crash loses at most the last few seconds."""
+    """The usage buffer of one node. A crash loses at most the last few seconds."""
 
     def __init__(self, store: Store) -> None:
         self._store = store
@@ -39,7 +38,7 @@ class UsageCounters:
         self._flushing = asyncio.Lock()
         self._session_uses: dict[str, SessionUse] = {}
         self.sources: list[Callable[[], None]] = []
-        """Called before each flush: other counters add their sums then."""
+        """Callbacks that add external counts before each flush."""
 
     def download(self, release: Release, now: datetime) -> None:
         """Count one download of a tarball."""
@@ -54,7 +53,7 @@ class UsageCounters:
             self._downloads[row] += times
 
     def key_use(self, key: Key, now: datetime, ip: str, user_agent: str) -> None:
-        """Note the use of a key, at most every five minutes."""
+        """Record the use of a key, at most every five minutes."""
         if key.lookup in self._uses or len(self._uses) >= WAITING_MAX:
             return
         with self._store.view() as view:
@@ -68,9 +67,7 @@ class UsageCounters:
             )
 
     def session_use(self, session: str, now: datetime, ip: str, user_agent: str) -> None:
-        """Note the use of a session, at most every five minutes;
-        the least recently used one ends first.
-        """
+        """Record the use of a session, at most every five minutes, for LRU session eviction."""
         if session in self._session_uses or len(self._session_uses) >= WAITING_MAX:
             return
         with self._store.view() as view:

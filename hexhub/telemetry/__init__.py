@@ -1,1 +1,1 @@
-"""Logs and traces. Imports nothing: command line and scripts run without the libraries."""
+"""Logging and tracing. No imports, so that the CLI and scripts run without those libraries."""

@@ -1,4 +1,4 @@
-"""Finished lines of the log, written together: a system call for each would cost more than the line."""
+"""Batches log lines, because a system call costs more than formatting a line."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from contextlib import suppress
 from typing import Any, Protocol
 
 WAIT_S = 0.05
-"""How long a line may wait for others; a process that is killed loses no more than that."""
+"""Maximum buffering time, which bounds the lines lost when a process is killed."""
 LINES_MAX = 512
 PIECE = select.PIPE_BUF
-"""What several processes may write to one pipe without breaking into each other's lines."""
+"""The largest atomic pipe write. Larger writes from several processes could interleave."""
 
 
 class Output(Protocol):
-    """Where lines go: standard error or a file."""
+    """A log destination: standard error or a file."""
 
     def write(self, text: str) -> int: ...
 
@@ -31,7 +31,7 @@ class StandardError:
         self._descriptor = descriptor
 
     def write(self, text: str) -> int:
-        """What nobody takes any more is dropped: a log stops nobody's work."""
+        """Write text, ignoring errors: a logging failure must not fail a request."""
         data = text.encode("utf-8", "replace")
         with suppress(OSError):
             size = len(data) if stat.S_ISREG(os.fstat(self._descriptor).st_mode) else PIECE
@@ -48,10 +48,10 @@ class StandardError:
 
 
 class LineBuffer:
-    """Keeps the order in which lines came, from all threads."""
+    """Thread-safe line buffer that preserves order."""
 
     def __init__(self, out: Output, later: Callable[[Callable[[], None]], object]) -> None:
-        """`later` is given `flush` when a first line waits, to call it after WAIT_S."""
+        """`later` must schedule its argument after WAIT_S. It is called for a batch's first line."""
         self._out = out
         self._later = later
         self._lines: deque[object] = deque()
@@ -60,7 +60,7 @@ class LineBuffer:
         self._turn = threading.Lock()
 
     def add(self, line: object) -> None:
-        """Write a line soon, with others."""
+        """Queue a line for the next batch."""
         self._lines.append(line)
         waiting = len(self._lines)
         if waiting == 1:
@@ -69,22 +69,22 @@ class LineBuffer:
             self.flush()
 
     def write(self, text: str) -> int:
-        """As a stream does: what is written here is followed by `flush`."""
+        """Queue text through the stream interface. The caller must call `flush`."""
         self._lines.append(text)
         return len(text)
 
     def flush(self) -> None:
-        """Write all that waits."""
+        """Write all queued lines."""
         with self._turn:
             lines = []
-            while self._lines:  # to the very end: `add` counts on that, whichever thread this is
+            while self._lines:  # drain fully: `add` schedules a flush only on an empty queue
                 lines.append(self._lines.popleft())
             if lines:
                 self._out.write(self.render(lines))
 
 
 def _pieces(data: bytes, size: int) -> list[bytes]:
-    """Whole lines, as many as fit into this size; a longer line is a piece of its own."""
+    """Split at line boundaries into chunks of at most `size`. A longer line stays whole."""
     found, start = [], 0
     while len(data) - start > size:
         end = data.rfind(b"\n", start, start + size) + 1 or data.find(b"\n", start) + 1

@@ -1,4 +1,4 @@
-"""The log in a file that stays small: a full one is set aside as NAME.1, in the place of an older one."""
+"""A log file with size-based rotation and one backup, NAME.1."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ STANDARD_STREAMS = (1, 2)
 
 
 class LogFile:
-    """Takes whole lines, one or many at a time; several processes may write to one file.
+    """Appends whole lines to a file that several processes may share.
 
-    It may also be renamed or removed by others: the next write goes to a new one.
+    If the file is renamed or deleted externally, the next write creates a new one.
     """
 
     def __init__(self, path: Path, size_max: int) -> None:
@@ -23,7 +23,7 @@ class LogFile:
         self._descriptor = self._open()
 
     def write(self, text: str) -> int:
-        """Append lines. A log that cannot be written, on a full disk, stops nobody's work."""
+        """Append lines, ignoring errors such as a full disk: logging must not fail a request."""
         data = memoryview(text.encode("utf-8", "replace"))
         with suppress(OSError):
             self._turn_over()
@@ -32,7 +32,7 @@ class LogFile:
         return len(text)
 
     def flush(self) -> None:
-        """Nothing waits in here."""
+        """Do nothing: writes are unbuffered."""
 
     def isatty(self) -> bool:
         return False
@@ -44,18 +44,18 @@ class LogFile:
         return os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o640)
 
     def _turn_over(self) -> None:
-        """Go on in a new file when this one is full, or is no longer the one of that name."""
+        """Switch to a new file if this one is full, renamed or deleted."""
         old = os.fstat(self._descriptor)
         if old.st_size < self._size_max and self._is_named(old):
             return
-        # Of several processes one renames; the others then see that it was done.
+        # The lock ensures that only one process renames the file. `dup2` closes the locked one.
         fcntl.flock(self._descriptor, fcntl.LOCK_EX)
         if self._is_named(old):
             os.replace(self._path, self._path.with_name(self._path.name + ".1"))
         new = self._open()
         os.dup2(new, self._descriptor, inheritable=False)
         os.close(new)
-        for each in STANDARD_STREAMS:  # what is printed, or says why a process died
+        for each in STANDARD_STREAMS:  # redirected output and crash reports follow the rotation
             if os.path.samestat(os.fstat(each), old):
                 os.dup2(self._descriptor, each)
 

@@ -1,4 +1,4 @@
-"""Logs: one JSON object a line, or pretty lines on a terminal; to standard error or a file."""
+"""Configures logging: JSON lines or console format, to standard error or a file."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ LEVELS = {"debug": 10, "info": 20, "warning": 30, "error": 40}
 def configure(
     format: str, level: str, file: LogFile | None = None
 ) -> structlog.typing.FilteringBoundLogger:
-    """Set logging up for the whole process; the logger to use."""
+    """Configure logging for the process and return a logger."""
     pretty = is_pretty(format, file)
-    # Also flushed by logging.shutdown, which every end of the process calls.
+    # `logging.shutdown` flushes this buffer at exit.
     Leveled.lines = None if pretty else LineBuffer(file or StandardError(), _later)
     out: Any = Leveled.lines or file or sys.stderr
     shared: list[structlog.typing.Processor] = [
@@ -48,7 +48,7 @@ def configure(
 
 
 def open_file(path: Path | str | None, size_max: int) -> LogFile | None:
-    """The file that the log is to go to; None: to standard error. Raises CannotStart."""
+    """Open the log file; None means standard error. Raises CannotStart."""
     if path is None:
         return None
     try:
@@ -58,7 +58,7 @@ def open_file(path: Path | str | None, size_max: int) -> LogFile | None:
 
 
 def is_pretty(format: str, file: LogFile | Path | None) -> bool:
-    """Whether lines are for a person: as LOG_FORMAT says, else on a terminal."""
+    """Whether to use the console format: as set by LOG_FORMAT, or automatically on a terminal."""
     return format == "pretty" or (format == "auto" and file is None and sys.stderr.isatty())
 
 
@@ -74,27 +74,27 @@ class Leveled(structlog.make_filtering_bound_logger(LEVELS["debug"])):  # type: 
     """A logger whose level may change while the process runs."""
 
     lines: ClassVar[LineBuffer | None] = None
-    """Takes finished lines of requests; None where lines are pretty."""
+    """Buffer for request log lines; None in console format."""
 
     def is_enabled_for(self, level: int) -> bool:
-        """Whether a line of this level comes out."""
+        """Whether this level is logged."""
         return level >= _Level.least
 
 
 def set_level(level: str) -> None:
-    """The least level that is logged from here on."""
+    """Set the minimum log level."""
     _Level.least = LEVELS[level]
 
 
 def drop_quiet(logger: Any, method: str, event: EventDict) -> EventDict:
-    """A processor: nothing below the level goes on."""
+    """Processor that drops events below the current level."""
     if LEVELS.get(method, LEVELS["error"]) < _Level.least:
         raise structlog.DropEvent
     return event
 
 
 def add_request(logger: Any, method: str, event: EventDict) -> EventDict:
-    """A processor: which request this was said for, and its trace where one is recorded."""
+    """Processor that adds the current request ID and trace ID."""
     if request_id := tracing.request_id():
         event.setdefault("request_id", request_id)
     if trace_id := tracing.trace_id():
@@ -103,18 +103,18 @@ def add_request(logger: Any, method: str, event: EventDict) -> EventDict:
 
 
 def short_request(logger: Any, method: str, event: EventDict) -> EventDict:
-    """A processor: a request as one short line, `GET /packages/jason 200 3 ms mara`."""
+    """Processor that shortens a request event to `GET /packages/jason 200 3 ms mara`."""
     if event.get("event") != "request" or "duration_ms" not in event:
         return event
     words = [event["method"], event["path"], event["status"], f"{event['duration_ms']:.0f} ms"]
     said = " ".join(str(word) for word in (*words, event.get("actor") or ""))
-    # A path is whatever somebody sent: it must not steer the terminal.
+    # The path is untrusted: escape terminal control characters.
     said = "".join(each if each.isprintable() else repr(each)[1:-1] for each in said.rstrip())
     return {"event": said, "level": event["level"], "ts": str(event["ts"])[11:19]}
 
 
 def _configure_libraries(shared: list[structlog.typing.Processor], pretty: bool, out: Any) -> None:
-    """What speaks through Python's own logging comes out in the same form."""
+    """Format standard library log records like the application's."""
     handler = logging.StreamHandler(out)
     handler.setFormatter(
         structlog.stdlib.ProcessorFormatter(
@@ -129,7 +129,7 @@ def _configure_libraries(shared: list[structlog.typing.Processor], pretty: bool,
 
 
 def _rendering(pretty: bool) -> list[structlog.typing.Processor]:
-    # The variables of a traceback's frames are left out: keys and passwords are among them.
+    # Omit local variables from tracebacks, since they include keys and passwords.
     if pretty:
         plain = structlog.dev.plain_traceback
         return [short_request, structlog.dev.ConsoleRenderer(exception_formatter=plain)]

@@ -1,7 +1,7 @@
-"""Spans with OpenTelemetry, sent by OTLP over HTTP. Imported only where a collector is configured.
+"""Exports OpenTelemetry spans over OTLP/HTTP. Imported only if a collector is configured.
 
-Needs the extra `otel`. A thread with a bounded queue exports them:
-while a collector is away, only its spans are lost.
+Requires the `otel` extra. A thread with a bounded queue exports spans, so a collector outage loses
+spans but does not affect requests.
 """
 
 from __future__ import annotations
@@ -34,12 +34,10 @@ KINDS = {
 
 
 class Spans:
-    """Records spans with its own provider, so that nothing else in the process changes."""
+    """Records spans with a private tracer provider, leaving the global one unchanged."""
 
     def __init__(self, processor: SpanProcessor, *, node: str, share: float = 1.0) -> None:
-        """`share` of the traces that begin here are recorded;
-        for others whoever began them decides.
-        """
+        """`share` is the sampling ratio for new traces. Others follow their parent's decision."""
         self._provider = TracerProvider(
             sampler=ParentBased(TraceIdRatioBased(share)),
             resource=Resource.create(
@@ -63,7 +61,7 @@ class Spans:
             context=extract(dict(carried)) if carried else None,
             kind=KINDS[kind],
             attributes=dict(attributes),
-            # the text of an error may hold what does not belong into a trace
+            # Exception messages may contain sensitive data.
             record_exception=False,
             set_status_on_exception=False,
         ) as span:
@@ -93,12 +91,12 @@ class Spans:
         return trace.format_trace_id(context.trace_id) if context.is_valid else ""
 
     def close(self) -> None:
-        """Send what is queued, for a few seconds at most."""
+        """Export queued spans, waiting a few seconds at most."""
         self._provider.shutdown()
 
 
 def start(endpoint: str, *, node: str, share: float) -> Callable[[], None]:
-    """Record spans and send them to a collector. Returns what ends that again."""
+    """Start exporting spans to a collector. Returns a function that stops the export."""
     from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
 
     exporter = OTLPSpanExporter(endpoint=f"{endpoint}/v1/traces", timeout=5)

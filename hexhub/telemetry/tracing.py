@@ -1,8 +1,7 @@
-"""The request that the current work belongs to, also across
-nodes, and its spans if they are recorded.
+"""Propagates request IDs and trace context within a node and between members.
 
-The request id is inherited by the tasks of a request and sent along to other members (`carried`),
-which continue with it (`adopted`). Without a recorder a span costs one comparison.
+A request's tasks inherit its ID. `context_headers` sends the context to another member, which calls
+`continue_trace`. Without a recorder, a span costs one comparison.
 """
 
 from __future__ import annotations
@@ -24,12 +23,12 @@ _ID_OF_A_PROGRAM = re.compile(r"[0-9a-fA-F-]{20,64}")
 
 
 class Recorder(Protocol):
-    """What records spans."""
+    """A tracing backend."""
 
     def span(
         self, name: str, kind: str, carried: Mapping[str, str], attributes: Mapping[str, str | int]
     ) -> AbstractContextManager[object]:
-        """A span for a block; `carried` may name its parent."""
+        """Open a span. `carried` may contain the parent's trace context."""
         ...
 
     def note(self, name: str, attributes: Mapping[str, str | int]) -> None:
@@ -37,7 +36,7 @@ class Recorder(Protocol):
         ...
 
     def carried(self) -> dict[str, str]:
-        """The headers that name the current span to others."""
+        """Return the trace context headers of the current span."""
         ...
 
     def trace_id(self) -> str:
@@ -59,7 +58,7 @@ def is_recording() -> bool:
 
 
 def request_id() -> str:
-    """The id of the request that this work belongs to; empty for work of the node itself."""
+    """Return the current request ID; empty in background work."""
     return _request_id.get()
 
 
@@ -69,7 +68,7 @@ def trace_id() -> str:
 
 
 def carried() -> dict[str, str]:
-    """What to send along to another member that does a part of the work."""
+    """Return the request ID and trace context to send to another member."""
     found = {} if _Recording.by is None else _Recording.by.carried()
     if given := _request_id.get():
         found[REQUEST_ID_HEADER] = given
@@ -77,7 +76,7 @@ def carried() -> dict[str, str]:
 
 
 def carried_outside() -> dict[str, str]:
-    """As `carried`, for other servers: an id that a client chose is left out."""
+    """Return context headers for external servers, omitting free-form client request IDs."""
     found = carried()
     if _ID_OF_A_PROGRAM.fullmatch(found.get(REQUEST_ID_HEADER, "")) is None:
         found.pop(REQUEST_ID_HEADER, None)
@@ -87,7 +86,7 @@ def carried_outside() -> dict[str, str]:
 def span(
     name: str, kind: str = INTERNAL, attributes: Mapping[str, str | int] | None = None
 ) -> AbstractContextManager[object]:
-    """A span for a part of the work."""
+    """Open a child span, or do nothing if tracing is disabled."""
     if _Recording.by is None:
         return _NO_SPAN
     return _Recording.by.span(name, kind, {}, attributes or {})
@@ -125,7 +124,7 @@ class request:
 
 @contextmanager
 def adopted(given: Mapping[str, str], name: str) -> Iterator[None]:
-    """Work for another member that sent along what it `carried`, for a block."""
+    """Run a block under the request ID and trace context received from another member."""
     known = {key: text for key, text in given.items() if len(text) <= CARRIED_MAX}
     token = _request_id.set(known.get(REQUEST_ID_HEADER, ""))
     try:

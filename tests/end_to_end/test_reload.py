@@ -36,7 +36,7 @@ def taken_up(node: RunningNode) -> list[list[str]]:
     """What each reload changed, by the log."""
     lines = [line for line in node.log_text().splitlines() if line.startswith("{")]
     events = [json.loads(line) for line in lines]
-    return [each["changed"] for each in events if each["event"] == "settings read again"]
+    return [each["changed"] for each in events if each["event"] == "settings reloaded"]
 
 
 def test_a_changed_file_is_taken_up_without_a_restart(node: RunningNode, tmp_path: Path) -> None:

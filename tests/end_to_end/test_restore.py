@@ -270,7 +270,7 @@ def test_a_restore_that_is_killed_at_any_moment_is_refused_or_whole(
         seen.add("cut off")
         refused = offline(data, "serve", PORT=str(free_ports(1)[0]))
         assert refused.code == 1, refused
-        assert "was cut off: run `hexhub backup restore` again" in refused.stderr
+        assert "was interrupted: run `hexhub backup restore` again" in refused.stderr
         assert not (data / "cluster").exists()
         if tenths % 5 == 0:  # over what the last one left
             restore(backup, phrase, data)

@@ -465,7 +465,7 @@ async def test_a_secret_that_does_not_fit_the_data_is_refused_and_changes_nothin
         mara = await hub.user("mara")
         assert (await mara.publish(package("acorn"))).status == 201
         key = (await hub.nobody.get("/public_key")).body
-    with pytest.raises(CannotStart, match="secret does not fit"):
+    with pytest.raises(CannotStart, match="secret does not match"):
         async with hubs.running(tmp_path, secret_key_base=OTHER_SECRET):
             pass
     async with hubs.running(tmp_path, secret_key_base=SECRET) as hub:
@@ -484,7 +484,7 @@ async def test_a_signing_key_is_taken_once_and_never_changed(tmp_path: Path) -> 
             assert (await hub.nobody.get("/public_key")).body == spki
     other = tmp_path / "other.pem"
     other.write_bytes(_new_key())
-    with pytest.raises(CannotStart, match="another key"):
+    with pytest.raises(CannotStart, match="SIGNING_KEY_FILE does not match"):
         async with hubs.running(tmp_path, signing_key_file=str(other)):
             pass
 

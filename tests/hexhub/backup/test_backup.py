@@ -182,7 +182,7 @@ async def test_a_restore_that_was_cut_off_starts_no_node_and_can_be_run_again(
 
     with pytest.raises(KeyError):
         await restore.restore(path, header, old, target, die)
-    with pytest.raises(CannotStart, match="cut off"):
+    with pytest.raises(CannotStart, match="was interrupted"):
         async with app.open_hub(loaded):
             pass
     await restore.restore(path, header, old, target, lambda size: None)

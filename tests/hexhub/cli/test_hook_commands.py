@@ -43,7 +43,7 @@ async def test_the_line_that_is_printed_tries_the_hook_of_an_organization(tmp_pa
         line = made.err.partition("To test it, run: hexhub ")[2].split()
         assert line[-2:] == ["--org", "acme"]
         for typed in (line, line[:-2]):
-            assert "this address is not public" in (await node(*typed)).err
+            assert "the host is not public" in (await node(*typed)).err
         unknown = await node("hook", "remove", line[2], "--yes")
         assert (unknown.code, "use --org for an organization" in unknown.err) == (3, True)
 

@@ -70,7 +70,7 @@ async def test_a_node_that_waits_for_others_says_how_many_and_how_to_begin_witho
     status, _, body = await _ask(tmp_path, "GET", "/names", about)
     assert status == 503
     assert body["message"].endswith(
-        "; it waits for 2 more nodes; set CLUSTER_EXPECT=1 to run a single node"
+        "; waiting for 2 more nodes; set CLUSTER_EXPECT=1 to run a single node"
     )
 
 

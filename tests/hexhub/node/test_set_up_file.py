@@ -86,7 +86,7 @@ async def test_only_the_leader_applies_it(
 ) -> None:
     monkeypatch.setattr(type(hub.hub.node), "leading", property(lambda node: False))
     await set_up_file.settle(hub.hub, [], "a digest")
-    assert hub.hub.set_up_file.state == "waits for the leader, which needs the same file"
+    assert hub.hub.set_up_file.state == "waiting for the leader, which needs the same file"
 
 
 async def test_a_node_with_a_stale_file_does_not_revert(hub: TestHub) -> None:
@@ -99,7 +99,7 @@ async def test_a_node_with_a_stale_file_does_not_revert(hub: TestHub) -> None:
     latest = await settle("fir", await settle("elm", first))
     for previous in (None, first):  # a restarted node, and one whose file lags behind
         assert await settle("elm", previous) is None
-        assert "replaced since" in hub.hub.set_up_file.state
+        assert "has been replaced" in hub.hub.set_up_file.state
         assert rules(hub) == ["deny fir"]
     await settle("elm", latest)
     assert rules(hub) == ["deny elm"]

@@ -218,7 +218,9 @@ async def test_a_receiver_that_hangs_keeps_nobody_waiting(
                 await publish(mara, f"1.{number}.0")
             await other.until(3)
             assert len(inbox.messages) == 1
-            await hub.settled(lambda: any(row.error == "no answer within 1 s" for row in rows(hub)))
+            await hub.settled(
+                lambda: any(row.error == "no response within 1 s" for row in rows(hub))
+            )
 
 
 async def test_who_leads_next_sends_what_was_not_sent_with_the_same_id(

@@ -259,7 +259,9 @@ async def test_nothing_that_a_token_says_is_logged(hub, acme):
     acme.person["groups"] = 7
     with structlog.testing.capture_logs() as lines:
         await sign_in(hub, acme)
-    assert [line["event"] for line in lines] == ["memberships by groups stay as they are"]
+    assert [line["event"] for line in lines] == [
+        "SSO groups are unavailable; memberships are unchanged"
+    ]
     assert "mara" not in str(lines)
 
 
