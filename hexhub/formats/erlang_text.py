@@ -1,8 +1,7 @@
-"""The text form of Erlang terms in metadata.config, as the Hex client reads it.
+"""Parses the Erlang terms in metadata.config exactly as the Hex client does.
 
-Errors start with the kind that the client's library reports: `illegal characters`, `illegal atom`, `invalid
-terms`,
-`not in key-value format`; our own limits, and keys that are not text, have other messages.
+Errors start with the client library's wording: `illegal characters`, `illegal atom`,
+`invalid terms` or `not in key-value format`. Hub limits and non-string keys have other messages.
 """
 
 from __future__ import annotations
@@ -20,7 +19,7 @@ T = TypeVar("T")
 
 SIZE_MAX = 1_048_576  # bytes
 DEPTH_MAX = 64
-DIGITS_MAX = 32  # of an integer, leading zeros aside
+DIGITS_MAX = 32  # per integer, excluding leading zeros
 
 _ATOMS: Final[dict[str, bool | None]] = {
     "true": True,
@@ -37,8 +36,8 @@ _ENDIANS: Final = frozenset({"big", "little", "native"})
 _SIGNS: Final = frozenset({"signed", "unsigned"})
 _SPECIFIERS: Final = _TYPES | _ENDIANS | _SIGNS
 
-# One token and the blanks before it. BYTES takes a whole list of bytes at once: the encoder's spelling of most
-# non-ASCII text, which would otherwise be four tokens a character.
+# One token with its leading whitespace. The `bytes` group matches a whole byte list, which is how
+# most non-ASCII text is encoded and would otherwise cost four tokens per character.
 _TOKEN = re.compile(
     r"[\0-\x20]*+(?:"
     r"(?P<bytes><<[0-9]{1,3}(?:,[0-9]{1,3})*+>>)"
@@ -51,7 +50,7 @@ _TOKEN = re.compile(
     r")",
     re.DOTALL,
 )
-# A quote behind a backslash or behind `\^` does not end a string, escaped or not: the client's own bug.
+# Mirrors a client bug: a quote after `\` or `\^` never ends a string, even if the `\` is escaped.
 _CLOSING = {'"': re.compile(r'(?<!\\)(?<!\\\^)"'), "'": re.compile(r"(?<!\\)(?<!\\\^)'")}
 # The rest of a binary after `<<`, when it is one string of printable ASCII without escapes.
 _ASCII_BINARY = re.compile(r'"([ !#-\[\]-~]*+)"(?:/utf8)?>>')
@@ -61,17 +60,18 @@ _ENDS_IN_BACKSLASH = re.compile(r'(?<!\\)(?:\\\\)++"')
 
 
 IDENTITY = frozenset({"name", "version", "requirements"})
-"""Keys that may appear only once: two readers could take different values. Clients repeat others on purpose:
-the
-Hex client's own suite publishes a `description` and an `app` under an atom and a string."""
+"""Keys that must be unique, because two parsers could pick different values.
+
+Other keys may repeat: Hex's test suite sends `description` and `app` as both atom and string keys.
+"""
 
 
 def parse_config(data: bytes, *, unique: bool = False) -> dict[str, object]:
-    """The normalized metadata of a metadata.config of at most SIZE_MAX bytes. Raises Malformed.
+    """Parse and normalize a metadata.config of at most SIZE_MAX bytes. Raises Malformed.
 
-    Binaries are str when they are UTF-8, else bytes; true and false are bool; undefined, nil, null and none are
-    None; tuples, lists and maps are tuple, list and dict. Of equal keys the last wins; with `unique` a file
-    that repeats a key of IDENTITY is refused.
+    Binaries become str if they are valid UTF-8, otherwise bytes. true and false become bool, and
+    undefined, nil, null and none become None. Tuples, lists and maps become tuple, list and dict.
+    The last duplicate key wins. With `unique`, a duplicate of one of UNIQUE_KEYS is an error.
     """
     metadata: dict[str, object] = {}
     for key, value in parse_pairs(data):
@@ -84,7 +84,7 @@ def parse_config(data: bytes, *, unique: bool = False) -> dict[str, object]:
 
 
 def parse_pairs(data: bytes) -> list[tuple[object, object]]:
-    """The pairs of a metadata.config in their order, as written. Raises Malformed."""
+    """Return the raw key-value pairs of a metadata.config in file order. Raises Malformed."""
     if len(data) > SIZE_MAX:
         raise Malformed("file too big: metadata.config")
     text = _decode(data)
@@ -93,7 +93,7 @@ def parse_pairs(data: bytes) -> list[tuple[object, object]]:
     except Malformed as error:
         if _ENDS_IN_BACKSLASH.search(text) is None:
             raise
-        # No client can read what `mix hex.build` writes for such a text.
+        # `mix hex.build` writes such strings, but no client can parse them.
         raise Malformed(
             f"{error} (Hex clients cannot parse strings that end in a backslash)"
         ) from None
@@ -111,13 +111,13 @@ def _decode(data: bytes) -> str:
 
 
 class _Syntax(Exception):
-    """An unexpected token: reported as `invalid terms`, unless an illegal token follows in the form."""
+    """An unexpected token. Reported as `invalid terms`, unless the form has an illegal token."""
 
 
 class _Parser:
-    """A position in the text and the token there: its kind and its value.
+    """A recursive descent parser with one token of lookahead.
 
-    Kinds are the names of _TOKEN's groups, for symbols the symbol itself, and "" at the end of the text.
+    A token's kind is its group name in _TOKEN, the symbol itself, or "" at the end of the input.
     """
 
     def __init__(self, text: str) -> None:
@@ -125,10 +125,10 @@ class _Parser:
         self._position = 0
         self._kind = ""
         self._value = ""
-        self._swallowed = False  # a string took everything up to the last quote of the file
+        self._swallowed = False  # an unterminated string extended to the file's last quote
 
     def forms(self) -> list[object]:
-        """Every term of the text."""
+        """Parse all top-level terms."""
         forms = []
         self._advance()
         while self._kind:
@@ -137,7 +137,7 @@ class _Parser:
                 if self._kind != "." or self._swallowed:
                     raise _Syntax
             except _Syntax:
-                # The client scans a whole form before it parses it, so an illegal token further on counts first.
+                # The client tokenizes a whole form first, so a later illegal token has priority.
                 while self._kind not in (".", ""):
                     self._advance()
                 raise Malformed("invalid terms") from None
@@ -184,7 +184,7 @@ class _Parser:
         return _ESCAPE.sub(_unescape, body) if "\\" in body else body
 
     def _check_atom(self) -> None:
-        # Specifiers are known words, but only behind a slash; `_term` refuses them as values.
+        # Specifiers are valid only after a slash. `_term` rejects them as values.
         if self._value not in _ATOMS and self._value not in _SPECIFIERS:
             raise Malformed(f"illegal atom {quoted(self._value)}")
 
@@ -232,7 +232,7 @@ class _Parser:
 
     def _association(self, depth: int) -> tuple[object, object]:
         key = self._term(depth)
-        # Only text as keys: integers could be chosen so that they collide in a dict.
+        # Integer keys are rejected because an attacker could choose them to collide in a dict.
         if not isinstance(key, str | bytes | bool | None):
             raise Malformed("map keys must be strings")
         self._take("=>")
@@ -287,7 +287,7 @@ class _Parser:
                 raise _Syntax
 
     def _specifiers(self) -> tuple[str, str]:
-        """The type and the byte order behind a slash; of each group one, which may be repeated."""
+        """Parse the type and endianness after a slash. Specifiers may repeat but not conflict."""
         given: set[str] = set()
         if self._kind == "/":
             self._advance()
@@ -298,7 +298,7 @@ class _Parser:
         kinds, endians = given & _TYPES, given & _ENDIANS
         if given - _SPECIFIERS or max(map(len, (kinds, endians, given & _SIGNS))) > 1:
             raise _Syntax
-        little = endians & {"little", "native"}  # native is what a client's machine has
+        little = endians & {"little", "native"}  # assumes a little-endian client
         return (kinds.pop() if kinds else "", "little" if little else "big")
 
 

@@ -1,7 +1,7 @@
-"""Read a tar (ustar, PAX, GNU) as a stream: one header at a time, data in chunks, every size bounded.
+"""A streaming tar reader (ustar, PAX, GNU) with a limit on every size.
 
-Stricter than tar itself: what tools read differently is refused, such as sparse files, global
-PAX records, a PAX size, links to other entries, devices, or anything but zeros behind the end.
+It rejects features that tools interpret differently: sparse files, global PAX records, conflicting
+PAX sizes, hard links, devices, and nonzero data after the end of the archive.
 """
 
 from __future__ import annotations
@@ -36,9 +36,9 @@ _REFUSED = {
 
 @dataclass(frozen=True, slots=True)
 class Header:
-    """What a tar says of one entry, its name as written. `mode` is the twelve permission bits.
+    """The header of a tar entry. `name` is not normalized. `mode` holds the 12 permission bits.
 
-    `extended` tells that a PAX header or a GNU long name came before it.
+    `extended` is true if a PAX header or a GNU long name preceded it.
     """
 
     name: str
@@ -52,10 +52,10 @@ class Header:
 def read_tar(
     pieces: Iterable[bytes | memoryview],
 ) -> Iterator[tuple[Header, Iterator[bytes | memoryview]]]:
-    """The entries of a complete tar, each with its data in pieces. Raises Malformed.
+    """Yield each entry's header and an iterator over its data. Raises Malformed.
 
-    Data is read while its entry is current; what is left of it is skipped when the next entry is asked for.
-    Pieces of data are slices of the given ones: nothing is gathered but headers.
+    Consume an entry's data before advancing, because unread data is skipped. The chunks are slices
+    of the input; only headers are buffered.
     """
     blocks = _Blocks(pieces)
     while (header := _next_header(blocks)) is not None:
@@ -68,7 +68,7 @@ def read_tar(
 
 
 class _Blocks:
-    """A position in a sequence of pieces."""
+    """A read cursor over a sequence of chunks."""
 
     def __init__(self, pieces: Iterable[bytes | memoryview]) -> None:
         self._pieces = iter(pieces)
@@ -91,7 +91,6 @@ class _Blocks:
             raise Malformed("unexpected end of file")
 
     def skip(self, size: int) -> None:
-        """Pass over `size` bytes."""
         if len(self._piece) >= size:
             self._piece = self._piece[size:]
             return
@@ -99,7 +98,7 @@ class _Blocks:
             pass
 
     def rest(self) -> Iterator[memoryview]:
-        """Everything that is left."""
+        """Yield all remaining input."""
         yield self._piece
         for piece in self._pieces:
             yield memoryview(piece)
@@ -118,7 +117,7 @@ class _Blocks:
 
 
 def _next_header(blocks: _Blocks) -> Header | None:
-    """The header of the next entry with what its extended headers say, or None at the first zero block."""
+    """Read the next header and apply its extended headers. Return None at the first zero block."""
     names: dict[str, str] = {}
     for _ in range(EXTENDED_HEADERS_MAX + 1):
         block = blocks.block()
@@ -135,13 +134,13 @@ def _next_header(blocks: _Blocks) -> Header | None:
             raise Malformed("an extended header is too long")
         data = b"".join(blocks.data(size))
         blocks.skip(-size % BLOCK)
-        said = (
+        records = (
             _pax(data) if flag == b"x" else _long_name(data, "path" if flag == b"L" else "linkpath")
         )
-        if names.keys() & said.keys():
+        if names.keys() & records.keys():
             raise Malformed("two extended headers for one entry")
-        # Even a header that says nothing of interest belongs to the entry that must follow.
-        names.update(said, extended="")
+        # An entry must follow even if the extended header has no relevant records.
+        names.update(records, extended="")
     raise Malformed("too many extended headers for one entry")
 
 
@@ -152,7 +151,7 @@ def _header(block: bytes, flag: bytes, names: dict[str, str]) -> Header:
         raise Malformed(f"{quoted(name)} is {what}")
     kind = _KINDS[flag]
     if kind == "regular" and name.endswith("/") and block[257:262] != b"ustar":
-        kind = "directory"  # as written before directories had a type
+        kind = "directory"  # pre-POSIX archives have no directory type
     size = _number(block[124:136], "size")
     if kind != "regular" and size:
         raise Malformed(f"{quoted(name)} is a {kind} with data")
@@ -167,7 +166,7 @@ def _header(block: bytes, flag: bytes, names: dict[str, str]) -> Header:
 
 def _name(block: bytes) -> str:
     name = _text(block[:100])
-    # The prefix is only a name in the POSIX dialect; GNU keeps other fields there.
+    # Only POSIX ustar has a name prefix. GNU stores other fields at this offset.
     prefix = _text(block[345:500]) if block[257:263] == b"ustar\0" else ""
     return f"{prefix}/{name}" if prefix else name
 
@@ -192,14 +191,14 @@ def _number(field: bytes, what: str) -> int:
 
 def _check_sum(block: bytes) -> None:
     match = _OCTAL.fullmatch(block[148:156])
-    # The sum is taken with blanks in its own field.
+    # The checksum is computed with its own field set to spaces.
     if not match or int(match[1] or b"0", 8) != sum(block) - sum(block[148:156]) + 8 * 32:
         raise Malformed("not a tar: a header with a wrong checksum")
 
 
 def _pax(data: bytes) -> dict[str, str]:
-    """The records of a PAX header that matter here: path, linkpath and size."""
-    said: dict[str, str] = {}
+    """Parse the path, linkpath and size records of a PAX header."""
+    records: dict[str, str] = {}
     seen: set[bytes] = set()
     position = 0
     while position < len(data):
@@ -213,9 +212,9 @@ def _pax(data: bytes) -> dict[str, str]:
             raise Malformed(f"duplicate or sparse-file PAX record: {key[:40]!r}")
         seen.add(key)
         if key in (b"path", b"linkpath", b"size"):
-            said[key.decode()] = _long_text(value[:-1])
+            records[key.decode()] = _long_text(value[:-1])
         position += length
-    return said
+    return records
 
 
 def _long_name(data: bytes, key: str) -> dict[str, str]:
