@@ -57,7 +57,7 @@ async def test_the_first_administrator_is_made_once(hub: TestHub) -> None:
         ({"username": "hexpm"}, "This name is reserved."),
         ({"email": "nowhere"}, "Enter an email address such as"),
         ({"password": "short"}, "Use at least 8 characters."),
-        ({"username": '"><script>alert(1)</script>'}, "Use lower-case letters"),
+        ({"username": '"><script>alert(1)</script>'}, "Use lowercase letters"),
     ],
 )
 async def test_a_wrong_form_comes_back_with_what_is_wrong(

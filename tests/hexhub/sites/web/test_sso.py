@@ -179,7 +179,7 @@ async def test_an_account_is_linked_and_unlinked_from_its_own_page(hub, acme, br
     await otto.sign_in("otto", PASSWORD)
     refused = await visit(otto, acme, "/login/sso?return=/dashboard/sso")
     assert refused.status == 409
-    assert "belongs to lena here" in refused.text
+    assert "is linked to lena." in refused.text
     await browser.submit(page, "/dashboard/sso/unlink")
     assert not rows(hub, Identity)
     assert (await browser.get("/dashboard")).status == 303

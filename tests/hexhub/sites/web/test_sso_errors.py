@@ -91,7 +91,7 @@ async def linked_elsewhere(hub, acme):
         (no_group, 403, "not in the required group", "HEXHUB_OIDC_REQUIRED_GROUP"),
         (disabled, 403, "account on this hub is disabled", "an administrator disabled"),
         (rotated, 401, "rejected this hub&#39;s client credentials", "HEXHUB_OIDC_CLIENT_SECRET"),
-        (linked_elsewhere, 409, "belongs to mara here", "hexhub user unlink"),
+        (linked_elsewhere, 409, "is linked to mara.", "hexhub user unlink"),
     ],
 )
 async def test_each_is_a_sentence_and_a_line(hub, acme, meet, status, said, cause):
