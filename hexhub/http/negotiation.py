@@ -1,4 +1,4 @@
-"""Chooses the format of a response, and writes values in it."""
+"""Content negotiation and encoding for JSON and Erlang terms."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _FORMATS = {
 }
 
 FEW = 30
-"""Lists and maps with no more items than this are encoded at once, by `pieces` too."""
+"""`encode_chunks` does not split nested lists and maps of up to this many items."""
 
 
 def choose(accept: str | None, override: object = None) -> str:
@@ -79,13 +79,13 @@ def accepts(request: BaseRequest, *media: str) -> bool:
 
 
 def encode(value: object, format: str) -> bytes:
-    """A value of dicts, lists, texts, numbers, None and aware datetimes as bytes."""
+    """Encode dicts, lists, strings, numbers, None and aware datetimes."""
     plain = _plain(value, format)
     return erlang_external.encode(plain) if format == ERLANG else msgspec.json.encode(plain)
 
 
 def pieces(value: object, format: str) -> Iterator[bytes]:
-    """What `encode` returns, in pieces that take a moment each."""
+    """Yield the output of `encode` in small chunks, so the caller can yield to the event loop."""
     if format == ERLANG:
         yield bytes((erlang_external.VERSION,))
     yield from _pieces(value, format, outermost=True)
@@ -113,7 +113,7 @@ def _pieces(value: object, format: str, *, outermost: bool = False) -> Iterator[
 
 
 def _inside(value: object, format: str) -> bytes:
-    """A value as it stands within another."""
+    """Encode a nested value, which has no Erlang version byte."""
     return encode(value, format)[1:] if format == ERLANG else encode(value, format)
 
 

@@ -1,12 +1,12 @@
-# The Hex API of HexHub, as every endpoint of it is. Served at /api/openapi.yaml.
+# The HexHub API. Served at /api/openapi.yaml.
 openapi: 3.1.0
 info:
   title: HexHub
   summary: The Hex API of a private hub
   description: |-
     Users, organizations, keys, packages, releases, docs, owners and policies.
-    Every path of a package exists bare, for the public repository, and under `/repos/{repository}`.
-    Answers are JSON, or Erlang terms with `Accept: application/vnd.hex+erlang`.
+    Package paths are unprefixed for the public repository, and also exist under `/repos/{repository}`.
+    Responses are JSON, or Erlang terms with `Accept: application/vnd.hex+erlang`.
     Every request must carry a `User-Agent`.
   version: '1'
 servers:
@@ -37,11 +37,11 @@ paths:
     get:
       tags:
       - index
-      summary: Addresses of the API
+      summary: List API URLs
       operationId: get_index
       responses:
         '200':
-          description: Addresses by name.
+          description: URL templates by name.
           content:
             application/json:
               schema:
@@ -74,15 +74,15 @@ paths:
     get:
       tags:
       - configuration
-      summary: The set-up of the hub
-      description: For administrators of the hub, with a key that has the permission `hub`.
+      summary: Export the hub configuration
+      description: Requires a hub administrator's key with the `hub` permission.
       operationId: get_admin_configuration
       responses:
         '200':
-          description: What `hexhub export` writes.
+          description: The same content as `hexhub export`.
           headers:
             ETag:
-              description: The version of the set-up, for `If-Match`.
+              description: The configuration version, for `If-Match`.
               schema:
                 type: string
           content:
@@ -112,8 +112,8 @@ paths:
     put:
       tags:
       - configuration
-      summary: Apply a file of the set-up
-      description: As `hexhub apply` does. All of it happens, or nothing.
+      summary: Apply a configuration file
+      description: Applies all changes atomically, like `hexhub apply`.
       operationId: put_admin_configuration
       parameters:
       - name: dry_run
@@ -123,7 +123,7 @@ paths:
           type: boolean
       - name: plan
         in: query
-        description: Only tell what would change.
+        description: Preview the changes without applying them.
         schema:
           type: boolean
       - name: prune
@@ -133,7 +133,7 @@ paths:
           type: boolean
       - name: If-Match
         in: header
-        description: The `ETag` of a plan; 412 when the set-up has changed since.
+        description: The `ETag` of a plan. Returns 412 if the configuration has changed.
         schema:
           type: string
       requestBody:
@@ -153,7 +153,7 @@ paths:
           description: The changes.
           headers:
             ETag:
-              description: The version of the set-up, for `If-Match`.
+              description: The configuration version, for `If-Match`.
               schema:
                 type: string
           content:
@@ -167,7 +167,7 @@ paths:
                       type: object
                       properties:
                         sign:
-                          description: "`+` made, `~` changed, `-` taken away."
+                          description: '`+` created, `~` updated, `-` deleted.'
                           type: string
                           enum:
                           - +
@@ -281,7 +281,7 @@ paths:
       - name: resource
         in: query
         required: false
-        description: Its resource.
+        description: The resource of the permission.
         schema:
           type: string
   /cluster/join:
@@ -372,7 +372,7 @@ paths:
     get:
       tags:
       - cluster
-      summary: State of the cluster
+      summary: Get the cluster status
       operationId: get_cluster_status
       responses:
         '200':
@@ -647,7 +647,7 @@ paths:
               - client_id
       responses:
         '200':
-          description: The codes, and the page where a person enters one.
+          description: The device and user codes, and the verification URL.
           content:
             application/json:
               schema:
@@ -701,7 +701,7 @@ paths:
               required: []
       responses:
         '200':
-          description: Always, for unknown tokens too.
+          description: Returned even for an unknown token.
         '406':
           $ref: '#/components/responses/Unacceptable'
         '422':
@@ -746,7 +746,7 @@ paths:
               required: []
       responses:
         '200':
-          description: Always, for unknown tokens too.
+          description: Returned even for an unknown token.
         '406':
           $ref: '#/components/responses/Unacceptable'
         '422':
@@ -857,7 +857,7 @@ paths:
     get:
       tags:
       - index
-      summary: This description
+      summary: Get this OpenAPI document
       operationId: get_openapi.yaml
       responses:
         '200':
@@ -872,7 +872,7 @@ paths:
     get:
       tags:
       - configuration
-      summary: The JSON Schema of files for `hexhub apply`
+      summary: Get the JSON Schema for `hexhub apply`
       operationId: get_schema_hub.json
       responses:
         '200':
@@ -887,7 +887,7 @@ paths:
     get:
       tags:
       - organizations
-      summary: The caller's organizations
+      summary: List the caller's organizations
       operationId: get_orgs
       responses:
         '200':
@@ -1012,7 +1012,7 @@ paths:
     get:
       tags:
       - audit
-      summary: Audit log of an organization
+      summary: Get an organization's audit log
       operationId: get_orgs_organization_audit_logs
       parameters:
       - $ref: '#/components/parameters/organization'
@@ -1656,23 +1656,23 @@ paths:
     get:
       tags:
       - projects
-      summary: Projects
+      summary: List projects
       operationId: get_orgs_organization_projects
       parameters:
       - $ref: '#/components/parameters/organization'
       - name: package
         in: query
-        description: Only those that use this package, as `NAME` or `ORGANIZATION/NAME`.
+        description: Filter by dependency, as `NAME` or `ORGANIZATION/NAME`.
         schema:
           type: string
       - name: requirement
         in: query
-        description: In these versions, such as `< 2.1`.
+        description: Filter by the dependency's version, such as `< 2.1`.
         schema:
           type: string
       responses:
         '200':
-          description: The worst first.
+          description: Projects, most severe findings first.
           content:
             application/json:
               schema:
@@ -1704,14 +1704,14 @@ paths:
     get:
       tags:
       - projects
-      summary: A project with its findings
+      summary: Get a project and its findings
       operationId: get_orgs_organization_projects_project
       parameters:
       - $ref: '#/components/parameters/organization'
       - $ref: '#/components/parameters/project'
       - name: ref
         in: query
-        description: A branch or tag; the main one where there is none.
+        description: A branch or tag. Defaults to the main branch.
         schema:
           type: string
       responses:
@@ -1745,7 +1745,7 @@ paths:
     delete:
       tags:
       - projects
-      summary: Forget a project or one branch of it
+      summary: Delete a project or one branch
       operationId: delete_orgs_organization_projects_project
       parameters:
       - $ref: '#/components/parameters/organization'
@@ -1753,12 +1753,12 @@ paths:
       - $ref: '#/components/parameters/otp'
       - name: ref
         in: query
-        description: A branch or tag; the main one where there is none.
+        description: A branch or tag. Defaults to the main branch.
         schema:
           type: string
       responses:
         '204':
-          description: Forgotten.
+          description: Deleted.
         '400':
           $ref: '#/components/responses/BadRequest'
         '401':
@@ -1791,7 +1791,7 @@ paths:
       - $ref: '#/components/parameters/otp'
       - name: ref
         in: query
-        description: A branch or tag; the main one where there is none.
+        description: A branch or tag. Defaults to the main branch.
         schema:
           type: string
       - name: third_party
@@ -1821,7 +1821,7 @@ paths:
           - critical
       - name: format
         in: query
-        description: How the findings are written.
+        description: The report format.
         schema:
           type: string
           enum:
@@ -1830,7 +1830,7 @@ paths:
           - sarif
       requestBody:
         required: true
-        description: A mix.lock, rebar.lock or manifest.toml as it is, of at most 4 MB.
+        description: A raw mix.lock, rebar.lock or manifest.toml of at most 4 MB.
         content:
           application/octet-stream:
             schema:
@@ -1838,7 +1838,7 @@ paths:
               format: binary
       responses:
         '200':
-          description: What is wrong with it.
+          description: The findings.
           content:
             application/json:
               schema:
@@ -1869,14 +1869,14 @@ paths:
     get:
       tags:
       - projects
-      summary: The lock file as it was sent
+      summary: Download the lock file
       operationId: get_orgs_organization_projects_project_lock
       parameters:
       - $ref: '#/components/parameters/organization'
       - $ref: '#/components/parameters/project'
       - name: ref
         in: query
-        description: A branch or tag; the main one where there is none.
+        description: A branch or tag. Defaults to the main branch.
         schema:
           type: string
       responses:
@@ -1908,14 +1908,14 @@ paths:
     get:
       tags:
       - projects
-      summary: Software bill of materials
+      summary: Get a software bill of materials (SBOM)
       operationId: get_orgs_organization_projects_project_sbom
       parameters:
       - $ref: '#/components/parameters/organization'
       - $ref: '#/components/parameters/project'
       - name: ref
         in: query
-        description: A branch or tag; the main one where there is none.
+        description: A branch or tag. Defaults to the main branch.
         schema:
           type: string
       - name: format
@@ -1928,7 +1928,7 @@ paths:
           - spdx
       - name: version
         in: query
-        description: Of CycloneDX.
+        description: The CycloneDX specification version.
         schema:
           type: string
           enum:
@@ -1936,7 +1936,7 @@ paths:
           - '1.7'
       responses:
         '200':
-          description: The bill.
+          description: The SBOM.
           content:
             application/vnd.cyclonedx+json: {}
             application/spdx+json: {}
@@ -2245,7 +2245,7 @@ paths:
           - critical
       - name: format
         in: query
-        description: How the findings are written.
+        description: The report format.
         schema:
           type: string
           enum:
@@ -2254,7 +2254,7 @@ paths:
           - sarif
       requestBody:
         required: true
-        description: A mix.lock, rebar.lock or manifest.toml as it is, of at most 4 MB.
+        description: A raw mix.lock, rebar.lock or manifest.toml of at most 4 MB.
         content:
           application/octet-stream:
             schema:
@@ -2262,7 +2262,7 @@ paths:
               format: binary
       responses:
         '200':
-          description: What is wrong with it.
+          description: The findings.
           content:
             application/json:
               schema:
@@ -2541,7 +2541,7 @@ paths:
       - $ref: '#/components/parameters/webhook'
       responses:
         '200':
-          description: The last ones, newest first.
+          description: Recent deliveries, newest first.
           content:
             application/json:
               schema:
@@ -2573,7 +2573,7 @@ paths:
     post:
       tags:
       - webhooks
-      summary: Send an event again
+      summary: Redeliver an event
       operationId: post_orgs_organization_hooks_id_deliveries_delivery_redeliver
       parameters:
       - $ref: '#/components/parameters/organization'
@@ -2620,7 +2620,7 @@ paths:
       - $ref: '#/components/parameters/organization'
       responses:
         '200':
-          description: Those that are still valid, sorted by address.
+          description: Pending invitations, sorted by email address.
           content:
             application/json:
               schema:
@@ -2651,7 +2651,7 @@ paths:
     post:
       tags:
       - webhooks
-      summary: Invite somebody, or send another link
+      summary: Create or resend an invitation
       operationId: post_orgs_organization_invitations
       parameters:
       - $ref: '#/components/parameters/organization'
@@ -2665,7 +2665,7 @@ paths:
           application/vnd.hex+erlang: {}
       responses:
         '201':
-          description: Invited. The response has the link if no mail can be sent.
+          description: Created. The response includes the link if email is unavailable.
           content:
             application/json:
               schema:
@@ -2815,7 +2815,7 @@ paths:
     get:
       tags:
       - audit
-      summary: Audit log of a package
+      summary: Get a package's audit log
       operationId: get_packages_name_audit_logs
       parameters:
       - $ref: '#/components/parameters/name'
@@ -3015,7 +3015,7 @@ paths:
     post:
       tags:
       - releases
-      summary: Publish
+      summary: Publish a release
       operationId: post_packages_name_releases
       parameters:
       - $ref: '#/components/parameters/name'
@@ -3158,14 +3158,14 @@ paths:
     get:
       tags:
       - docs
-      summary: Address of the docs archive
+      summary: Redirect to the docs archive
       operationId: get_packages_name_releases_version_docs
       parameters:
       - $ref: '#/components/parameters/name'
       - $ref: '#/components/parameters/version'
       responses:
         '302':
-          description: The address is in `location`.
+          description: The URL is in `location`.
         '400':
           $ref: '#/components/responses/BadRequest'
         '401':
@@ -3209,7 +3209,7 @@ paths:
               format: binary
       responses:
         '201':
-          description: Published; its address is in `location`.
+          description: Published. The archive URL is in `location`.
         '400':
           $ref: '#/components/responses/BadRequest'
         '401':
@@ -3287,7 +3287,7 @@ paths:
         '200':
           description: The file.
         '302':
-          description: The address is in `location`.
+          description: The URL is in `location`.
         '304':
           description: Unchanged.
         '400':
@@ -3324,7 +3324,7 @@ paths:
         '200':
           description: The file.
         '302':
-          description: The address is in `location`.
+          description: The URL is in `location`.
         '304':
           description: Unchanged.
         '400':
@@ -3504,7 +3504,7 @@ paths:
     post:
       tags:
       - releases
-      summary: Publish; the tarball names the package
+      summary: Publish a release of the package named in the tarball
       operationId: post_publish
       parameters:
       - $ref: '#/components/parameters/replace'
@@ -3731,7 +3731,7 @@ paths:
     get:
       tags:
       - audit
-      summary: Audit log of a package
+      summary: Get a package's audit log
       operationId: get_repos_repository_packages_name_audit_logs
       parameters:
       - $ref: '#/components/parameters/repository'
@@ -3936,7 +3936,7 @@ paths:
     post:
       tags:
       - releases
-      summary: Publish
+      summary: Publish a release
       operationId: post_repos_repository_packages_name_releases
       parameters:
       - $ref: '#/components/parameters/repository'
@@ -4082,7 +4082,7 @@ paths:
     get:
       tags:
       - docs
-      summary: Address of the docs archive
+      summary: Redirect to the docs archive
       operationId: get_repos_repository_packages_name_releases_version_docs
       parameters:
       - $ref: '#/components/parameters/repository'
@@ -4090,7 +4090,7 @@ paths:
       - $ref: '#/components/parameters/version'
       responses:
         '302':
-          description: The address is in `location`.
+          description: The URL is in `location`.
         '400':
           $ref: '#/components/responses/BadRequest'
         '401':
@@ -4135,7 +4135,7 @@ paths:
               format: binary
       responses:
         '201':
-          description: Published; its address is in `location`.
+          description: Published. The archive URL is in `location`.
         '400':
           $ref: '#/components/responses/BadRequest'
         '401':
@@ -4215,7 +4215,7 @@ paths:
         '200':
           description: The file.
         '302':
-          description: The address is in `location`.
+          description: The URL is in `location`.
         '304':
           description: Unchanged.
         '400':
@@ -4253,7 +4253,7 @@ paths:
         '200':
           description: The file.
         '302':
-          description: The address is in `location`.
+          description: The URL is in `location`.
         '304':
           description: Unchanged.
         '400':
@@ -4436,7 +4436,7 @@ paths:
     post:
       tags:
       - releases
-      summary: Publish; the tarball names the package
+      summary: Publish a release of the package named in the tarball
       operationId: post_repos_repository_publish
       parameters:
       - $ref: '#/components/parameters/repository'
@@ -4501,7 +4501,7 @@ paths:
     post:
       tags:
       - short_url
-      summary: Shorten an address
+      summary: Create a short URL
       operationId: post_short_url
       requestBody:
         required: false
@@ -4517,7 +4517,7 @@ paths:
           application/vnd.hex+erlang: {}
       responses:
         '201':
-          description: The short address.
+          description: The short URL.
           content:
             application/json:
               schema:
@@ -4654,7 +4654,7 @@ paths:
     get:
       tags:
       - audit
-      summary: Audit log of the caller
+      summary: Get the caller's audit log
       operationId: get_users_me_audit_logs
       parameters:
       - $ref: '#/components/parameters/page'
@@ -4732,7 +4732,7 @@ paths:
     post:
       tags:
       - users
-      summary: Mail a link to set a new password
+      summary: Email a password reset link
       operationId: post_users_who_reset
       parameters:
       - $ref: '#/components/parameters/who'
@@ -4839,7 +4839,7 @@ paths:
     post:
       tags:
       - trusted publishing
-      summary: Let a CI job publish a package
+      summary: Add a trusted publisher
       operationId: post_packages_name_publishers
       parameters:
       - $ref: '#/components/parameters/name'
@@ -4973,7 +4973,7 @@ paths:
     post:
       tags:
       - trusted publishing
-      summary: Let a CI job publish a package
+      summary: Add a trusted publisher
       operationId: post_repos_repository_packages_name_publishers
       parameters:
       - $ref: '#/components/parameters/repository'
@@ -5071,7 +5071,7 @@ paths:
     get:
       tags:
       - trusted publishing
-      summary: Audience for the token of a CI job
+      summary: Get the OIDC audience for CI jobs
       operationId: get_trusted_publishing_audience
       responses:
         '200':
@@ -5190,7 +5190,7 @@ paths:
     get:
       tags:
       - trusted publishing
-      summary: How a release was built, as a signed statement
+      summary: Get a release's provenance attestation
       operationId: get_packages_name_releases_version_provenance
       parameters:
       - $ref: '#/components/parameters/name'
@@ -5226,7 +5226,7 @@ paths:
     get:
       tags:
       - trusted publishing
-      summary: How a release was built, as a signed statement
+      summary: Get a release's provenance attestation
       operationId: get_repos_repository_packages_name_releases_version_provenance
       parameters:
       - $ref: '#/components/parameters/repository'
@@ -5263,13 +5263,13 @@ paths:
     get:
       tags:
       - organizations
-      summary: What an organization asks of each publish
+      summary: Get an organization's publishing rules
       operationId: get_orgs_organization_publishing
       parameters:
       - $ref: '#/components/parameters/organization'
       responses:
         '200':
-          description: The rules; null means that the hub's settings hold.
+          description: The rules. Null means that the hub's setting applies.
           content:
             application/json:
               schema:
@@ -5298,7 +5298,7 @@ paths:
     patch:
       tags:
       - organizations
-      summary: Change some of these rules
+      summary: Update an organization's publishing rules
       operationId: patch_orgs_organization_publishing
       parameters:
       - $ref: '#/components/parameters/organization'
@@ -5344,14 +5344,14 @@ paths:
     get:
       tags:
       - releases
-      summary: Where the files of a release look like they have secrets
+      summary: Get a release's secret scan findings
       operationId: get_packages_name_releases_version_secrets
       parameters:
       - $ref: '#/components/parameters/name'
       - $ref: '#/components/parameters/version'
       responses:
         '200':
-          description: For owners and maintainers. Values are never kept.
+          description: The findings, for owners and maintainers. Secret values are never stored.
           content:
             application/json:
               schema:
@@ -5381,7 +5381,7 @@ paths:
     get:
       tags:
       - releases
-      summary: Where the files of a release look like they have secrets
+      summary: Get a release's secret scan findings
       operationId: get_repos_repository_packages_name_releases_version_secrets
       parameters:
       - $ref: '#/components/parameters/repository'
@@ -5389,7 +5389,7 @@ paths:
       - $ref: '#/components/parameters/version'
       responses:
         '200':
-          description: For owners and maintainers. Values are never kept.
+          description: The findings, for owners and maintainers. Secret values are never stored.
           content:
             application/json:
               schema:
@@ -5419,13 +5419,13 @@ paths:
     get:
       tags:
       - packages
-      summary: What a package asks of each publish
+      summary: Get a package's publishing rules
       operationId: get_packages_name_publishing
       parameters:
       - $ref: '#/components/parameters/name'
       responses:
         '200':
-          description: Its own rules; those of its organization hold, too.
+          description: The package's rules. Its organization's rules also apply.
           content:
             application/json:
               schema:
@@ -5454,7 +5454,7 @@ paths:
     patch:
       tags:
       - packages
-      summary: Change what a package asks of each publish
+      summary: Update a package's publishing rules
       operationId: patch_packages_name_publishing
       parameters:
       - $ref: '#/components/parameters/name'
@@ -5500,7 +5500,7 @@ paths:
     post:
       tags:
       - releases
-      summary: Approve a release that waits
+      summary: Approve a staged release
       operationId: post_packages_name_releases_version_approve
       parameters:
       - $ref: '#/components/parameters/name'
@@ -5522,14 +5522,14 @@ paths:
           application/vnd.hex+erlang: {}
       responses:
         '200':
-          description: It is published.
+          description: The release is published.
           content:
             application/json:
               schema:
                 type: object
             application/vnd.hex+erlang: {}
         '202':
-          description: Approved; it needs another approval.
+          description: Approval recorded. More approvals are required.
           content:
             application/json:
               schema:
@@ -5563,7 +5563,7 @@ paths:
     post:
       tags:
       - releases
-      summary: Reject a release that waits
+      summary: Reject a staged release
       operationId: post_packages_name_releases_version_reject
       parameters:
       - $ref: '#/components/parameters/name'
@@ -5583,7 +5583,7 @@ paths:
           application/vnd.hex+erlang: {}
       responses:
         '204':
-          description: Gone; its publisher gets a mail.
+          description: The release is discarded, and its publisher is notified by email.
         '400':
           $ref: '#/components/responses/BadRequest'
         '401':
@@ -5612,14 +5612,14 @@ paths:
     get:
       tags:
       - packages
-      summary: What a package asks of each publish
+      summary: Get a package's publishing rules
       operationId: get_repos_repository_packages_name_publishing
       parameters:
       - $ref: '#/components/parameters/repository'
       - $ref: '#/components/parameters/name'
       responses:
         '200':
-          description: Its own rules; those of its organization hold, too.
+          description: The package's rules. Its organization's rules also apply.
           content:
             application/json:
               schema:
@@ -5648,7 +5648,7 @@ paths:
     patch:
       tags:
       - packages
-      summary: Change what a package asks of each publish
+      summary: Update a package's publishing rules
       operationId: patch_repos_repository_packages_name_publishing
       parameters:
       - $ref: '#/components/parameters/repository'
@@ -5695,7 +5695,7 @@ paths:
     post:
       tags:
       - releases
-      summary: Approve a release that waits
+      summary: Approve a staged release
       operationId: post_repos_repository_packages_name_releases_version_approve
       parameters:
       - $ref: '#/components/parameters/repository'
@@ -5718,14 +5718,14 @@ paths:
           application/vnd.hex+erlang: {}
       responses:
         '200':
-          description: It is published.
+          description: The release is published.
           content:
             application/json:
               schema:
                 type: object
             application/vnd.hex+erlang: {}
         '202':
-          description: Approved; it needs another approval.
+          description: Approval recorded. More approvals are required.
           content:
             application/json:
               schema:
@@ -5759,7 +5759,7 @@ paths:
     post:
       tags:
       - releases
-      summary: Reject a release that waits
+      summary: Reject a staged release
       operationId: post_repos_repository_packages_name_releases_version_reject
       parameters:
       - $ref: '#/components/parameters/repository'
@@ -5780,7 +5780,7 @@ paths:
           application/vnd.hex+erlang: {}
       responses:
         '204':
-          description: Gone; its publisher gets a mail.
+          description: The release is discarded, and its publisher is notified by email.
         '400':
           $ref: '#/components/responses/BadRequest'
         '401':
@@ -5809,13 +5809,13 @@ paths:
     get:
       tags:
       - releases
-      summary: Releases that wait for approval
+      summary: List releases awaiting approval
       operationId: get_repos_repository_staged
       parameters:
       - $ref: '#/components/parameters/repository'
       responses:
         '200':
-          description: Those of packages that the caller may publish.
+          description: Staged releases of packages that the caller may publish.
           content:
             application/json:
               schema:
@@ -5897,11 +5897,11 @@ paths:
                 keep:
                   type: integer
                   minimum: 1
-                  description: The newest releases that stay.
+                  description: The number of most recent releases to retain.
                 keep_days:
                   type: integer
                   minimum: 1
-                  description: Days for which each release stays.
+                  description: The number of days to retain each release.
                 only:
                   type: string
                   enum:
@@ -5914,7 +5914,7 @@ paths:
           application/vnd.hex+erlang: {}
       responses:
         '200':
-          description: The rules, and the versions that go now by package.
+          description: The policy, and the versions that it expires now, by package.
           content:
             application/json:
               schema:
@@ -6029,11 +6029,11 @@ paths:
                 keep:
                   type: integer
                   minimum: 1
-                  description: The newest releases that stay.
+                  description: The number of most recent releases to retain.
                 keep_days:
                   type: integer
                   minimum: 1
-                  description: Days for which each release stays.
+                  description: The number of days to retain each release.
                 only:
                   type: string
                   enum:
@@ -6046,7 +6046,7 @@ paths:
           application/vnd.hex+erlang: {}
       responses:
         '200':
-          description: The rules, and the versions that go now by package.
+          description: The policy, and the versions that it expires now, by package.
           content:
             application/json:
               schema:
@@ -6163,11 +6163,11 @@ paths:
                 keep:
                   type: integer
                   minimum: 1
-                  description: The newest releases that stay.
+                  description: The number of most recent releases to retain.
                 keep_days:
                   type: integer
                   minimum: 1
-                  description: Days for which each release stays.
+                  description: The number of days to retain each release.
                 only:
                   type: string
                   enum:
@@ -6180,7 +6180,7 @@ paths:
           application/vnd.hex+erlang: {}
       responses:
         '200':
-          description: The rules, and the versions that go now by package.
+          description: The policy, and the versions that it expires now, by package.
           content:
             application/json:
               schema:
@@ -6246,7 +6246,7 @@ paths:
     post:
       tags:
       - releases
-      summary: Bring a release back that went within the last week
+      summary: Restore a release that expired within the last week
       operationId: post_packages_name_releases_version_restore
       parameters:
       - $ref: '#/components/parameters/name'
@@ -6286,7 +6286,7 @@ paths:
     post:
       tags:
       - releases
-      summary: Bring a release back that went within the last week
+      summary: Restore a release that expired within the last week
       operationId: post_repos_repository_packages_name_releases_version_restore
       parameters:
       - $ref: '#/components/parameters/repository'
@@ -6337,7 +6337,7 @@ components:
     basic:
       type: http
       scheme: basic
-      description: User name and password, where the hub allows it.
+      description: Username and password, if Basic authentication is enabled.
   parameters:
     project:
       name: project
@@ -6360,7 +6360,7 @@ components:
       name: email
       in: path
       required: true
-      description: The address that was invited.
+      description: The invited email address.
       schema:
         type: string
         minLength: 1
@@ -6368,7 +6368,7 @@ components:
       name: delivery
       in: path
       required: true
-      description: The id of an event, as the receiver gets it in `webhook-id`.
+      description: The event ID, as sent in `webhook-id`.
       schema:
         type: string
         minLength: 1
@@ -6429,7 +6429,7 @@ components:
       name: who
       in: path
       required: true
-      description: A user name, or an address that is public and verified.
+      description: A username, or a verified public email address.
       example: mara
       schema:
         type: string
@@ -6447,7 +6447,7 @@ components:
       name: page
       in: query
       required: false
-      description: The page, from 1; one after the last is empty.
+      description: The page number, starting at 1. A page past the end is empty.
       schema:
         type: integer
     per_page:
@@ -6482,7 +6482,7 @@ components:
       name: replace
       in: query
       required: false
-      description: Whether an existing release may be replaced; absent means yes.
+      description: Whether to replace an existing release. Defaults to true.
       schema:
         type: boolean
     downloads:
@@ -6556,7 +6556,7 @@ components:
             $ref: '#/components/schemas/Error'
         application/vnd.hex+erlang: {}
     TimedOut:
-      description: The client sent nothing for too long.
+      description: The request body timed out.
       content:
         application/json:
           schema:
@@ -6570,7 +6570,7 @@ components:
             $ref: '#/components/schemas/Error'
         application/vnd.hex+erlang: {}
     Outdated:
-      description: What the request is about has changed since the client looked at it.
+      description: The resource has changed since the client read it.
       content:
         application/json:
           schema:
@@ -6598,21 +6598,21 @@ components:
             $ref: '#/components/schemas/Error'
         application/vnd.hex+erlang: {}
     Unavailable:
-      description: Cannot be done now, and nothing was changed.
+      description: Temporarily unavailable. Nothing was changed.
       content:
         application/json:
           schema:
             $ref: '#/components/schemas/Error'
         application/vnd.hex+erlang: {}
     Conflict:
-      description: It contradicts the current state.
+      description: The request conflicts with the current state.
       content:
         application/json:
           schema:
             $ref: '#/components/schemas/Error'
         application/vnd.hex+erlang: {}
     Unknown:
-      description: No answer in time; the change may still be made.
+      description: The request timed out, but the change may still be applied.
       content:
         application/json:
           schema:
@@ -6681,7 +6681,7 @@ components:
           - block
           - 'off'
           - null
-          description: What happens to a release with secrets in its files. Not for packages.
+          description: The action when a release contains secrets. Applies to organizations only.
         secret_scan_ignore:
           type: array
           maxItems: 100
@@ -6692,12 +6692,12 @@ components:
           type: integer
           minimum: 0
           maximum: 2
-          description: How many other people approve a release. A change needs a one-time password.
+          description: The number of approvals required from other users. Changing it requires a one-time password.
         lowering:
           type:
           - object
           - 'null'
-          description: Who wants fewer approvals, while too few people do.
+          description: A pending request to lower the number of approvals, and its supporters.
     SecretScan:
       type: object
       properties:
@@ -6711,7 +6711,7 @@ components:
           type:
           - string
           - 'null'
-          description: Why it was not searched to its end.
+          description: The reason why the scan is incomplete.
         findings:
           type: array
           items:
@@ -6726,7 +6726,7 @@ components:
                 type:
                 - integer
                 - 'null'
-                description: Null for a file that is a secret by its name.
+                description: Null if the finding is based on the file name.
               kind:
                 type: string
         ignore:
@@ -6788,7 +6788,7 @@ components:
           - string
           - 'null'
         errors:
-          description: Field to text, or to a nested map; a bare text about organizations.
+          description: Maps each field to a message or a nested map. Some organization routes return a string.
           type:
           - object
           - string
@@ -7060,7 +7060,7 @@ components:
           type:
           - object
           - 'null'
-          description: Who published it, and for a CI job from which sources; null if unknown.
+          description: The publisher and, for a CI job, the build source. Null if unknown.
           additionalProperties:
             type: string
         retirement:
@@ -7113,7 +7113,7 @@ components:
           - app
           - build_tools
         downloads:
-          description: A sum; a series of [date, count]; null in answers to a publish.
+          description: A total or a series of [date, count]. Null in publish responses.
           type:
           - integer
           - array
@@ -7224,8 +7224,7 @@ components:
           - publish
           - feed
           - badge
-          description: >-
-            `publish`, `feed` and `badge` cannot be asked for: CI jobs and addresses with a key get them.
+          description: '`publish`, `feed` and `badge` cannot be requested. They are issued to CI jobs and feed or badge URLs.'
         resource:
           type:
           - string
@@ -7374,12 +7373,12 @@ components:
           - string
           - 'null'
         advisory_id:
-          description: Which advisory is lifted; needed for the action advisory.
+          description: The advisory to override. Required for the `advisory` action.
           type:
           - string
           - 'null'
         retirement_reason:
-          description: Which retirement is lifted; needed for the action retirement.
+          description: The retirement reason to override. Required for the `retirement` action.
           type:
           - string
           - 'null'
@@ -7445,7 +7444,7 @@ components:
           maxLength: 2000
         format:
           type: string
-          description: Format of the messages; by default the one that fits the host of `url`.
+          description: The payload format. By default, it is inferred from the host of `url`.
           enum:
           - json
           - slack
@@ -7453,7 +7452,7 @@ components:
           - discord
         events:
           type: array
-          description: Kinds of events, such as `release.publish`, `release.*` or `*`.
+          description: Event types, such as `release.publish`, `release.*` or `*`.
           minItems: 1
           maxItems: 50
           items:
@@ -7465,7 +7464,7 @@ components:
       properties:
         events:
           type: array
-          description: Kinds of events, such as `release.publish`, `release.*` or `*`.
+          description: Event types, such as `release.publish`, `release.*` or `*`.
           minItems: 1
           maxItems: 50
           items:
@@ -7474,7 +7473,7 @@ components:
           type: boolean
         new_secret:
           type: boolean
-          description: Replace the secret; the former one also signs for a day.
+          description: Rotate the secret. Deliveries are signed with both secrets for one day.
     SeverityCounts:
       type: object
       properties:
@@ -7877,12 +7876,12 @@ components:
           type: string
         address:
           type: string
-          description: The host and the last four characters of the address, which is a secret.
+          description: The host and last four characters of the URL. The full URL is secret.
         format:
           type: string
         events:
           type: array
-          description: Kinds of events, such as `release.publish`, `release.*` or `*`.
+          description: Event types, such as `release.publish`, `release.*` or `*`.
           minItems: 1
           maxItems: 50
           items:
@@ -7895,7 +7894,7 @@ components:
           - 'null'
         secret:
           type: string
-          description: Signs the events; shown only when it is new.
+          description: The signing secret. Returned only on creation or rotation.
         inserted_at:
           type: string
           format: date-time

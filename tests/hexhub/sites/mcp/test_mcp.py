@@ -209,7 +209,7 @@ async def test_what_is_not_there_is_named(hub: TestHub, mara: Person) -> None:
         one = await ask(client, "package", package="acorn", version="1.0.0")
         assert ("- 1.0.0" in one, "- 1.1.0" in one) == (True, False)
         refused = await ask(client, "search_packages", query="acorn", limit="5")
-        assert refused == "search_packages takes no limit, but query, cursor"
+        assert refused == "search_packages has no parameter limit; use query, cursor"
         assert "No package matches" in await ask(client, "search_packages", query="***")
         assert "query is missing" in await ask(client, "search_docs", query=" ")
 
