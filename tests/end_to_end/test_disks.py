@@ -17,7 +17,7 @@ from tests.hexhub.packages import docs, package
 from tests.support.members import start, until
 from tests.support.node import RunningNode
 
-NO_ROOM = "no space left to store"
+NO_ROOM = "no space left on the server's disk"
 RESERVE = 64 << 20
 
 
