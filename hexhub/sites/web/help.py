@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.errors import NotFound
@@ -33,23 +31,23 @@ async def index(call: Call) -> StreamResponse:
     """List the guides and manual topics, or search the manual."""
     query = str(call.query.get("q", "")).strip()[:QUERY_MAX]
     if query:
-        hits = await asyncio.to_thread(manual.search, query)
+        hits = await manual.search(query)
         return pages.page("help.html", query=query, hits=hits)
-    topic = (await asyncio.to_thread(manual.load)).pages[manual.INDEX_PAGE]
+    topic = await manual.page(manual.INDEX_PAGE)
     return pages.page("help.html", query="", guides=GUIDES, topic=topic)
 
 
 @routes.get("/help/manual/{topic*}", allow=pages.ANYONE)
 async def show_topic(call: Call) -> StreamResponse:
     """Serve a manual page, or a file that the manual links to."""
-    loaded = await asyncio.to_thread(manual.load)
     name = call.path["topic"].removesuffix(".md") or manual.INDEX_PAGE
-    if name in loaded.downloads:
-        content_type, body = loaded.downloads[name]
+    if download := await manual.download(name):
+        content_type, body = download
         return Response(body=body, content_type=content_type, charset="utf-8")
-    if name not in loaded.pages:
+    topic = await manual.page(name)
+    if topic is None:
         raise NotFound
-    return pages.page("manual.html", query="", topic=loaded.pages[name])
+    return pages.page("manual.html", query="", topic=topic)
 
 
 @routes.get("/help/{guide}", allow=pages.ANYONE)

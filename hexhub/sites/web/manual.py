@@ -1,14 +1,16 @@
-"""Render and search the manual that ships with HexHub. Loading and searching block."""
+"""Render and search the manual that ships with HexHub."""
 
 from __future__ import annotations
 
+import asyncio
 import posixpath
-import threading
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import cache
 from importlib import resources
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 from urllib.parse import urlsplit
 
 from markupsafe import Markup
@@ -25,8 +27,10 @@ INDEX_PAGE = "README"
 RESULTS_MAX = 30
 DOWNLOAD_TYPES = {".json": "application/json", ".yaml": "text/plain"}
 
-# Concurrent first requests must load only once, and the index allows one thread at a time.
-_lock = threading.Lock()
+T = TypeVar("T")
+
+# The index allows one thread at a time, and anonymous searches must not occupy the shared pool.
+_thread = ThreadPoolExecutor(1, thread_name_prefix="manual")
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,59 +40,67 @@ class Page:
     title: str
     html: Markup
     contents: list[tuple[str, str]]
+    sections: list[Item]
 
 
-@dataclass(frozen=True, slots=True)
-class Manual:
-    """Pages and (content type, body) downloads by name, so no request path reaches the disk."""
-
-    pages: dict[str, Page]
-    downloads: dict[str, tuple[str, bytes]]
-    index: Index
+async def page(name: str) -> Page | None:
+    """Return a page by its path without `.md`, rendering it on first use."""
+    return await _run(lambda: _render(name) if f"{name}.md" in _files() else None)
 
 
-def load() -> Manual:
-    """Return the manual, rendering and indexing it on first use."""
-    with _lock:
-        return _load()
+async def download(name: str) -> tuple[str, bytes] | None:
+    """Return the content type and body of a file that the manual links to."""
+    content_type = DOWNLOAD_TYPES.get(posixpath.splitext(name)[1])
+    if content_type is None or name not in await _run(_files):
+        return None
+    return content_type, await _run((DIRECTORY / name).read_bytes)
 
 
-def search(query: str) -> list[Hit]:
+async def search(query: str) -> list[Hit]:
     """Return the best matching sections. The `ref` of each hit is its URL."""
-    with _lock:
-        return _load().index.find(query, ["manual"], None, RESULTS_MAX, 0)
+    return await _run(lambda: _index().find(query, ["manual"], None, RESULTS_MAX, 0))
+
+
+async def _run(work: Callable[[], T]) -> T:
+    return await asyncio.get_running_loop().run_in_executor(_thread, work)
 
 
 @cache
-def _load() -> Manual:
+def _files() -> frozenset[str]:
+    """List the manual's files. A request can read only these."""
+    return frozenset(file.relative_to(DIRECTORY).as_posix() for file in DIRECTORY.rglob("*.*"))
+
+
+@cache
+def _index() -> Index:
+    index = Index(Path(":memory:"))
+    for name, suffix in map(posixpath.splitext, sorted(_files())):
+        if suffix == ".md" and name != INDEX_PAGE:
+            index.put("manual", name, "", "", _render(name).sections)
+    return index
+
+
+@cache
+def _render(name: str) -> Page:
     # Imported here so that a node loads the parser only if its manual is read.
     from hexhub.rendering import markdown
 
     # The manual is trusted input, so it needs neither the rendering process nor the sanitizer.
     parser = markdown.parser(lambda _text, _language, _attributes: "")
-    manual = Manual({}, {}, Index(Path(":memory:")))
-    for file in sorted(DIRECTORY.rglob("*")):
-        name = file.relative_to(DIRECTORY).as_posix().removesuffix(".md")
-        if file.suffix in DOWNLOAD_TYPES:
-            manual.downloads[name] = DOWNLOAD_TYPES[file.suffix], file.read_bytes()
-        elif file.suffix == ".md":
-            tokens = parser.parse(file.read_text("utf-8"))
-            for token in tokens:
-                _rewrite_links(token.children or [], name)
-            headings = [at for at, token in enumerate(tokens) if token.type == "heading_open"]
-            title = _text(tokens[headings[0] + 1])
-            html = parser.renderer.render(tokens[headings[0] + 3 :], parser.options, {})
-            for tag in ("pre", "table"):  # Keyboard users must be able to scroll these.
-                html = html.replace(f"<{tag}>", f'<{tag} tabindex="0">')
-            contents = [
-                (str(tokens[at].attrs["id"]), _text(tokens[at + 1]))
-                for at in headings
-                if tokens[at].tag == "h2"
-            ]
-            manual.pages[name] = Page(title, Markup(html), contents)
-            if name != INDEX_PAGE:
-                manual.index.put("manual", name, "", "", _sections(name, title, tokens, headings))
-    return manual
+    tokens = parser.parse((DIRECTORY / f"{name}.md").read_text("utf-8"))
+    for token in tokens:
+        _rewrite_links(token.children or [], name)
+    headings = [at for at, token in enumerate(tokens) if token.type == "heading_open"]
+    title = _text(tokens[headings[0] + 1])
+    html = parser.renderer.render(tokens[headings[0] + 3 :], parser.options, {})
+    for tag in ("pre", "table"):  # Keyboard users must be able to scroll these.
+        html = html.replace(f"<{tag}>", f'<{tag} tabindex="0">')
+    contents = [
+        (str(tokens[at].attrs["id"]), _text(tokens[at + 1]))
+        for at in headings
+        if tokens[at].tag == "h2"
+    ]
+    return Page(title, Markup(html), contents, _sections(name, title, tokens, headings))
 
 
 def _sections(name: str, title: str, tokens: list[Token], headings: list[int]) -> list[Item]:

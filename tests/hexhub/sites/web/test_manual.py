@@ -19,23 +19,19 @@ SEARCH_TERMS = (
 )
 
 
-def test_every_page_is_in_an_index():
-    pages = manual.load().pages
-    indexes = "".join(pages[name].html for name in ("README", "protocol/README"))
-    assert set(pages) - set(re.findall(r'"/help/manual/([^"#]+)', indexes)) == {"README"}
-
-
-def test_every_admin_page_has_a_topic():
+async def test_every_admin_page_has_a_topic():
     assert set(HELP_TOPICS) == {path for _, entries in SECTIONS for path, _ in entries}
     for topic in HELP_TOPICS.values():
         name, _, anchor = topic.partition("#")
-        page = manual.load().pages[name]
+        page = await manual.page(name)
+        assert page, topic
         assert not anchor or anchor in dict(page.contents), topic
 
 
 @pytest.mark.parametrize("term", SEARCH_TERMS)
-def test_search_finds_a_heading(term):
-    assert any(term.lower() in hit.title.lower() for hit in manual.search(term)[:3])
+async def test_search_finds_a_heading(term):
+    hits = await manual.search(term)
+    assert any(term.lower() in hit.title.lower() for hit in hits[:3])
 
 
 async def test_linked_pages_and_downloads_are_served(hub):
@@ -49,7 +45,10 @@ async def test_linked_pages_and_downloads_are_served(hub):
         assert not re.search(r'(href|src)="(?![/#]|\w+:)', response.text), path
         pending |= set(re.findall(r'href="(/help[^"#?]*)', response.text)) - seen
     assert {"/help/start", "/help/manual/sso", "/help/manual/monitoring/alerts.yaml"} <= seen
-    for name in ("missing", "operations", "..%2FSECURITY"):
+    names = {file.relative_to(manual.DIRECTORY) for file in manual.DIRECTORY.rglob("*.md")}
+    unlinked = {f"/help/manual/{name.with_suffix('')}" for name in names} - seen
+    assert unlinked <= {"/help/manual/README"}
+    for name in ("..%2Fhex-api.yaml", "missing", "operations", "..%2FSECURITY"):
         assert (await browser.get(f"/help/manual/{name}")).status in (400, 404)
 
 
