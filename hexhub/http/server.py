@@ -65,7 +65,6 @@ class Connection(RequestHandler):
 
     __slots__ = (
         "_body",
-        "_cache",
         "_completed",
         "_deferred",
         "_fd",
@@ -74,6 +73,7 @@ class Connection(RequestHandler):
         "_head_timer",
         "_idle",
         "_peer",
+        "_response_cache",
         "_rest",
         "_untouched",
         "cache_consulted",
@@ -83,7 +83,7 @@ class Connection(RequestHandler):
         self, server: HttpServer, cache: CacheLookup | None, handed: Handed | None, **settings: Any
     ) -> None:
         super().__init__(server, **settings)
-        self._cache = cache
+        self._response_cache = cache
         self._handed = handed
         self._framing = Framing()
         self._body: StreamReader = EMPTY_PAYLOAD
@@ -114,7 +114,7 @@ class Connection(RequestHandler):
             self.data_received(self._handed.data)
 
     def data_received(self, data: bytes) -> None:
-        cache = self._cache
+        cache = self._response_cache
         if cache is not None and data:
             idle = self._idle or self._is_idle()
             self._idle = False
@@ -307,7 +307,7 @@ class HttpServer(Server):
     """The connection factory. Bodies are never decompressed, so uploads are stored as sent."""
 
     def __init__(self, dispatcher: Dispatcher, cache: CacheLookup | None = None) -> None:
-        self._cache = cache
+        self._response_cache = cache
         self._dispatcher = dispatcher
         self.readers: Others | None = None
         super().__init__(
@@ -327,7 +327,7 @@ class HttpServer(Server):
     @property
     def answered_hot(self) -> int:
         """The number of response cache hits, including those in reader processes."""
-        ours = 0 if self._cache is None else self._cache.hits
+        ours = 0 if self._response_cache is None else self._response_cache.hits
         return ours + (self.readers.answered if self.readers else 0)
 
     def on_cached(self, callback: OnCached | None) -> None:
@@ -348,12 +348,12 @@ class HttpServer(Server):
         This stops a load balancer from reusing a connection that shutdown is about to close.
         """
         self._dispatcher.closing = True
-        if self._cache is not None:
-            self._cache.closing = True
+        if self._response_cache is not None:
+            self._response_cache.closing = True
 
     def __call__(self) -> RequestHandler:
-        return Connection(self, self._cache, None, loop=self._loop, **self._kwargs)
+        return Connection(self, self._response_cache, None, loop=self._loop, **self._kwargs)
 
     def handed(self, handed: Handed) -> RequestHandler:
         """Create the protocol for a connection that another process accepted."""
-        return Connection(self, self._cache, handed, loop=self._loop, **self._kwargs)
+        return Connection(self, self._response_cache, handed, loop=self._loop, **self._kwargs)
