@@ -96,7 +96,7 @@ async def test_a_test_shows_what_came_and_what_it_gives_and_does_nothing(hub, ac
     for shown in (
         "This user can sign in",
         "mara (new account)",
-        "<code>acme:write</code> by developers",
+        "<code>acme:write</code> from developers",
     ):
         assert shown in page.text, shown
     assert "mara@acme.example" in page.text

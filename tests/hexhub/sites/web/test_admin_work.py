@@ -126,12 +126,12 @@ async def test_all_that_match_are_refreshed_and_failures_are_told(place: Place) 
     refreshed = await place.press("/admin/kept", "/admin/kept/refresh", all="on", q="elm")
     page = await place.worked(refreshed)
     assert "1 of 1 package" in page.text
-    assert "none had changed" in page.text
+    assert "none changed" in page.text
     await place.pair.publish("elm", "1.1.0")
     again = await place.worked(
         await place.press("/admin/kept", "/admin/kept/refresh", all="on", q="elm")
     )
-    assert "changed upstream" in again.text
+    assert "elm: changed upstream" in again.text
     await place.press("/admin/upstream", "/admin/upstream", paused="on")
     failed = await place.worked(
         await place.press("/admin/kept", "/admin/kept/refresh", all="on", q="fir")
@@ -231,7 +231,7 @@ async def test_a_backup_is_made_listed_verified_and_given(place: Place) -> None:
     path = place.folder / "backups" / file
     listed = (await place.root.get("/admin/backups")).text
     assert file in listed
-    assert "the newest 7 files kept" in listed
+    assert "Retention: 7 backups" in listed
     assert listed.count("badge good") == 1  # what came of it, for all nodes to tell
     verified = await place.worked(
         await place.press("/admin/backups", "/admin/backups/verify", file=file)

@@ -62,7 +62,7 @@ async def test_a_form_for_a_key_that_is_sent_again_makes_the_same_key(
     fields = form | {"name": "laptop", "api": "read"}
     first, second = [await browser.post("/dashboard/keys", fields) for _ in range(2)]
     assert "laptop-2" not in second.text
-    secrets = [page.text.partition('Secret of the new key">')[2][:32] for page in (first, second)]
+    secrets = [page.text.partition('New API key">')[2][:32] for page in (first, second)]
     assert secrets[0] == secrets[1]
     other = await browser.post("/dashboard/keys", fields | {"name": "ci"})
     assert secrets[0] not in other.text

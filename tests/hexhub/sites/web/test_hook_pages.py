@@ -30,7 +30,7 @@ async def test_a_room_is_connected(hub_with_people: TestHub, who: str, base: str
     await browser.sign_in(who, PASSWORD)
     added = await browser.send(base, base, url=SLACK, which="some")
     assert added.status == 200, added.text
-    assert "hooks.slack.com/…x7Qf is connected" in added.text
+    assert "hooks.slack.com/…x7Qf added" in added.text
     assert "abcdefgh" not in added.text
 
     with hub.hub.store.view() as view:

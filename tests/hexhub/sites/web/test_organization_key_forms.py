@@ -35,7 +35,7 @@ async def test_an_administrator_lets_a_key_administer_by_a_form(
     form = "/orgs/acme/keys/administration"
     for may, status in (("yes", 200), ("", 403)):
         page = await browser.open(TAB)
-        assert 'Keys <span class="count">1</span>' in page.text
+        assert 'API keys <span class="count">1</span>' in page.text
         assert ("Grant admin permission" in page.text) == (may == "yes")
         assert (await browser.submit(page, form, key="ci", may=may)).location == TAB
         assert (await key.post(role, {"role": "read"})).status == status

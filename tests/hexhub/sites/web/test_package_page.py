@@ -74,10 +74,10 @@ async def test_no_tab_names_what_only_members_may_see(acorn: TestHub) -> None:
             assert page.status == 200
             assert "vault" not in page.text
             assert "acme" not in page.text
-            assert re.search(r'Dependants <span class="count">1<', page.text)
+            assert re.search(r'Dependents <span class="count">1<', page.text)
     member = await tomas.get("/packages/acorn?show=dependants")
     assert 'href="/packages/acme/vault"' in member.text
-    assert re.search(r'Dependants <span class="count">2<', member.text)
+    assert re.search(r'Dependents <span class="count">2<', member.text)
 
 
 async def test_dependants_say_what_they_are_and_ask_for(acorn: TestHub) -> None:
@@ -154,10 +154,10 @@ async def test_every_advisory_names_affected_and_fixed_versions(acorn: TestHub) 
 async def test_files_are_found_by_words(acorn: TestHub) -> None:
     browser = Browser(acorn)
     found = (await browser.get("/packages/acorn/1.0.0/files?find=TREE+lib")).text
-    assert "1 file with" in found
+    assert "1 file matching" in found
     assert 'href="/packages/acorn/1.0.0/files/lib/acorn/tree.ex"' in found
     none = await browser.get("/packages/acorn/1.0.0/files?find=%3Cb%3E")
-    assert "0 files with “&lt;b&gt;”" in none.text
+    assert "0 files matching “&lt;b&gt;”" in none.text
 
 
 async def test_one_file_of_a_difference_has_a_page(acorn: TestHub, mara: Person) -> None:

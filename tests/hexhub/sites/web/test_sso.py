@@ -134,7 +134,7 @@ async def test_what_matters_asks_the_provider_again(hub, acme, browser):
     hub.clock.ahead += timedelta(hours=2)
     page = await browser.open("/dashboard/delete")
     assert "Sign in with Acme again" in page.text
-    assert "Password of mara" not in page.text
+    assert "Password for mara" not in page.text
     again = "/login/sso?again&return=/dashboard/delete"
     # One that does not ask proves nothing, nor does somebody else.
     acme.override = {"auth_time": int(hub.clock().timestamp()) - 3600}

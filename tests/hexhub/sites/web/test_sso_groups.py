@@ -296,7 +296,7 @@ async def test_a_membership_by_a_group_says_so_and_is_not_for_hands(hub, acme):
     browser = Browser(hub)
     await browser.sign_in("lead", PASSWORD)
     page = await browser.get("/orgs/acme?show=members")
-    assert "write by the group developers" in page.text
+    assert "write from group developers" in page.text
     actions = [form.action for form in page.forms()]
     assert "/orgs/acme/members/boss" in actions
     assert "/orgs/acme/members/mara" not in actions

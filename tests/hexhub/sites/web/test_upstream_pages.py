@@ -78,4 +78,6 @@ async def test_what_the_upstream_signed_about_its_package_has_the_tab(pair: Pair
     await upstream.store.transact(advisories.put, OPERATOR, [entry], upstream.now())
     page = (await Browser(pair.hub).get("/packages/acorn/1.0.0?show=advisories")).text
     text = " ".join(re.sub("<[^>]*>", " ", page).split())
-    assert "high 7.5 Tags &lt;leak&gt; Affected 1.0.0 to 1.1.0 1.0.0 too Fixed in 1.2.0" in text
+    assert (
+        "high 7.5 Tags &lt;leak&gt; Affected 1.0.0 to 1.1.0 includes 1.0.0 Fixed in 1.2.0" in text
+    )
