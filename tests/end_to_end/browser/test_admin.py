@@ -24,11 +24,11 @@ def test_a_setting_that_is_changed_holds_for_everybody_at_once(
     expect(mara_page.locator("input[name=wait]")).to_have_value("1500")
     mara_page.goto("/admin/notice")
     mara_page.fill("input[name=text]", "Down on Sunday")
-    mara_page.click("button:text-is('Publish')")
+    mara_page.click("button:text-is('Publish announcement')")
     stranger = window()
     stranger.goto("/")
     expect(stranger.locator(".notice")).to_contain_text("Down on Sunday")
-    mara_page.click("main button:text-is('Remove')")
+    mara_page.click("main button:text-is('Remove announcement')")
     mara_page.goto("/admin/audit")
     for action in ("mirror.settings", "notice.set", "notice.clear"):
         expect(mara_page.locator(f"td code:text-is('{action}') >> nth=0")).to_be_visible()

@@ -55,7 +55,7 @@ async def test_who_has_old_versions_is_one_search(browser: Browser) -> None:
     assert "2 branches with acorn &lt; 1.1" in found
     assert "No matching dependencies" in (await browser.get("/projects?package=birch")).text
     wrong = (await browser.get("/projects?package=acorn&versions=old")).text
-    assert "Write it as &lt; 2.1 or ~&gt; 1.4" in wrong
+    assert "such as &lt; 2.1 or ~&gt; 1.4" in wrong
 
 
 async def test_a_project_goes_and_strangers_never_saw_it(hub: TestHub, browser: Browser) -> None:
