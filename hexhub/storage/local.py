@@ -408,7 +408,7 @@ def sync_folder(folder: Path) -> None:
 def full_or(error: OSError) -> Exception:
     """Map a full disk to StorageFull and a read-only disk to Unavailable."""
     if error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG):
-        return StorageFull("no space left to store the object")
+        return StorageFull("no space left on the server's disk")
     if error.errno == errno.EROFS:
         return Unavailable("the disk is read-only")
     return error

@@ -359,7 +359,7 @@ async def test_a_full_disk_is_503_and_leaves_nothing(
             _full(patch, call, data / folder)
         answer = await mara.post(path, data=body)
     assert answer.status == 503
-    assert answer.value["message"] == "no space left to store the object"
+    assert answer.value["message"] == "no space left on the server's disk"
     assert int(answer.headers["Retry-After"]) > 0
     assert (hub.hub.store.applied, hub.traces()) == before
     assert (await mara.post(path, data=body)).status == 201
