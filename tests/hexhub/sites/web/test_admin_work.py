@@ -181,7 +181,7 @@ async def test_an_upstream_with_another_key_is_not_believed(
 ) -> None:
     monkeypatch.setattr(place.hub.mirror.verified, "public_key", verification.hexpm_key())
     asked = await place.press("/admin/upstream", "/admin/upstream/test")
-    assert "not valid" in asked.text
+    assert "invalid response" in asked.text
     assert "signature verified" not in asked.text
 
 
