@@ -34,7 +34,7 @@ def _inspect(data: bytes) -> Answer | None:
     if packed is None:
         return None
     try:
-        return packed, None, scan(data)
+        return packed, None, scan(data, parsed=read.metadata)
     except Malformed:  # The fallback scan reports the error.
         return packed, None, None
 

@@ -18,14 +18,17 @@ SIZE_MAX = 1 << 30
 """Maximum uncompressed size in bytes, which is above every publishing limit."""
 
 
-def scan(data: bytes, ignore: Sequence[str] = ()) -> dict[str, Any]:
+def scan(
+    data: bytes, ignore: Sequence[str] = (), *, parsed: dict[str, object] | None = None
+) -> dict[str, Any]:
     """Scan a package tarball. Raises Malformed.
 
     Files exempted by the package or by `ignore` are scanned for this hub's keys only.
+    `parsed` is the tarball's metadata, if the caller has already parsed it.
     """
     outer = {header.name: b"".join(pieces) for header, pieces in read_tar([data])}
     metadata = outer.get("metadata.config", b"")
-    globs = tuple(dict.fromkeys((*_exempted(metadata), *ignore)))
+    globs = tuple(dict.fromkeys((*_exempted(metadata, parsed), *ignore)))
     expression = exempt.expression(globs)
     exempted = re2.compile(expression) if expression else None
     found, exempt_files, ignored = search.Search(), search.Search(keys_only=True), 0
@@ -52,9 +55,9 @@ def scan(data: bytes, ignore: Sequence[str] = ()) -> dict[str, Any]:
     }
 
 
-def _exempted(config: bytes) -> tuple[str, ...]:
+def _exempted(config: bytes, parsed: dict[str, object] | None) -> tuple[str, ...]:
     try:
-        return exempt.patterns(parse_config(config, unique=True))
+        return exempt.patterns(parsed or parse_config(config, unique=True))
     except Malformed:  # Accepted by an older hub. No file is exempt.
         return ()
 
