@@ -9,10 +9,10 @@ import asyncio
 import time
 from collections.abc import Callable
 
-from hexhub.domain.hub_config_rules import rule_problem
+from hexhub.domain.hub_config.rule_validation import rule_problem
 from hexhub.errors import Malformed
-from hexhub.formats import hub_file
-from hexhub.sites.api.configuration import SIZE_MAX
+from hexhub.formats import hub_config_file
+from hexhub.sites.api.hub_config import SIZE_MAX
 
 INPUTS: dict[str, Callable[[int], str]] = {
     "rules": lambda size: "rules:\n" + "".join(f"- deny pkg_{n:08}\n" for n in range(size // 20)),
@@ -26,7 +26,7 @@ INPUTS: dict[str, Callable[[int], str]] = {
 def parse(text: str) -> str:
     started, outcome = time.thread_time(), "read"
     try:
-        hub_file.read(text, check_rule=rule_problem)
+        hub_config_file.read(text, check_rule=rule_problem)
     except Malformed:
         outcome = "refused"
     return f"{outcome:8} {(time.thread_time() - started) * 1000:7.0f} ms CPU"

@@ -204,7 +204,7 @@ async def _store_tarballs(hub: Hub) -> list[tuple[bytes, int]]:
         async def chunks(data: bytes = data) -> AsyncIterator[bytes]:
             yield data
 
-        async with hub.spool.take(chunks(), 1 << 20) as spooled:
+        async with hub.files.spool.take(chunks(), 1 << 20) as spooled:
             await hub.storage.put(spooled)
         stored.append((read.outer_checksum, len(data)))
     return stored

@@ -17,19 +17,20 @@ from itertools import islice
 from pathlib import Path
 
 from bench import load
-from hexhub.domain import advisories, projects
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.catalog import advisories
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.projects import projects
 from hexhub.formats import osv
-from hexhub.formats.lockfile import Locked
+from hexhub.formats.lockfile import LockedRelease
 from hexhub.schema import PUBLIC, ProjectLock, Release
-from hexhub.tasks.project_checks import ProjectChecks
+from hexhub.tasks.projects_checks import ProjectChecks
 from tests.hexhub import hubs
 from tests.support.locks import mix_lock
 
 PUT = "/api/orgs/acme/projects/{}/lock"
 
 
-async def fill(hub: hubs.TestHub, count: int, locks: list[list[Locked]]) -> None:
+async def fill(hub: hubs.TestHub, count: int, locks: list[list[LockedRelease]]) -> None:
     """Write projects as uploads would, without judging them."""
     now = hub.hub.now()
     for n in range(count):
@@ -54,11 +55,11 @@ async def fill(hub: hubs.TestHub, count: int, locks: list[list[Locked]]) -> None
         await hub.hub.store.transact(projects.complete, OPERATOR, lock, last, now)
 
 
-def chosen(releases: list[Release], count: int) -> list[Locked]:
+def chosen(releases: list[Release], count: int) -> list[LockedRelease]:
     """One release each of some packages."""
     by_name = {row.package: row for row in releases}
     rows = random.sample(sorted(by_name.values(), key=lambda row: row.package), count)
-    return [Locked(row.package, row.version, PUBLIC, None, ()) for row in rows]
+    return [LockedRelease(row.package, row.version, PUBLIC, None, ()) for row in rows]
 
 
 async def measure(packages: int, releases: int, locked: int, count: int) -> None:
@@ -91,7 +92,7 @@ async def measure(packages: int, releases: int, locked: int, count: int) -> None
             entry = osv.read(_advisory(name))
             await hub.hub.store.transact(advisories.put, OPERATOR, [entry], hub.hub.now())
             began = time.process_time()
-            found = checks.concerned()
+            found = checks.affected_branches()
             took = (time.process_time() - began) * 1000
             print(f"{len(found)} of {count} projects found for an advisory: {took:.1f} ms")
             began = time.process_time()

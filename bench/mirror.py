@@ -222,8 +222,8 @@ def registry() -> tuple[str, str]:
     old = registry_chunks.split(payload)[1]
 
     def take() -> None:
-        new = registry_chunks.split(verification.payload(body, key.public_key()))[1]
-        verification.no_older_list(old, new, dated=False)
+        new = registry_chunks.split(verification.verify_signature(body, key.public_key()))[1]
+        verification.refuse_list_rollback(old, new, dated=False)
 
     def build() -> None:
         merged = dict(old)

@@ -27,7 +27,7 @@ from hexhub.errors import Malformed
 from hexhub.formats import erlang_text, html_text, license_terms, lockfile, osv
 from hexhub.http import bodies
 from hexhub.search.sources import PAGE_MAX
-from hexhub.sites.api import configuration
+from hexhub.sites.api import hub_config as api_hub_config
 from tests.support.locks import mix_lock
 from tests.support.packages import tarball
 
@@ -72,7 +72,7 @@ def cases() -> Iterator[Case]:
         yield Case(name, lockfile.SIZE_MAX, generate, "POST /api/check")
     for name in ("tiny items", "blank lines", "aliases", "rules"):
         route = "PUT /api/admin/configuration?dry_run=true"
-        yield Case(f"hub.yaml, {name}", configuration.SIZE_MAX, partial(_hub_yaml, name), route)
+        yield Case(f"hub.yaml, {name}", api_hub_config.SIZE_MAX, partial(_hub_yaml, name), route)
     for name, limit, generate, media in (
         ("JSON, empty lists", bodies.PARSED_SIZE_MAX, repeated("[", "[],", "0]"), "json"),
         (

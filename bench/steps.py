@@ -21,7 +21,7 @@ from urllib.parse import urlsplit
 
 from bench import load, tables
 from cluster import Record
-from hexhub.domain import audit
+from hexhub.domain.core import audit
 from hexhub.schema import (
     Key,
     KeyUse,

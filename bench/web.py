@@ -76,7 +76,7 @@ async def measure(
                 tar = packages.tarball("with_readme", version, files | {"v": version.encode()})
                 answer = await mara.publish(tar)
                 assert answer.status == 201, answer.body
-            await hub.hub.catalogue.find(["hexpm"], Query(), "name", hub.hub.now().date())
+            await hub.hub.search.packages.find(["hexpm"], Query(), "name", hub.hub.now().date())
             with hub.hub.store.view() as view:
                 names = [package.name for package in view.scan(Package, "hexpm")]
             words = [name[:5] for name in random_.sample(names, 50)]

@@ -25,7 +25,8 @@ from bench.nodes import BenchNode
 from bench.size import Probe
 from cluster import Transaction
 from hexhub import config
-from hexhub.domain import audit, hooks
+from hexhub.domain.core import audit
+from hexhub.domain.webhooks import webhooks
 from hexhub.formats import sealed
 from hexhub.hub import Hub
 from hexhub.node import app
@@ -72,12 +73,14 @@ async def fill(folder: Path, url: str, events: int) -> None:
     async with app.open_hub(loaded) as hub:
 
         def wrap(value: bytes) -> bytes:
-            return sealed.wrap(hub.sealing_key, hooks.PURPOSE, value, os.urandom(sealed.NONCE_SIZE))
+            return sealed.wrap(
+                hub.keys.sealing_key, webhooks.PURPOSE, value, os.urandom(sealed.NONCE_SIZE)
+            )
 
         for number in range(HOOKS):
             kept = (wrap(f"{url}/{number}".encode()), wrap(os.urandom(24)))
             arguments = ("", f"{url}/{number}", "json", [KIND], kept, hub.now())
-            await hub.store.transact(hooks.add, audit.OPERATOR, *arguments)
+            await hub.store.transact(webhooks.add, audit.OPERATOR, *arguments)
         for _ in range(0, events // HOOKS, BATCH):
             await hub.store.transact(_records, BATCH, hub)
 

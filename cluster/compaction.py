@@ -19,20 +19,20 @@ from cluster.message_filter import REGULAR
 
 log = logging.getLogger(__name__)
 
-ENTRIES_A_STEP = 256
-BYTES_A_STEP = 1 << 20
+ENTRIES_PER_STEP = 256
+BYTES_PER_STEP = 1 << 20
 SPARE_BYTES = 64 << 20
-AHEAD = 2
+GENERATION_OFFSET = 2
 """Generation offset for compaction. Offset 1 is reserved for an incoming snapshot."""
 
 
-class Beside(Protocol):
+class BackgroundRunner(Protocol):
     """Runs work outside the tick thread."""
 
     def __call__(self, work: Callable[[], None]) -> None: ...
 
 
-def worth_it(used: int, needed: int) -> bool:
+def should_compact(used: int, needed: int) -> bool:
     """Whether the state file has enough free pages to justify compaction."""
     return used - needed > max(SPARE_BYTES, needed)
 
@@ -40,7 +40,9 @@ def worth_it(used: int, needed: int) -> bool:
 class Compaction:
     """A compaction in progress. Everything but the copy happens on the tick thread."""
 
-    def __init__(self, state: State, journal: Journal, snapshot: Path, beside: Beside) -> None:
+    def __init__(
+        self, state: State, journal: Journal, snapshot: Path, beside: BackgroundRunner
+    ) -> None:
         self._state = state
         self._journal = journal
         self._snapshot = snapshot
@@ -51,7 +53,7 @@ class Compaction:
 
     def _copy(self) -> None:
         try:
-            self._rows = self._state.prepare(self._snapshot, ahead=AHEAD)
+            self._rows = self._state.prepare(self._snapshot, ahead=GENERATION_OFFSET)
         except (ClusterError, OSError) as error:
             log.warning("compaction failed: %s", error)
             self._failed = True
@@ -80,9 +82,9 @@ class Compaction:
         return True
 
     def _replay(self, rows: Generation, start: int) -> None:
-        count = min(self._state.applied[0] + 1 - start, ENTRIES_A_STEP)
+        count = min(self._state.applied[0] + 1 - start, ENTRIES_PER_STEP)
         if count > 0:
-            entries = self._journal.run(start, count, BYTES_A_STEP)
+            entries = self._journal.read_entries(start, count, BYTES_PER_STEP)
             rows.replay(
                 (index, term, entry[1:] if entry[:1] == REGULAR else None)
                 for entry, index, term in entries

@@ -44,7 +44,7 @@ def decode(entry: bytes) -> MemberChange | None:
     return change
 
 
-def fold(members: Iterable[str], changes: Iterable[MemberChange]) -> frozenset[str]:
+def apply_changes(members: Iterable[str], changes: Iterable[MemberChange]) -> frozenset[str]:
     """The members after these changes."""
     found = set(members)
     for change in changes:

@@ -20,18 +20,18 @@ from cluster.streams import RAFT, Streams
 
 log = logging.getLogger(__name__)
 
-LOOK_SECONDS: Final = 0.05
+POLL_SECONDS: Final = 0.05
 FIRST_RETRY_SECONDS: Final = 0.1
 LAST_RETRY_SECONDS: Final = 0.5
-SECOND_SECONDS: Final = 1.0
+PASSIVE_WAIT_SECONDS: Final = 1.0
 """The member with the smaller id waits this long for the other to connect."""
 ADDRESSES: Final = "addresses"
 """The file name of the address book in the data directory."""
-ELSEWHERE_AFTER: Final = 4
+REDISCOVER_AFTER: Final = 4
 """After this many failed connections, query discovery in case the member has moved."""
 
 
-class Book:
+class AddressBook:
     """Member addresses by ID. Persisted, because a starting node needs them to reach any peer."""
 
     def __init__(self, path: Path) -> None:
@@ -44,7 +44,7 @@ class Book:
         except msgspec.MsgspecError:
             log.warning("%s cannot be read: members will be looked up again", path)
 
-    def note(self, found: dict[str, Address]) -> None:
+    def update(self, found: dict[str, Address]) -> None:
         """Store these addresses."""
         known = {member: where for member, where in found.items() if where[1]}
         if any(self.addresses.get(member) != where for member, where in known.items()):
@@ -59,7 +59,7 @@ class Book:
         return self.addresses.get(named[0]) if named else None
 
 
-class _Try:
+class _Reconnect:
     """The reconnection state of one member."""
 
     __slots__ = ("at", "failures", "task")
@@ -77,7 +77,7 @@ class ConnectionManager:
         self,
         raft: Raft,
         streams: Streams,
-        book: Book,
+        book: AddressBook,
         discovery: Discovery | None,
         admit: Callable[[Hello], bool],
     ) -> None:
@@ -86,7 +86,7 @@ class ConnectionManager:
         self._book = book
         self._discovery = discovery
         self._admit = admit
-        self._tries: dict[str, _Try] = {}
+        self._tries: dict[str, _Reconnect] = {}
 
     async def run(self) -> None:
         """Reconnect to disconnected members until canceled."""
@@ -94,58 +94,58 @@ class ConnectionManager:
         try:
             while True:
                 for member in self._raft.others:
-                    self._look(member, loop.time())
-                await asyncio.sleep(LOOK_SECONDS)
+                    self._ensure_connected(member, loop.time())
+                await asyncio.sleep(POLL_SECONDS)
         finally:
             tasks = [one.task for one in self._tries.values() if one.task is not None]
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
 
-    def lost(self) -> frozenset[str]:
+    def unreachable_members(self) -> frozenset[str]:
         """Disconnected members to which a connection attempt has failed."""
         return frozenset(member for member, one in self._tries.items() if one.failures)
 
-    def _look(self, member: str, now: float) -> None:
+    def _ensure_connected(self, member: str, now: float) -> None:
         if self._raft.carrier.has(member):
             self._tries.pop(member, None)
             return
         attempt = self._tries.get(member)
         if attempt is None:
-            wait = 0.0 if self._raft.member > member else SECOND_SECONDS
-            attempt = self._tries[member] = _Try(now + wait)
+            wait = 0.0 if self._raft.member > member else PASSIVE_WAIT_SECONDS
+            attempt = self._tries[member] = _Reconnect(now + wait)
         if attempt.task is not None and attempt.task.done():
             attempt.task = None
         if attempt.task is None and now >= attempt.at:
             attempt.at = now + min(FIRST_RETRY_SECONDS * 2**attempt.failures, LAST_RETRY_SECONDS)
             attempt.task = asyncio.create_task(self._dial(member, attempt))
 
-    async def _dial(self, member: str, attempt: _Try) -> None:
-        for address in await self._where(member, attempt.failures):
+    async def _dial(self, member: str, attempt: _Reconnect) -> None:
+        for address in await self._candidate_addresses(member, attempt.failures):
             try:
                 link = await self._streams.dial(address, RAFT)
             except (OSError, TimeoutError, LinkRefused) as error:
                 log.debug("%s at %s:%d: %s", member, *address, error)
                 continue
             if link.peer.member == member:
-                self.take(link)
-                attempt.at = asyncio.get_running_loop().time() + SECOND_SECONDS
+                self.register_link(link)
+                attempt.at = asyncio.get_running_loop().time() + PASSIVE_WAIT_SECONDS
                 return
             link.close()
         attempt.failures += 1
 
-    def take(self, link: Link) -> None:
+    def register_link(self, link: Link) -> None:
         """Hand a connection to the Raft log after its handshake, whichever side opened it."""
-        self._book.note({link.peer.member: link.peer.address})
+        self._book.update({link.peer.member: link.peer.address})
         if self._admit(link.peer):
             self._raft.adopt(link)
         else:
             link.close()
 
-    async def _where(self, member: str, failures: int) -> list[Address]:
+    async def _candidate_addresses(self, member: str, failures: int) -> list[Address]:
         known = self._book.addresses.get(member)
         found = [known] if known is not None else []
-        if self._discovery is not None and (known is None or failures >= ELSEWHERE_AFTER):
+        if self._discovery is not None and (known is None or failures >= REDISCOVER_AFTER):
             peers = await self._discovery.peers()
             found += [(p.host, p.port) for p in peers if p.name == name_of(member) and p.port]
         return list(dict.fromkeys(found))

@@ -19,16 +19,16 @@ START_SECONDS: Final = 8.0
 CUT_SECONDS: Final = 0.3
 LEADERLESS_SECONDS: Final = 5.0
 """Longer than any election."""
-HELD_UP_SECONDS: Final = 0.3
+STALL_SECONDS: Final = 0.3
 PAUSED_SECONDS: Final = 1.0
 RECONNECT_SECONDS: Final = 3.0
 """Time to reconnect after a pause, during which the peers closed their connections."""
-NOTE_SECONDS: Final = 10.0
+SAVE_INTERVAL_SECONDS: Final = 10.0
 SLACK_SECONDS: Final = 3.0
 """Upper bound on the time from a member's last message to the expiry of its last lease."""
 
 
-class Facts(Protocol):
+class RaftState(Protocol):
     """The Raft state that partition detection reads."""
 
     @property
@@ -40,7 +40,7 @@ class Facts(Protocol):
 class Contact:
     """Tracks a member's last contact with a leader and with a majority."""
 
-    def __init__(self, facts: Facts, clock: Callable[[], float]) -> None:
+    def __init__(self, facts: RaftState, clock: Callable[[], float]) -> None:
         self._facts = facts
         self._clock = clock
         self._began = self._looked = clock()
@@ -52,11 +52,11 @@ class Contact:
         self.current_until = float("-inf")
         """The expiry of the latest lease, on the local monotonic clock."""
 
-    def look(self, heard: frozenset[str], *, led: bool, lease_until: float) -> None:
+    def update(self, heard: frozenset[str], *, led: bool, lease_until: float) -> None:
         """Update the state. `heard` are the peers that this member or its leader can reach."""
         now, facts = self._clock(), self._facts
         held_up, self._looked = now - self._looked, now
-        if held_up > HELD_UP_SECONDS:
+        if held_up > STALL_SECONDS:
             self._majority_at += held_up
             self._led_at += held_up
         if held_up > PAUSED_SECONDS:
@@ -71,22 +71,24 @@ class Contact:
             now - self._majority_at > CUT_SECONDS or now - self._led_at > LEADERLESS_SECONDS
         )
 
-    def note(self, path: Path) -> None:
+    def save_lease_time(self, path: Path) -> None:
         """Save the time of the last valid lease as a file's modification time."""
         now = self._clock()
-        if self.current_until > now and now - self._noted > NOTE_SECONDS:
+        if self.current_until > now and now - self._noted > SAVE_INTERVAL_SECONDS:
             self._noted = now
             with suppress(OSError):  # a failure only shortens stale reads after a restart
                 path.touch()
 
-    def remember(self, path: Path) -> None:
+    def load_lease_time(self, path: Path) -> None:
         """Load the lease time that an earlier process saved. A future time is ignored."""
         with suppress(OSError):
             ago = time.time() - path.stat().st_mtime
             if ago >= 0:
                 self.current_until = max(self.current_until, self._clock() - ago)
 
-    def late(self, applied: dict[str, int], index: int, believes: float) -> dict[str, float]:
+    def stale_members(
+        self, applied: dict[str, int], index: int, believes: float
+    ) -> dict[str, float]:
         """Map each member that has not applied `index` to its remaining seconds of stale reads.
 
         `believes` is how long a member serves stale reads after its last lease.

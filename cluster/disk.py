@@ -29,7 +29,7 @@ MARK = "opened"
 STATE_SPACES = tuple(space.name.lower() for space in Space)
 JOURNAL_SPACES = ("entries", "meta")
 
-Patience = Callable[[], bool]
+ReadOnlyHandler = Callable[[], bool]
 """Called when the disk has become read-only; waits, and returns whether to try again."""
 _FULL = ("No space left", "File too large", "Disk quota exceeded")
 _READ_ONLY = "Read-only file system"
@@ -87,7 +87,7 @@ class Environment:
         self._gate = threading.Condition(self._lock)
         self._views = self._copies = 0
         self._growing = self._retired = False
-        self.patience: Patience = lambda: False
+        self.patience: ReadOnlyHandler = lambda: False
 
     def view(self) -> lmdb.Transaction[bytes]:
         """A short read transaction; return it with `leave`. Raises Retired after `retire`."""
@@ -205,7 +205,7 @@ class Environment:
                 self._gate.notify_all()
 
 
-class Reading:
+class RowReader:
     """A read transaction over the rows. Close it with `leave`."""
 
     __slots__ = ("_env", "_meta", "_recent", "_rows", "_txn")
@@ -269,7 +269,7 @@ class Reading:
         self._env.leave(self._txn)
 
 
-class _Writing:
+class _RowWriter:
     """The rows inside a write transaction, as the state machine sees them."""
 
     def __init__(self, txn: lmdb.Transaction[bytes], env: Environment) -> None:
@@ -300,13 +300,13 @@ class Generation:
     def __init__(self, env: Environment) -> None:
         self.env = env
         with env.reading() as txn:
-            self.applied = state_machine.applied(_Writing(txn, env))
+            self.applied = state_machine.applied(_RowWriter(txn, env))
 
     def replay(self, entries: Iterable[tuple[int, int, bytes | None]]) -> None:
         """Apply entries (index, term, content) that follow, in one transaction."""
 
         def work(txn: lmdb.Transaction[bytes]) -> tuple[int, int]:
-            rows, at = _Writing(txn, self.env), self.applied
+            rows, at = _RowWriter(txn, self.env), self.applied
             for index, term, words in kept:
                 if words is None:
                     state_machine.mark(index, term, rows)
@@ -334,7 +334,7 @@ class State:
         self._path = path
         self._map_size = map_size
         self._retiring: threading.Thread | None = None
-        self._patience: Patience = lambda: False
+        self._patience: ReadOnlyHandler = lambda: False
         path.mkdir(parents=True, exist_ok=True)
         name = _current(path) or self._start(path)
         self._env = self._open(path / name, check)
@@ -354,7 +354,7 @@ class State:
             mark.write_bytes(incarnation(data))
         return env
 
-    def be_patient(self, patience: Patience) -> None:
+    def be_patient(self, patience: ReadOnlyHandler) -> None:
         """Set the callback that decides whether to retry a write on a read-only disk."""
         self._patience = self._env.patience = patience
 
@@ -365,20 +365,20 @@ class State:
 
     def _load(self) -> None:
         with self._env.reading() as txn:
-            rows = _Writing(txn, self._env)
+            rows = _RowWriter(txn, self._env)
             self.applied = state_machine.applied(rows)
-            self.words = state_machine.words_of(rows)
+            self.words = state_machine.entry_version_of(rows)
             """The version in which new entries are written."""
 
-    def read(self) -> Reading:
+    def read(self) -> RowReader:
         while True:
             with suppress(Retired):
-                return Reading(self._env)
+                return RowReader(self._env)
 
     def apply(self, index: int, term: int, entry: bytes) -> state_machine.Applied:
         """Apply one entry and its index in the same transaction."""
         done = self._env.write(
-            lambda txn: state_machine.apply(index, term, entry, _Writing(txn, self._env))
+            lambda txn: state_machine.apply(index, term, entry, _RowWriter(txn, self._env))
         )
         self.applied = (index, term)
         self.words = max(self.words, log_entries.version_of(entry))
@@ -386,12 +386,12 @@ class State:
 
     def mark(self, index: int, term: int) -> None:
         """Advance the applied index past an entry that has no commands."""
-        self._env.write(lambda txn: state_machine.mark(index, term, _Writing(txn, self._env)))
+        self._env.write(lambda txn: state_machine.mark(index, term, _RowWriter(txn, self._env)))
         self.applied = (index, term)
 
     def read_schema(self) -> tuple[int, bytes]:
         with self._env.reading() as txn:
-            return state_machine.schema_of(_Writing(txn, self._env))
+            return state_machine.schema_of(_RowWriter(txn, self._env))
 
     def begin_copy(self) -> Callable[[int], None]:
         """Begin a point-in-time copy.
@@ -457,7 +457,7 @@ class State:
         self._env.close()
 
 
-class Found(NamedTuple):
+class StateSummary(NamedTuple):
     """Applied index, entry version, schema number, index shapes and size of a stored state."""
 
     applied: int
@@ -467,7 +467,7 @@ class Found(NamedTuple):
     bytes: int
 
 
-def read_state(path: Path) -> Found:
+def read_state(path: Path) -> StateSummary:
     """Describe the rows of a stopped member without changing anything.
 
     Raises Damaged when there are none.
@@ -478,9 +478,9 @@ def read_state(path: Path) -> Found:
     env = Environment(path / name, STATE_SPACES, map_size=0)
     try:
         with env.reading() as txn:
-            rows = _Writing(txn, env)
-            applied, words = state_machine.applied(rows)[0], state_machine.words_of(rows)
-            return Found(applied, words, *state_machine.schema_of(rows), env.size())
+            rows = _RowWriter(txn, env)
+            applied, words = state_machine.applied(rows)[0], state_machine.entry_version_of(rows)
+            return StateSummary(applied, words, *state_machine.schema_of(rows), env.size())
     finally:
         env.close()
 
@@ -494,7 +494,7 @@ class Log:
         self._env = Environment(path, JOURNAL_SPACES, map_size=map_size, check=True)
         self._entries, self._meta = self._env.dbs
 
-    def be_patient(self, patience: Patience) -> None:
+    def be_patient(self, patience: ReadOnlyHandler) -> None:
         """Set the callback that decides whether to retry a write on a read-only disk."""
         self._env.patience = patience
 

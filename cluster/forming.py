@@ -9,9 +9,9 @@ from typing import Final, Protocol
 
 from cluster.discovery import Peer
 from cluster.errors import ClusterError, LinkRefused
-from cluster.handshake import Address, Hello, text_of
+from cluster.handshake import Address, Hello, format_address
 from cluster.membership import Membership
-from cluster.promises import keep_promise, promised
+from cluster.promises import load_promise, save_promise
 from cluster.settings import NodeSettings
 
 log = logging.getLogger(__name__)
@@ -19,7 +19,7 @@ log = logging.getLogger(__name__)
 GATHER_SECONDS: Final = 0.3
 
 
-class Newcomer(Protocol):
+class FreshNode(Protocol):
     """A node that is not part of a cluster yet."""
 
     settings: NodeSettings
@@ -34,33 +34,33 @@ class Newcomer(Protocol):
     async def begin(self) -> None: ...
 
 
-async def gather(node: Newcomer, membership: Membership) -> None:
+async def join_or_form(node: FreshNode, membership: Membership) -> None:
     """Join an existing cluster; else form one once enough fresh nodes have promised."""
     settings = node.settings
     directory, name, expect = settings.directory, settings.name, settings.expect
     discovery = settings.discovery
     while True:
         peers = [] if discovery is None else await discovery.peers()
-        fresh, member = await first_of(membership, peers, node.address)
+        fresh, member = await query_peers(membership, peers, node.address)
         node.lacks = 0
         if node.has_cluster:
             return
         if member is not None:
-            node.waits_for = f"the data of the cluster at {text_of(member)}"
+            node.waits_for = f"the data of the cluster at {format_address(member)}"
             try:
                 await node.join(member)
                 return
             except (ClusterError, OSError, TimeoutError) as error:
-                node.waits_for = f"the cluster at {text_of(member)}: {error}"
+                node.waits_for = f"the cluster at {format_address(member)}: {error}"
                 log.warning("failed to join the cluster: %s", error)
         elif len(names := sorted({name, *fresh})) < expect or name in fresh:
             node.waits_for = f"{expect} fresh nodes, found {', '.join(names)}"
             node.lacks = max(0, expect - len(names))
-        elif names[0] != name or promised(directory) not in (None, name):
-            node.waits_for = f"{promised(directory) or names[0]} to form the cluster"
+        elif names[0] != name or load_promise(directory) not in (None, name):
+            node.waits_for = f"{load_promise(directory) or names[0]} to form the cluster"
         else:
-            keep_promise(directory, name)
-            asked = [membership.promise(address) for _, address in fresh.values()]
+            save_promise(directory, name)
+            asked = [membership.request_promise(address) for _, address in fresh.values()]
             answers = await asyncio.gather(*asked, return_exceptions=True)
             if sum(answer is True for answer in answers) >= expect - 1:
                 log.info("%s forms the cluster, promised by %s", name, ", ".join(fresh))
@@ -70,7 +70,7 @@ async def gather(node: Newcomer, membership: Membership) -> None:
         await asyncio.sleep(GATHER_SECONDS)
 
 
-async def first_of(
+async def query_peers(
     membership: Membership, peers: Iterable[Peer], me: Address
 ) -> tuple[dict[str, tuple[Hello, Address]], Address | None]:
     """Query all peers. Returns the fresh nodes by name, and the address of a member, if any."""
@@ -80,7 +80,7 @@ async def first_of(
     async def ask(address: Address) -> None:
         nonlocal member
         try:
-            hello, stands = await membership.standing(address)
+            hello, stands = await membership.query_state(address)
         except (OSError, TimeoutError, LinkRefused) as error:
             log.debug("%s:%d: %s", *address, error)
             return

@@ -46,7 +46,7 @@ SECRET_BYTES_MIN: Final = 16
 Address = tuple[str, int]
 
 
-def text_of(address: Address) -> str:
+def format_address(address: Address) -> str:
     """`host:port`; empty for a node that others cannot reach."""
     host, port = address
     if not port:
@@ -83,7 +83,7 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True):
 _hello = msgspec.msgpack.Decoder(Hello)
 
 
-class Seal:
+class FrameCipher:
     """The encryption of one connection, in both directions."""
 
     __slots__ = ("_in", "_opened", "_out", "_sealed")
@@ -110,7 +110,7 @@ class Seal:
         return content
 
 
-def key_of(secret: bytes) -> bytes:
+def derive_key(secret: bytes) -> bytes:
     """Derive the key of connections from the cluster's secret.
 
     Raises LinkRefused for a short one.
@@ -120,7 +120,7 @@ def key_of(secret: bytes) -> bytes:
     return _derive(secret, b"", b"hexhub cluster links", KEY_BYTES)
 
 
-class Dialing:
+class InitiatorHandshake:
     """The initiator's side of the handshake."""
 
     def __init__(self, key: bytes) -> None:
@@ -130,7 +130,7 @@ class Dialing:
         head = MAGIC + self._public
         self.first = head + _proof(key, b"dial", head)
 
-    def finish(self, answer: bytes) -> Seal:
+    def finish(self, answer: bytes) -> FrameCipher:
         """Derive the session keys from the peer's 64-byte response.
 
         Raises LinkRefused if the peer has a different secret.
@@ -139,10 +139,10 @@ class Dialing:
         if not hmac.compare_digest(proof, _proof(self._key, b"answer", self._public + theirs)):
             raise LinkRefused("the peer has a different cluster secret")
         keys = _keys(self._key, self._own, theirs, self._public + theirs)
-        return Seal(keys[:KEY_BYTES], keys[KEY_BYTES:])
+        return FrameCipher(keys[:KEY_BYTES], keys[KEY_BYTES:])
 
 
-def answer(key: bytes, first: bytes) -> tuple[bytes, Seal]:
+def respond_to_handshake(key: bytes, first: bytes) -> tuple[bytes, FrameCipher]:
     """Verify the initiator's first message. Returns the response and the session keys.
 
     Raises LinkRefused if the peer has a different secret.
@@ -155,7 +155,7 @@ def answer(key: bytes, first: bytes) -> tuple[bytes, Seal]:
     public = _public(own)
     keys = _keys(key, own, theirs, theirs + public)
     proved = public + _proof(key, b"answer", theirs + public)
-    return proved, Seal(keys[KEY_BYTES:], keys[:KEY_BYTES])
+    return proved, FrameCipher(keys[KEY_BYTES:], keys[:KEY_BYTES])
 
 
 @dataclass(slots=True)
@@ -163,7 +163,7 @@ class Link:
     """A connection after the handshake. Nothing is buffered outside the socket."""
 
     socket: socket.socket
-    seal: Seal
+    seal: FrameCipher
     peer: Hello
 
     @property
@@ -200,13 +200,13 @@ async def dial(address: Address, key: bytes, hello: Hello) -> Link:
     async with asyncio.timeout(HANDSHAKE_SECONDS):
         connection = await _connect(await loop.getaddrinfo(*address, type=socket.SOCK_STREAM))
         try:
-            handshake = Dialing(key)
+            handshake = InitiatorHandshake(key)
             await loop.sock_sendall(connection, handshake.first)
             received = await _receive(connection, 2 * KEY_BYTES)
             assert received is not None
             link = Link(connection, handshake.finish(received), hello)
             await link.write(msgspec.msgpack.encode(hello))
-            link.peer = await _greeting(link)
+            link.peer = await _read_hello(link)
             if link.peer.refused:
                 raise LinkRefused(link.peer.refused, removed=link.peer.removed)
             return link
@@ -220,32 +220,32 @@ async def dial(address: Address, key: bytes, hello: Hello) -> Link:
             raise
 
 
-async def greeted(connection: socket.socket, key: bytes) -> Link:
+async def accept_link(connection: socket.socket, key: bytes) -> Link:
     """Authenticate an incoming connection and read its Hello. Respond with `send_hello`."""
     try:
         async with asyncio.timeout(HANDSHAKE_SECONDS):
             first = await _receive(connection, FIRST_BYTES)
             assert first is not None
-            back, seal = answer(key, first)
+            back, seal = respond_to_handshake(key, first)
             await asyncio.get_running_loop().sock_sendall(connection, back)
-            link = Link(connection, seal, _NOBODY)
-            link.peer = await _greeting(link)
+            link = Link(connection, seal, _UNKNOWN_PEER)
+            link.peer = await _read_hello(link)
             return link
     except BaseException:
         connection.close()
         raise
 
 
-async def welcome(link: Link, hello: Hello) -> None:
+async def send_hello(link: Link, hello: Hello) -> None:
     """Send this node's Hello, which accepts or rejects the peer."""
     async with asyncio.timeout(HANDSHAKE_SECONDS):
         await link.write(msgspec.msgpack.encode(hello))
 
 
-_NOBODY = Hello(cluster="", member="", name="", version="", schema=0, address=("", 0))
+_UNKNOWN_PEER = Hello(cluster="", member="", name="", version="", schema=0, address=("", 0))
 
 
-async def _greeting(link: Link) -> Hello:
+async def _read_hello(link: Link) -> Hello:
     frame = await link.read(HELLO_BYTES_MAX)
     try:
         hello = _hello.decode(frame or b"")
@@ -294,7 +294,7 @@ async def _receive(connection: socket.socket, count: int, *, end: bool = False) 
     return bytes(buffer)
 
 
-def hang_up(connection: socket.socket) -> None:
+def close_socket(connection: socket.socket) -> None:
     """Shut down and close a socket, which wakes blocked readers."""
     with suppress(OSError):
         connection.shutdown(socket.SHUT_RDWR)

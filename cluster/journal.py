@@ -18,7 +18,7 @@ import msgspec
 
 from cluster import configuration
 from cluster.configuration import MemberChange
-from cluster.disk import Log, Patience
+from cluster.disk import Log, ReadOnlyHandler
 from cluster.errors import Damaged, SchemaTooNew
 from cluster.files import Durations
 
@@ -64,7 +64,7 @@ class Journal:
         self._base: tuple[int, tuple[str, ...]] = (1, ())
         self._load()
 
-    def be_patient(self, patience: Patience) -> None:
+    def be_patient(self, patience: ReadOnlyHandler) -> None:
         """Set the callback that decides whether to retry a write on a read-only disk."""
         self._log.be_patient(patience)
 
@@ -87,7 +87,7 @@ class Journal:
         self.rebase(base[1][1], identity.members)
         self.sync()
 
-    def renew(self, identity: Identity) -> None:
+    def replace_identity(self, identity: Identity) -> None:
         """Give the data a new cluster and member identity; durable."""
         self._values[b"identity"] = msgspec.msgpack.encode(identity)
         self.identity = identity
@@ -110,7 +110,7 @@ class Journal:
         """The members after entry `index`, counting every entry up to it, committed or not (C8)."""
         start, members = self._base
         changes = [one for at, one in sorted(self.changes.items()) if start < at <= index]
-        return configuration.fold(members, changes)
+        return configuration.apply_changes(members, changes)
 
     def __len__(self) -> int:
         return len(self._terms)
@@ -142,7 +142,7 @@ class Journal:
             return self._recent[recent], self.first_index + at, self._terms[at]
         return next(self._entries(at, at + 1))
 
-    def run(self, start: int, count: int | None, size: int | None) -> list[LogEntry]:
+    def read_entries(self, start: int, count: int | None, size: int | None) -> list[LogEntry]:
         """Entries from index `start` on: at most `count`, and about `size` bytes."""
         first = start - self.first_index
         if first < 0:
@@ -162,7 +162,7 @@ class Journal:
             raise Damaged(f"entry {idx} does not follow {self.last_index}")
         if not self._terms:
             self.first_index = idx
-        self._count(idx, term, command)
+        self._track_entry(idx, term, command)
         self._recent.append(command)
         self._recent_bytes += len(command)
         self._unsynced += 1
@@ -232,7 +232,7 @@ class Journal:
     def onOneSecondTimer(self) -> None:
         """Does nothing: the commit index is written together with the entries."""
 
-    def prove_writable(self) -> None:
+    def check_writable(self) -> None:
         """Write something now, so that a failing disk is noticed. Raises DiskFull or DiskFailed."""
         self._values[b"opened"] = b""
         self.sync()
@@ -244,7 +244,7 @@ class Journal:
             return  # a new commit index alone can wait for the next entry
         start = len(self._terms) - self._unsynced
         entries = [
-            (index, _seal(command, index, term))
+            (index, _encode_entry(command, index, term))
             for command, index, term in self._entries(start, len(self._terms))
         ]
         began = time.monotonic()
@@ -263,7 +263,7 @@ class Journal:
         finally:
             self._log.close()
 
-    def _count(self, index: int, term: int, command: bytes) -> None:
+    def _track_entry(self, index: int, term: int, command: bytes) -> None:
         self._terms.append(term)
         self._sizes.append(len(command))
         self.bytes += len(command)
@@ -281,13 +281,13 @@ class Journal:
         for index, sealed in (
             self._log.entries(first + start, first + split) if start < split else ()
         ):
-            command, term = _open(index, sealed)
+            command, term = _decode_entry(index, sealed)
             yield command, index, term
         offset = len(self._terms) - len(self._recent)
         for at in range(split, stop):
             yield self._recent[at - offset], first + at, self._terms[at]
 
-    def _know(self, identity: Identity) -> None:
+    def _load_identity(self, identity: Identity) -> None:
         if identity.format > FORMAT:
             raise SchemaTooNew(
                 f"the directory has format {identity.format}, this program knows {FORMAT}"
@@ -304,7 +304,7 @@ class Journal:
                     values[b"term"], type=tuple[int, str | None]
                 )
             if b"identity" in values:
-                self._know(msgspec.msgpack.decode(values[b"identity"], type=Identity))
+                self._load_identity(msgspec.msgpack.decode(values[b"identity"], type=Identity))
                 self._base = (1, self.identity.members)
             if b"base" in values:
                 self._base = msgspec.msgpack.decode(
@@ -313,27 +313,27 @@ class Journal:
         except msgspec.MsgspecError as error:
             raise Damaged(f"the journal metadata is unreadable: {error}") from None
         for index, sealed in self._log.entries():
-            command, term = _open(index, sealed)
+            command, term = _decode_entry(index, sealed)
             if not self._terms:
                 self.first_index = index
             elif index != self.last_index + 1:
                 raise Damaged(f"the journal has a hole between {self.last_index} and {index}")
             elif term < self._terms[-1]:
                 raise Damaged(f"the journal's term decreases at entry {index}")
-            self._count(index, term, command)
+            self._track_entry(index, term, command)
 
 
-def _seal(command: bytes, index: int, term: int) -> bytes:
+def _encode_entry(command: bytes, index: int, term: int) -> bytes:
     head = term.to_bytes(8, "big")
-    return head + _check(head, index, command) + command
+    return head + _checksum(head, index, command) + command
 
 
-def _open(index: int, sealed: bytes) -> tuple[bytes, int]:
+def _decode_entry(index: int, sealed: bytes) -> tuple[bytes, int]:
     head, check, command = sealed[:8], sealed[8:12], sealed[12:]
-    if _check(head, index, command) != check:
+    if _checksum(head, index, command) != check:
         raise Damaged(f"entry {index} of the journal is damaged")
     return command, int.from_bytes(head, "big")
 
 
-def _check(head: bytes, index: int, command: bytes) -> bytes:
+def _checksum(head: bytes, index: int, command: bytes) -> bytes:
     return zlib.crc32(command, zlib.crc32(index.to_bytes(8, "big") + head)).to_bytes(4, "big")

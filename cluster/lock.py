@@ -13,7 +13,7 @@ from cluster.errors import DataInUse
 LOCK = "lock"
 
 
-def take(directory: Path) -> int:
+def acquire_lock(directory: Path) -> int:
     """Lock the directory for this process until the descriptor is closed."""
     fd = os.open(directory / LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
@@ -28,9 +28,9 @@ def take(directory: Path) -> int:
 
 
 @contextmanager
-def taken(directory: Path) -> Iterator[None]:
+def hold_lock(directory: Path) -> Iterator[None]:
     """Hold the lock for a block. Raises DataInUse."""
-    fd = take(directory)
+    fd = acquire_lock(directory)
     try:
         yield
     finally:

@@ -70,14 +70,14 @@ class Migrate(msgspec.Struct, frozen=True, array_like=True, tag=3):
     and never apply an entry that has it: they are not members by then."""
 
 
-Word = Commit | Stage | Migrate
+Command = Commit | Stage | Migrate
 
 
 class Proposal(msgspec.Struct, frozen=True, array_like=True):
     """A command with a unique ID, so that a retry after a lost response is applied only once."""
 
     id: bytes
-    word: Word
+    word: Command
 
 
 _encode = msgspec.msgpack.Encoder().encode

@@ -34,12 +34,12 @@ from cluster.membership_messages import (
     Standing,
     Stands,
     Transfer,
-    ask,
+    decode_reply,
+    decode_request,
     encode,
-    reply_in,
-    request_in,
+    send_request,
 )
-from cluster.promises import keep_promise, promised
+from cluster.promises import load_promise, save_promise
 from cluster.raft import Raft
 from cluster.snapshots import Meta, load, new_digest
 from cluster.streams import FrameReader, FrameWriter, Streams
@@ -49,16 +49,16 @@ log = logging.getLogger(__name__)
 SERVICE: Final = "members"
 PIECE_BYTES: Final = 512 << 10
 ENTRIES_BYTES: Final = 256 << 10
-NEAR: Final = 64
+COPY_LAG_MAX: Final = 64
 """A joining node stops copying when it is at most this many entries behind the leader."""
 BEHIND_MAX: Final = 5000
 """How many entries a new member may be behind when it is added; it catches up within moments."""
 DEADLINE_SECONDS: Final = 8.0
-ASK_SECONDS: Final = 2.0
+REQUEST_SECONDS: Final = 2.0
 RETRY_SECONDS: Final = 0.25
 
 
-class Here(Protocol):
+class LocalNode(Protocol):
     """The local node, as membership operations use it."""
 
     streams: Streams
@@ -83,7 +83,7 @@ class Here(Protocol):
 class Membership:
     """Sends and serves membership requests."""
 
-    def __init__(self, here: Here) -> None:
+    def __init__(self, here: LocalNode) -> None:
         self._here = here
         self.agreeing = asyncio.Lock()
         """Prevents adding a member while the entry version or schema number is being raised."""
@@ -91,22 +91,25 @@ class Membership:
 
     # Outgoing requests
 
-    async def standing(self, target: Address, index: int = 0) -> tuple[Hello, Stands]:
+    async def query_state(self, target: Address, index: int = 0) -> tuple[Hello, Stands]:
         """Query the state of the node at an address. Raises OSError, TimeoutError, LinkRefused."""
-        async with asyncio.timeout(ASK_SECONDS), self._here.streams.meet(target, SERVICE) as met:
+        async with (
+            asyncio.timeout(REQUEST_SECONDS),
+            self._here.streams.meet(target, SERVICE) as met,
+        ):
             peer, reader, writer = met
-            reply = await ask(reader, writer, Standing(index))
+            reply = await send_request(reader, writer, Standing(index))
         if not isinstance(reply, Stands):
             raise LinkRefused(f"{peer.name} does not report its state")
         return peer, reply
 
-    async def promise(self, target: Address) -> bool:
+    async def request_promise(self, target: Address) -> bool:
         """Request a fresh node's promise to let this node form the cluster. True if granted."""
         async with (
-            asyncio.timeout(ASK_SECONDS),
+            asyncio.timeout(REQUEST_SECONDS),
             self._here.streams.open(target, SERVICE) as (reader, writer),
         ):
-            return isinstance(await ask(reader, writer, Promise()), Done)
+            return isinstance(await send_request(reader, writer, Promise()), Done)
 
     async def fetch(self, target: Address, room: Callable[[int], bool]) -> dict[str, Address]:
         """Download the leader's data into a staging directory, which the next start adopts.
@@ -118,7 +121,7 @@ class Membership:
             async with self._here.streams.meet(target, SERVICE) as (peer, reader, writer):
                 await writer.write(encode(Fetch()))
                 first = await reader.read() or b""
-                reply = reply_in(first)
+                reply = decode_reply(first)
                 if reply is None:
                     meta = _meta(first)
                     if not room(2 * meta.size):
@@ -134,22 +137,22 @@ class Membership:
             target = reply.leader
         raise NotJoined("the members do not agree on a leader: try again")
 
-    async def knock(self, index: int) -> None:
+    async def request_membership(self, index: int) -> None:
         """Request that the leader add this node as a voter.
 
         Raises NotJoined after a permanent rejection, NoLeader, OSError.
         """
-        await self._ask_leader(Knock(index))
+        await self._send_to_leader(Knock(index))
 
     async def remove(self, name: str) -> None:
         """Remove a member. Raises NotJoined, NoLeader."""
-        await self._ask_leader(Remove(name))
+        await self._send_to_leader(Remove(name))
 
     async def transfer(self, name: str | None) -> None:
         """Transfer leadership. Raises NotJoined, NoLeader."""
-        await self._ask_leader(Transfer(name))
+        await self._send_to_leader(Transfer(name))
 
-    async def _ask_leader(self, request: Request) -> None:
+    async def _send_to_leader(self, request: Request) -> None:
         """Send a request to the current leader, and retry until success, rejection or timeout."""
         loop = asyncio.get_running_loop()
         deadline = loop.time() + DEADLINE_SECONDS
@@ -157,11 +160,11 @@ class Membership:
             raft = self._here.raft
             reply: Reply | None = None
             if raft is not None and raft.leading:
-                reply = await self._answer(request, None)
+                reply = await self._handle(request, None)
             else:
                 for target in self._leader_first():
                     with suppress(OSError, TimeoutError, LinkRefused):
-                        reply = await self._ask_at(target, request)
+                        reply = await self._send_request(target, request)
                         break
             if isinstance(reply, Done):
                 return
@@ -170,13 +173,13 @@ class Membership:
             await asyncio.sleep(RETRY_SECONDS)
         raise NoLeader("timed out waiting for a leader")
 
-    async def _ask_at(self, target: Address, request: Request) -> Reply | None:
+    async def _send_request(self, target: Address, request: Request) -> Reply | None:
         async with asyncio.timeout(DEADLINE_SECONDS):
             async with self._here.streams.open(target, SERVICE) as (reader, writer):
-                reply = await ask(reader, writer, request)
+                reply = await send_request(reader, writer, request)
             if isinstance(reply, No) and reply.leader is not None and reply.leader != target:
                 async with self._here.streams.open(reply.leader, SERVICE) as (reader, writer):
-                    reply = await ask(reader, writer, request)
+                    reply = await send_request(reader, writer, request)
         return reply
 
     def _leader_first(self) -> list[Address]:
@@ -190,17 +193,17 @@ class Membership:
     async def _copy(
         self, meta: Meta, member: str, reader: FrameReader, writer: FrameWriter
     ) -> None:
-        copy = await asyncio.to_thread(recovery.Copy, self._here.directory, meta, member)
+        copy = await asyncio.to_thread(recovery.JoinCopy, self._here.directory, meta, member)
         try:
             while piece := await reader.read():
                 await asyncio.to_thread(copy.write, piece)
             await asyncio.to_thread(copy.end)
             while True:
-                reply = await ask(reader, writer, More(copy.last_index + 1))
+                reply = await send_request(reader, writer, More(copy.last_index + 1))
                 if not isinstance(reply, Entries):
                     raise NotJoined("the leader changed during the copy: try again")
                 await asyncio.to_thread(copy.add, reply.entries)
-                if reply.commit - copy.last_index <= NEAR:
+                if reply.commit - copy.last_index <= COPY_LAG_MAX:
                     break
             await asyncio.to_thread(copy.finish)
         finally:
@@ -210,35 +213,35 @@ class Membership:
 
     async def _serve(self, peer: Hello, reader: FrameReader, writer: FrameWriter) -> None:
         while (frame := await reader.read()) is not None:
-            request = request_in(frame)
-            if isinstance(request, Fetch) and self._refuses(peer) is None:
+            request = decode_request(frame)
+            if isinstance(request, Fetch) and self._join_rejection(peer) is None:
                 await self._serve_copy(reader, writer)
                 return
             reply: Reply = No("this version does not support the request")
             if request is not None:
-                reply = await self._answer(request, peer)
+                reply = await self._handle(request, peer)
             await writer.write(encode(reply))
 
-    async def _answer(self, request: Request, peer: Hello | None) -> Reply:
+    async def _handle(self, request: Request, peer: Hello | None) -> Reply:
         match request:
             case Standing(index):
-                return self._stand(peer, index)
+                return self._report_state(peer, index)
             case Promise():
                 return self._promise(peer)
-            case Fetch() | Knock() if (refused := self._refuses(peer)) is not None:
+            case Fetch() | Knock() if (refused := self._join_rejection(peer)) is not None:
                 return refused
-        if (refused := self._elsewhere()) is not None:
+        if (refused := self._redirect_to_leader()) is not None:
             return refused
         match request:
             case Knock(index) if peer is not None:
-                return await self._count(peer, index)
+                return await self._add_member(peer, index)
             case Remove(name):
                 return await self._remove(name)
             case Transfer(name):
                 return await self._transfer(name)
         return No("unexpected request")
 
-    def _stand(self, peer: Hello | None, index: int) -> Stands:
+    def _report_state(self, peer: Hello | None, index: int) -> Stands:
         here, raft = self._here, self._here.raft
         if raft is None:
             return Stands(True, 0, {}, "", False)
@@ -251,14 +254,14 @@ class Membership:
         here = self._here
         if peer is None or here.raft is not None:
             return No("this node is part of a cluster already")
-        kept = promised(here.directory)
+        kept = load_promise(here.directory)
         if kept is None:
-            keep_promise(here.directory, peer.name)
+            save_promise(here.directory, peer.name)
         elif kept != peer.name:
             return No(f"this node has promised to let {kept} form the cluster")
         return Done()
 
-    def _refuses(self, peer: Hello | None) -> No | None:
+    def _join_rejection(self, peer: Hello | None) -> No | None:
         """Return the reason why `peer` cannot become a member, or None."""
         raft = self._here.raft
         if raft is None:
@@ -290,7 +293,7 @@ class Membership:
                 )
         return None
 
-    def _elsewhere(self) -> No | None:
+    def _redirect_to_leader(self) -> No | None:
         """Return a redirect to the leader, or None if this member can handle the request."""
         raft = self._here.raft
         if raft is None:
@@ -301,7 +304,7 @@ class Membership:
         return No("this node is not the leader", leader if not raft.leading else None, again=True)
 
     async def _serve_copy(self, reader: FrameReader, writer: FrameWriter) -> None:
-        refused = self._elsewhere()
+        refused = self._redirect_to_leader()
         raft = self._here.raft
         if refused is not None or raft is None:
             await writer.write(encode(refused or No("this node is not part of a cluster yet")))
@@ -324,10 +327,10 @@ class Membership:
                 digest.update(piece)
                 await writer.write(piece)
         if digest.digest() != meta.digest:
-            raft.call(lambda: raft.snapshots.distrust(meta))
+            raft.call(lambda: raft.snapshots.discard_damaged(meta))
         await writer.write(b"")
         while (frame := await reader.read()) is not None:
-            request = request_in(frame)
+            request = decode_request(frame)
             reply: Reply = No("unexpected request")
             if isinstance(request, More):
                 entries, commit = await _await(_committed(raft, request.start))
@@ -335,7 +338,7 @@ class Membership:
                     reply = Entries(entries, commit)
             await writer.write(encode(reply))
 
-    async def _count(self, peer: Hello, index: int) -> Reply:
+    async def _add_member(self, peer: Hello, index: int) -> Reply:
         raft = self._here.raft
         assert raft is not None
         if peer.member in raft.members:
@@ -345,7 +348,7 @@ class Membership:
         host, port = peer.address
         log.info("%s was added as a member at %s:%d", peer.member, host, port)
         async with self.agreeing:
-            return self._refuses(peer) or await self._change(
+            return self._join_rejection(peer) or await self._change(
                 raft, MemberChange(ADD, peer.member, host, port)
             )
 

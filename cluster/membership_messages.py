@@ -84,7 +84,7 @@ _replies: msgspec.msgpack.Decoder[Reply] = msgspec.msgpack.Decoder(Reply)
 encode = msgspec.msgpack.Encoder().encode
 
 
-def request_in(frame: bytes) -> Request | None:
+def decode_request(frame: bytes) -> Request | None:
     """Decode a request; None if it is unsupported."""
     try:
         return _requests.decode(frame)
@@ -92,7 +92,7 @@ def request_in(frame: bytes) -> Request | None:
         return None
 
 
-def reply_in(frame: bytes) -> Reply | None:
+def decode_reply(frame: bytes) -> Reply | None:
     """Decode a reply; None if the frame is not one."""
     try:
         return _replies.decode(frame)
@@ -100,11 +100,11 @@ def reply_in(frame: bytes) -> Reply | None:
         return None
 
 
-async def ask(reader: FrameReader, writer: FrameWriter, request: Request) -> Reply:
+async def send_request(reader: FrameReader, writer: FrameWriter, request: Request) -> Reply:
     """Send a request and return the reply. Raises LinkRefused without a valid reply."""
     await writer.write(encode(request))
     frame = await reader.read()
-    reply = None if frame is None else reply_in(frame)
+    reply = None if frame is None else decode_reply(frame)
     if reply is None:
         raise LinkRefused("the peer sent no valid response")
     return reply

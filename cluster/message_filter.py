@@ -20,7 +20,7 @@ BACKLOG_BYTES_MAX: Final = 8 << 20
 REGULAR: Final = b"\x00"
 
 
-class Facts(Protocol):
+class RaftState(Protocol):
     """The Raft state that the filter reads."""
 
     @property
@@ -38,7 +38,7 @@ class MessageFilter:
 
     def __init__(
         self,
-        facts: Facts,
+        facts: RaftState,
         journal: Journal,
         *,
         deliver: Callable[[str, Message], None],
@@ -78,7 +78,7 @@ class MessageFilter:
             case "next_node_idx" if message["term"] != self._facts.term:
                 # acknowledges an entry of an earlier term (C10)
                 self.counts["stale acknowledgement"] += 1
-            case "response_vote" if not self._counts(member, message["term"]):
+            case "response_vote" if not self._is_first_vote(member, message["term"]):
                 self.counts["second vote"] += 1  # would count one voter twice (L3)
             case "apply_command" if message["command"][:1] != REGULAR:
                 self.counts["strange command"] += 1
@@ -87,7 +87,7 @@ class MessageFilter:
             case _:
                 self._deliver(member, message)
 
-    def _counts(self, member: str, term: int) -> bool:
+    def _is_first_vote(self, member: str, term: int) -> bool:
         """Whether this is the member's first vote in this term."""
         if self._voters[0] != term:
             self._voters = (term, set())
@@ -97,20 +97,20 @@ class MessageFilter:
 
     def _entries(self, member: str, message: Message) -> None:
         if self._facts.installing:
-            self._heard(member, message["term"])
+            self._heartbeat_only(member, message["term"])
         elif "prevLogIdx" in message:
-            self._behind(member, message)
+            self._append_new_entries(member, message)
         else:
             # a message without a previous entry proves nothing about our last entries (C1)
             message["commit_index"] = 0
             self._deliver(member, message)
 
-    def _heard(self, member: str, term: int) -> None:
+    def _heartbeat_only(self, member: str, term: int) -> None:
         """Deliver only a heartbeat while a snapshot is being installed. Acknowledge nothing."""
         self._deliver(member, _heartbeat(term, 0))
         self._answer(member, self._journal.last_index + 1, reset=False, success=False)
 
-    def _behind(self, member: str, message: Message) -> None:
+    def _append_new_entries(self, member: str, message: Message) -> None:
         """Accept the new entries of a message; never truncate entries that match (C2)."""
         journal = self._journal
         before, entries = message["prevLogIdx"], message.get("entries") or []

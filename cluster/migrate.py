@@ -22,7 +22,7 @@ ATTEMPTS_MAX = 10
 _encode_shape = msgspec.msgpack.Encoder(order="sorted").encode
 
 
-def refuse_newer(stored: int, schema: Schema) -> None:
+def check_schema_supported(stored: int, schema: Schema) -> None:
     """Raise SchemaTooNew when the rows have a higher schema number than the code."""
     if stored > schema.number:
         raise SchemaTooNew(
@@ -31,7 +31,9 @@ def refuse_newer(stored: int, schema: Schema) -> None:
         )
 
 
-def steps(stored: int, shape: bytes, schema: Schema) -> tuple[tuple[int, ...], tuple[str, ...]]:
+def pending_steps(
+    stored: int, shape: bytes, schema: Schema
+) -> tuple[tuple[int, ...], tuple[str, ...]]:
     """The schema numbers to migrate to, and the tables whose indexes must be rebuilt."""
     if not stored:
         return (), ()
@@ -56,7 +58,7 @@ async def migrate(store: Store, state: State, snapshot: Callable[[], Awaitable[o
     """
     schema = store.schema
     stored, shape = state.read_schema()
-    refuse_newer(stored, schema)
+    check_schema_supported(stored, schema)
     wanted = _encode_shape(schema.shape)
     if (stored, shape) == (schema.number, wanted):
         return
@@ -73,11 +75,11 @@ def _convert(
     state: State, schema: Schema
 ) -> tuple[tuple[log_entries.Write, ...], tuple[log_entries.Range, ...]]:
     """The writes of the migration, and the revision of every table that it used."""
-    numbers, indexed = steps(*state.read_schema(), schema)
+    numbers, indexed = pending_steps(*state.read_schema(), schema)
     with Transaction(state.read, schema) as tx:
         for number in numbers:
             schema.migrations[number](tx)
-        _index_anew(tx, schema, indexed)
+        _reindex(tx, schema, indexed)
         # Whole tables, because a list of all rows that were read may not fit into one entry.
         used = {key.partition(SEPARATOR)[0].partition(b".")[0].decode() for key in tx.used_keys()}
         return tx.writes(), tuple(
@@ -87,7 +89,7 @@ def _convert(
         )
 
 
-def _index_anew(tx: Transaction, schema: Schema, indexed: tuple[str, ...]) -> None:
+def _reindex(tx: Transaction, schema: Schema, indexed: tuple[str, ...]) -> None:
     for table in schema:
         if table.name in indexed:
             for record in tx.scan(table.record):
@@ -102,7 +104,7 @@ async def _propose(
     shape: bytes,
 ) -> bool:
     migration = secrets.token_bytes(16)
-    words: list[log_entries.Word] = [
+    words: list[log_entries.Command] = [
         log_entries.Stage(migration, at, part) for at, part in enumerate(_parts(writes))
     ]
     words.append(log_entries.Migrate(migration, len(words), number, shape, unchanged))

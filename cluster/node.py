@@ -15,7 +15,7 @@ from typing import Any
 
 from cluster import log_entries, markers, recovery
 from cluster.configuration import REMOVE, MemberChange, name_of
-from cluster.connection_manager import ADDRESSES, LOOK_SECONDS, Book, ConnectionManager
+from cluster.connection_manager import ADDRESSES, POLL_SECONDS, AddressBook, ConnectionManager
 from cluster.discovery import Peer
 from cluster.disk import State
 from cluster.errors import (
@@ -28,14 +28,14 @@ from cluster.errors import (
     NotJoined,
 )
 from cluster.files import free_bytes, is_read_only, used_bytes
-from cluster.forming import gather
-from cluster.handshake import PROTOCOL, Address, Hello, Link, hang_up, text_of
-from cluster.lock import LOCK, take
+from cluster.forming import join_or_form
+from cluster.handshake import PROTOCOL, Address, Hello, Link, close_socket, format_address
+from cluster.lock import LOCK, acquire_lock
 from cluster.membership import Membership
-from cluster.migrate import is_current, migrate, refuse_newer
+from cluster.migrate import check_schema_supported, is_current, migrate
 from cluster.raft import Raft
-from cluster.recovery import Opened
-from cluster.settings import NodeSettings, Room
+from cluster.recovery import OpenData
+from cluster.settings import DiskSpaceCheck, NodeSettings
 from cluster.status import Figures, Member, Status
 from cluster.store import Store
 from cluster.streams import Streams
@@ -48,7 +48,7 @@ WATCH_SECONDS = 0.25
 LOST_SECONDS = 3.0
 KNOWN_SECONDS = 3.0
 EMPTY, CONTACT = "empty", "contact"
-REPLACE = (
+RECOVERY_HINT = (
     "In a multi-node cluster, remove this member and rejoin it with an empty data directory. "
     "On a single node, restore a snapshot or a backup"
 )
@@ -60,7 +60,7 @@ class Node:
     def __init__(self, settings: NodeSettings, lock: int, schema: Schema, rows: State) -> None:
         self.settings = settings
         self.schema = schema
-        self.store = Store(rows, schema, room=Room(settings))
+        self.store = Store(rows, schema, room=DiskSpaceCheck(settings))
         self.store.members = self.members
         self.closed = False
         self.removed = False
@@ -73,13 +73,13 @@ class Node:
         self._raft: Raft | None = None
         self._lock = lock
         self._rows = rows
-        self._opened: Opened | None = None
+        self._opened: OpenData | None = None
         self._loop = asyncio.get_running_loop()
         self._ready = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
         self._incarnation = f"{secrets.token_hex(8)}/{settings.name}"
         self._hellos: dict[str, Hello] = {}
-        self._book = Book(settings.directory / ADDRESSES)
+        self._book = AddressBook(settings.directory / ADDRESSES)
         self._at: Address = (settings.advertise, 0)
         self._streams: Streams | None = None
         self._membership: Membership | None = None
@@ -97,7 +97,7 @@ class Node:
         """
         directory = settings.directory
         directory.mkdir(parents=True, exist_ok=True)
-        lock = take(directory)
+        lock = acquire_lock(directory)
         try:
             looks = (
                 settings.clustering and settings.secret is not None and settings.bind is not None
@@ -113,11 +113,11 @@ class Node:
         node = None
         try:
             if opened is not None:
-                refuse_newer(opened.state.read_schema()[0], schema)
+                check_schema_supported(opened.state.read_schema()[0], schema)
             node = cls(settings, lock, schema, rows)
             await node._listen()
             if opened is None:
-                node._spawn(gather(node, node._members_of()))
+                node._spawn(join_or_form(node, node._require_membership()))
             else:
                 await node._start(opened)
             return node
@@ -176,15 +176,15 @@ class Node:
             return
         since, end = time.monotonic(), self._loop.time() + KNOWN_SECONDS
         while True:
-            await asyncio.sleep(LOOK_SECONDS)
-            if not self._unheard(raft, since) or self._loop.time() > end:
+            await asyncio.sleep(POLL_SECONDS)
+            if not self._has_unconfirmed_peer(raft, since) or self._loop.time() > end:
                 break
         await self.store.barrier()
 
-    def _unheard(self, raft: Raft, since: float) -> bool:
+    def _has_unconfirmed_peer(self, raft: Raft, since: float) -> bool:
         """Whether a reachable peer has not responded to any ping sent after `since`."""
-        lost = frozenset[str]() if self._mesh is None else self._mesh.lost()
-        return not raft.others <= raft.peers.answered(since) | lost
+        lost = frozenset[str]() if self._mesh is None else self._mesh.unreachable_members()
+        return not raft.others <= raft.peers.responded_since(since) | lost
 
     def lease_valid(self) -> bool:
         """Whether this node may serve authenticated reads without a barrier."""
@@ -201,16 +201,25 @@ class Node:
         True only while this node is partitioned, for `believe_seconds` after its last lease.
         """
         raft, seconds = self._raft, self.settings.believe_seconds
-        return raft is not None and not self.removed and raft.cut_off and raft.believes(seconds)
+        return (
+            raft is not None
+            and not self.removed
+            and raft.cut_off
+            and raft.had_lease_within(seconds)
+        )
 
     def in_sync_within(self, seconds: float) -> bool:
         """Whether this node was up to date with a leader at most this long ago."""
-        return self._raft is not None and (self.lease_valid() or self._raft.believes(seconds))
+        return self._raft is not None and (
+            self.lease_valid() or self._raft.had_lease_within(seconds)
+        )
 
     def stale_members(self, index: int) -> dict[str, float]:
         """Map each member that has not applied `index` to its remaining seconds of stale reads."""
         seconds = self.settings.believe_seconds
-        return self._raft.late(index, seconds) if self._raft is not None and seconds else {}
+        return (
+            self._raft.stale_members(index, seconds) if self._raft is not None and seconds else {}
+        )
 
     # Members
 
@@ -223,7 +232,7 @@ class Node:
             reachable=True,
             applied=0 if raft is None else raft.applied,
             lag=0,
-            address=text_of(self._at),
+            address=format_address(self._at),
             version=self.settings.version,
             schema=self.schema.number,
         )
@@ -235,7 +244,7 @@ class Node:
             role = "leader" if self._leader == member else "follower"
             at = raft.peers.applied.get(member, 0)
             hello = self._hellos.get(member)
-            where = text_of(self._book.addresses.get(member, ("", 0)))
+            where = format_address(self._book.addresses.get(member, ("", 0)))
             version, schema = ("", 0) if hello is None else (hello.version, hello.schema)
             lag = max(0, raft.commit - at)
             others.append(
@@ -263,14 +272,14 @@ class Node:
         if raft is not None and not raft.alone and not self.removed:
             raise NotJoined(f"{self.settings.name} is part of a cluster: it must leave that first")
         address = (target.host, target.port) if isinstance(target, Peer) else target
-        membership = self._members_of()
-        hello, stands = await membership.standing(address)
+        membership = self._require_membership()
+        hello, stands = await membership.query_state(address)
         if hello.name == self.settings.name:
             raise NotJoined(f"the target node is also named {hello.name}: names must differ")
         if stands.fresh:
             raise NotJoined(f"{hello.name} is not part of a cluster yet")
         book = await membership.fetch(address, self.settings.room)
-        self._book.note(book | stands.members | {hello.member: address})
+        self._book.update(book | stands.members | {hello.member: address})
         if raft is None:
             await self.begin()
 
@@ -282,7 +291,7 @@ class Node:
         if self.raft.alone:
             raise NotJoined(f"{self.settings.name} is the only member of its cluster")
         if not self.removed:
-            await self._members_of().remove(self.settings.name)
+            await self._require_membership().remove(self.settings.name)
         self._left = True
         self._mark_removed()
 
@@ -326,7 +335,7 @@ class Node:
             if not (self.leading and member.reachable and address):
                 continue
             with suppress(ClusterError, OSError):
-                _, stands = await self._members_of().standing(address)
+                _, stands = await self._require_membership().query_state(address)
                 if not stands.drained and self.leading:
                     await self.transfer(member.name)
 
@@ -342,7 +351,7 @@ class Node:
         """Remove another member. Raises NotJoined, NoLeader."""
         if name == self.settings.name:
             raise NotJoined(f"{name} is this node: use leave")
-        await self._members_of().remove(name)
+        await self._require_membership().remove(name)
 
     async def transfer(self, name: str | None = None) -> None:
         """Transfer leadership to `name`, or to the most up-to-date other member.
@@ -351,9 +360,9 @@ class Node:
         """
         if self.raft.alone and name in (None, self.settings.name):
             raise NotJoined(f"{self.settings.name} is the only member of its cluster")
-        await self._members_of().transfer(name)
+        await self._require_membership().transfer(name)
 
-    def _members_of(self) -> Membership:
+    def _require_membership(self) -> Membership:
         if self._membership is None:
             raise NotJoined("clustering is not configured: this node has no secret or bind address")
         return self._membership
@@ -480,7 +489,7 @@ class Node:
         directory = self.settings.directory
         # Without the marker, the empty cluster of the next start would look healthy.
         markers.write(directory, markers.FORMER_MEMBER, self.raft.member)
-        recovery.abandon(directory)
+        recovery.archive_data(directory)
 
     # Incoming connections
 
@@ -491,11 +500,11 @@ class Node:
         self._streams = Streams(
             settings.secret,
             hello=self._hello,
-            refuses=self._refuses,
+            refuses=self._rejection_reason,
             resolve=self._resolve,
             on_raft=self._on_raft,
         )
-        self._membership = Membership(_Here(self, self._streams))
+        self._membership = Membership(_LocalNode(self, self._streams))
         host, port = await self._streams.listen(settings.bind)
         self._at = (settings.advertise or host, port)
 
@@ -512,7 +521,7 @@ class Node:
             address=self._at,
         )
 
-    def _refuses(self, peer: Hello) -> tuple[str, bool]:
+    def _rejection_reason(self, peer: Hello) -> tuple[str, bool]:
         own = self._hello()
         if not own.cluster:
             return f"{own.name} is not part of a cluster yet", False
@@ -530,9 +539,9 @@ class Node:
 
     def _on_raft(self, link: Link) -> None:
         if self._mesh is None or self.closed:
-            hang_up(link.socket)
+            close_socket(link.socket)
         else:
-            self._mesh.take(link)
+            self._mesh.register_link(link)
 
     def _admit(self, hello: Hello) -> bool:
         """Record a member's version. One that was downgraded must not receive migrated rows."""
@@ -549,7 +558,7 @@ class Node:
         (self.settings.directory / recovery.PROMISE).unlink(missing_ok=True)
         self.waits_for = ""
 
-    async def _start(self, opened: Opened) -> None:
+    async def _start(self, opened: OpenData) -> None:
         self._opened = opened
         store, settings = self.store, self.settings
         raft = Raft(
@@ -573,22 +582,22 @@ class Node:
         self._raft = raft
         store.attach(raft, opened.state)
         if self._streams is not None:
-            self._book.note({raft.member: self._at})
+            self._book.update({raft.member: self._at})
             self._mesh = ConnectionManager(
                 raft, self._streams, self._book, settings.discovery, self._admit
             )
             self._spawn(self._mesh.run())
         raft.start()
         if raft.alone:
-            await self._lead()
+            await self._wait_for_leadership()
             await store.raise_entry_version(log_entries.VERSION)
             await migrate(store, opened.state, self.snapshot)
         if self._streams is not None:
-            raft.contact.remember(self.settings.directory / CONTACT)
+            raft.contact.load_lease_time(self.settings.directory / CONTACT)
             self._spawn(self._watch(raft))
         store.invalidate_all(store.applied)
 
-    async def _lead(self) -> None:
+    async def _wait_for_leadership(self) -> None:
         try:
             await asyncio.wait_for(self._ready.wait(), READY_SECONDS)
         except TimeoutError:
@@ -603,7 +612,7 @@ class Node:
                 self._mark_removed()
             self.removed = self.removed or own
         else:
-            self._book.note({change.member: (change.host, change.port)})
+            self._book.update({change.member: (change.host, change.port)})
 
     async def _watch(self, raft: Raft) -> None:
         """Maintenance loop: finish joining, detect removal, raise versions and enforce draining."""
@@ -611,10 +620,10 @@ class Node:
         while True:
             await asyncio.sleep(WATCH_SECONDS)
             now = self._loop.time()
-            raft.contact.note(self.settings.directory / CONTACT)
+            raft.contact.save_lease_time(self.settings.directory / CONTACT)
             if raft.quorum or raft.leading:
                 lost_since = now
-                await self._raise_numbers(raft)
+                await self._raise_versions(raft)
             if self.drained and raft.ready:
                 await self._yield_leadership()
             if not (self.removed and raft.standing and raft.quorum) or self._left:
@@ -623,10 +632,10 @@ class Node:
                 self._reinstate()
             if not raft.standing and not self.removed:
                 with suppress(NoLeader, OSError, TimeoutError, LinkRefused):
-                    await self._knock(raft)
+                    await self._request_membership(raft)
             elif now - lost_since > LOST_SECONDS and not self.removed:
                 lost_since = now
-                await self._ask_standing(raft)
+                await self._check_removal(raft)
 
     def _reinstate(self) -> None:
         """A leader still counts this member: its removal was misreported or never committed."""
@@ -635,32 +644,32 @@ class Node:
             self.removed = self.former_member = False
             log.warning("%s is still a member of its cluster", self.settings.name)
 
-    async def _knock(self, raft: Raft) -> None:
+    async def _request_membership(self, raft: Raft) -> None:
         try:
-            await self._members_of().knock(raft.journal.last_index)
+            await self._require_membership().request_membership(raft.journal.last_index)
         except NotJoined as error:
             self.waits_for = str(error)
             log.warning("not a member yet: %s", error)
 
-    async def _ask_standing(self, raft: Raft) -> None:
+    async def _check_removal(self, raft: Raft) -> None:
         for member in sorted(raft.others):
             address = self._book.addresses.get(member)
             if address is None:
                 continue
             with suppress(OSError, TimeoutError, LinkRefused):
-                _, stands = await self._members_of().standing(address, raft.applied)
+                _, stands = await self._require_membership().query_state(address, raft.applied)
                 if stands.out:
                     log.warning("%s was removed from its cluster", self.settings.name)
                     self._mark_removed()
                     return
 
-    async def _raise_numbers(self, raft: Raft) -> None:
+    async def _raise_versions(self, raft: Raft) -> None:
         """On the leader, raise the entry version and schema number once all members support them."""
         assert self._opened is not None
         state, words = self._opened.state, self._hello().words
         if not raft.ready or (state.words >= words and is_current(state, self.schema)):
             return
-        async with self._members_of().agreeing:
+        async with self._require_membership().agreeing:
             known = [self._hellos[member] for member in raft.others if member in self._hellos]
             # An unreachable member may have been downgraded since it last connected.
             if len(known) < len(raft.others) or not raft.others <= raft.peers.reachable():
@@ -674,7 +683,7 @@ class Node:
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.create_task(work)
-        task.add_done_callback(_complain)
+        task.add_done_callback(_log_task_failure)
         self._tasks.append(task)
 
     # Former names, kept for API compatibility.
@@ -684,7 +693,7 @@ class Node:
     caught_up = wait_until_caught_up
 
 
-class _Here:
+class _LocalNode:
     """Adapts a Node to the interface that `membership` needs."""
 
     def __init__(self, node: Node, streams: Streams) -> None:
@@ -723,7 +732,7 @@ class _Here:
         return await self._node.snapshot()
 
 
-async def _reconcile(settings: NodeSettings) -> Opened:
+async def _reconcile(settings: NodeSettings) -> OpenData:
     try:
         return await asyncio.to_thread(
             recovery.reconcile,
@@ -733,10 +742,10 @@ async def _reconcile(settings: NodeSettings) -> Opened:
             room=settings.room,
         )
     except Damaged as error:
-        raise Damaged(f"{error}. {REPLACE}") from error
+        raise Damaged(f"{error}. {RECOVERY_HINT}") from error
 
 
-def _complain(task: asyncio.Task[None]) -> None:
+def _log_task_failure(task: asyncio.Task[None]) -> None:
     if not task.cancelled() and (error := task.exception()) is not None:
         log.error("cluster background task failed", exc_info=error)
 

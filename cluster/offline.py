@@ -6,9 +6,9 @@ from pathlib import Path
 
 from cluster import recovery
 from cluster.configuration import name_of
-from cluster.connection_manager import ADDRESSES, Book
+from cluster.connection_manager import ADDRESSES, AddressBook
 from cluster.handshake import Address
-from cluster.lock import taken
+from cluster.lock import hold_lock
 from cluster.plan import Plan, plan as foresee
 from cluster.table import Schema
 
@@ -26,13 +26,13 @@ def members_on_disk(directory: Path) -> tuple[str, ...]:
 
     Raises Damaged or DataInUse.
     """
-    with taken(directory):
+    with hold_lock(directory):
         return recovery.members(directory)
 
 
 def addresses_on_disk(directory: Path) -> dict[str, Address]:
     """The last known address of each member, by name."""
-    book = Book(directory / ADDRESSES)
+    book = AddressBook(directory / ADDRESSES)
     return {name_of(member): where for member, where in book.addresses.items()}
 
 
@@ -43,7 +43,7 @@ def plan(directory: Path, schema: Schema) -> Plan | None:
     """
     if not directory.is_dir():
         return None
-    with taken(directory):
+    with hold_lock(directory):
         return foresee(directory, schema)
 
 
@@ -53,5 +53,5 @@ def recover(directory: Path, *, name: str) -> tuple[int, int]:
     Use this after permanently losing a majority. Writes that only other members stored are lost,
     and those members are rejected if they return. Raises Damaged or DataInUse.
     """
-    with taken(directory):
+    with hold_lock(directory):
         return recovery.recover(directory, name)

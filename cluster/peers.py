@@ -25,18 +25,18 @@ LEASE_SECONDS: Final = 1.0
 EVIDENCE_SECONDS: Final = 0.5
 CLOCK_MARGIN: Final = 1.1
 """The rates of two clocks differ by at most this much."""
-ASK_SECONDS: Final = 1.0
+REQUEST_SECONDS: Final = 1.0
 SETTLE_SECONDS: Final = 2.5
-CANVASS_SECONDS: Final = 0.35
+PRE_VOTE_SECONDS: Final = 0.35
 LED_SECONDS: Final = 0.5
 LAG_MAX: Final = 100
 """Members lagging by more entries than this are left out of the visibility wait."""
-ASKED_MAX: Final = 10_000
+PENDING_MAX: Final = 10_000
 
 AtIndex = Callable[[int | None], None]
 
 
-class Facts(Protocol):
+class RaftState(Protocol):
     """The Raft state that peer tracking reads."""
 
     @property
@@ -59,7 +59,7 @@ class Facts(Protocol):
 
 
 @dataclass(slots=True)
-class _Asked:
+class _PendingRequest:
     """A pending request. `at` is its start time, or its deadline if it was sent to the leader."""
 
     at: float
@@ -71,7 +71,7 @@ class Peers:
     """Tracks the other members and serves read index and revocation requests."""
 
     def __init__(
-        self, facts: Facts, send: Callable[[str, Message], bool], clock: Callable[[], float]
+        self, facts: RaftState, send: Callable[[str, Message], bool], clock: Callable[[], float]
     ) -> None:
         self._facts = facts
         self._send = send
@@ -90,10 +90,10 @@ class Peers:
         self._leases: deque[tuple[float, int]] = deque(maxlen=32)
         self._led_at = -1.0
         self._unled: dict[str, float] = {}  # when each member last reported having no leader
-        self._reads: list[_Asked] = []  # of all members, while leading
-        self._settles: list[_Asked] = []
-        self._asked: dict[int, _Asked] = {}  # our own, sent to another leader
-        self._waiting: list[_Asked] = []  # wait until they are applied here
+        self._reads: list[_PendingRequest] = []  # of all members, while leading
+        self._settles: list[_PendingRequest] = []
+        self._asked: dict[int, _PendingRequest] = {}  # our own, sent to another leader
+        self._waiting: list[_PendingRequest] = []  # wait until they are applied here
 
     # Requests of this member
 
@@ -102,20 +102,20 @@ class Peers:
         if self._facts.leading:
             self._begin_read(self._await_applied(answer))
         else:
-            self._ask("read", self._await_applied(answer))
+            self._send_to_leader("read", self._await_applied(answer))
 
     def settle(self, index: int, answer: AtIndex) -> None:
         """Call `answer` once every member has applied `index` or has lost its lease."""
         if self._facts.leading:
             self._begin_settle(index, answer)
         else:
-            self._ask("settle", answer, index=index)
+            self._send_to_leader("settle", answer, index=index)
 
     def lease_until(self) -> float:
         """The expiry of this member's lease, on the local clock."""
         facts = self._facts
         if facts.leading:
-            return self._evidence() + EVIDENCE_SECONDS if facts.ready else -1.0
+            return self._quorum_confirmed_at() + EVIDENCE_SECONDS if facts.ready else -1.0
         applied = facts.applied
         sent = max((sent for sent, commit in self._leases if commit <= applied), default=-9.0)
         return sent + LEASE_SECONDS
@@ -125,14 +125,14 @@ class Peers:
         since = self._clock() - REACHABLE_SECONDS
         return frozenset(m for m in self._facts.others if self._heard.get(m, -9.0) >= since)
 
-    def heard(self) -> frozenset[str]:
+    def live_peers(self) -> frozenset[str]:
         """The peers that this member or its leader can reach."""
         at, heard = self._led_hears
         if self._facts.leading or self._clock() - at >= REACHABLE_SECONDS:
             return self.reachable()
         return self.reachable() | self._facts.others.intersection(heard)
 
-    def answered(self, since: float) -> frozenset[str]:
+    def responded_since(self, since: float) -> frozenset[str]:
         """The peers that responded to a ping sent after `since`."""
         return frozenset(member for member, sent in list(self._ponged.items()) if sent >= since)
 
@@ -140,10 +140,10 @@ class Peers:
         """Whether a write would find a leader and a majority, as far as this member knows."""
         facts = self._facts
         if facts.leading:
-            return facts.ready and self._clock() - self._evidence() < REACHABLE_SECONDS
+            return facts.ready and self._clock() - self._quorum_confirmed_at() < REACHABLE_SECONDS
         return facts.leader is not None and self._clock() - self._led_at < REACHABLE_SECONDS
 
-    def shown(self) -> int | None:
+    def slowest_applied(self) -> int | None:
         """The lowest applied index among healthy peers; None if there are none.
 
         A healthy peer lags by at most LAG_MAX and is reachable from here or from the leader.
@@ -159,14 +159,14 @@ class Peers:
 
     def may_campaign(self) -> bool:
         """Pre-vote: whether a majority has no leader. Otherwise an election would only disrupt."""
-        since = self._clock() - CANVASS_SECONDS
+        since = self._clock() - PRE_VOTE_SECONDS
         others = self._facts.others
         unled = 1 + sum(self._unled.get(member, -9.0) >= since for member in others)
         return 2 * unled > len(others) + 1
 
     # Called by the tick thread
 
-    def led(self) -> None:
+    def record_heartbeat(self) -> None:
         """Record a heartbeat from the leader."""
         self._led_at = self._clock()
 
@@ -213,15 +213,15 @@ class Peers:
     def _applied(self, member: str, index: int) -> None:
         self.applied[member] = max(index, self.applied.get(member, 0))
 
-    def _ask(self, kind: str, answer: AtIndex, **fields: int) -> None:
+    def _send_to_leader(self, kind: str, answer: AtIndex, **fields: int) -> None:
         leader = self._facts.leader
         self._seq += 1
         message = {"type": kind, "seq": self._seq, **fields}
-        if leader is None or len(self._asked) > ASKED_MAX or not self._send(leader, message):
+        if leader is None or len(self._asked) > PENDING_MAX or not self._send(leader, message):
             answer(None)
             return
-        until = self._clock() + (SETTLE_SECONDS if kind == "settle" else ASK_SECONDS)
-        self._asked[self._seq] = _Asked(until, fields.get("index", 0), answer)
+        until = self._clock() + (SETTLE_SECONDS if kind == "settle" else REQUEST_SECONDS)
+        self._asked[self._seq] = _PendingRequest(until, fields.get("index", 0), answer)
 
     def _tell(self, member: str, message: Message) -> None:
         self._send(member, message)
@@ -232,19 +232,19 @@ class Peers:
 
     def _begin_read(self, answer: AtIndex) -> None:
         facts = self._facts
-        if not facts.ready or len(self._reads) > ASKED_MAX:
+        if not facts.ready or len(self._reads) > PENDING_MAX:
             answer(None)
         elif not facts.others:
             answer(facts.commit)
         else:
             now = self._clock()
-            self._reads.append(_Asked(now, facts.commit, answer))
+            self._reads.append(_PendingRequest(now, facts.commit, answer))
             if self._pinged < now:
                 self._pinged = -1.0  # ping in this tick
 
     def _begin_settle(self, index: int, answer: AtIndex) -> None:
-        if self._facts.ready and len(self._settles) <= ASKED_MAX:
-            self._settles.append(_Asked(self._clock(), index, answer))
+        if self._facts.ready and len(self._settles) <= PENDING_MAX:
+            self._settles.append(_PendingRequest(self._clock(), index, answer))
         else:
             answer(None)
 
@@ -253,7 +253,7 @@ class Peers:
             if index is None or index <= self._facts.applied:
                 answer(index)
             else:
-                self._waiting.append(_Asked(self._clock(), index, answer))
+                self._waiting.append(_PendingRequest(self._clock(), index, answer))
 
         return at
 
@@ -280,7 +280,7 @@ class Peers:
         facts, now = self._facts, self._clock()
         behind = any(one.index > self.applied.get(member, 0) for one in self._settles)
         follows = member in facts.others and not behind
-        lease = facts.ready and follows and now - self._evidence() < EVIDENCE_SECONDS
+        lease = facts.ready and follows and now - self._quorum_confirmed_at() < EVIDENCE_SECONDS
         if lease:
             self._granted[member] = now + LEASE_SECONDS * CLOCK_MARGIN
         led = facts.leading or now - self._led_at < LED_SECONDS
@@ -318,7 +318,7 @@ class Peers:
             if message["lease"]:
                 self._leases.append((message["sent"], message["commit"]))
 
-    def _evidence(self) -> float:
+    def _quorum_confirmed_at(self) -> float:
         """The latest moment at which a quorum still followed this leader."""
         facts = self._facts
         if not facts.leading or self._term != facts.term:
@@ -330,7 +330,7 @@ class Peers:
         return acked[(len(others) + 1) // 2 - 1]
 
     def _serve_reads(self) -> None:
-        evidence = self._evidence()
+        evidence = self._quorum_confirmed_at()
         served = [one for one in self._reads if one.at <= evidence]
         if served:
             self._reads = [one for one in self._reads if one.at > evidence]
@@ -351,9 +351,9 @@ class Peers:
                 one.answer(one.index)
         for late in _expired(self._asked, now):
             late.answer(None)
-        if self._reads and now - self._reads[0].at > ASK_SECONDS:
-            given_up = [one for one in self._reads if now - one.at > ASK_SECONDS]
-            self._reads = [one for one in self._reads if now - one.at <= ASK_SECONDS]
+        if self._reads and now - self._reads[0].at > REQUEST_SECONDS:
+            given_up = [one for one in self._reads if now - one.at > REQUEST_SECONDS]
+            self._reads = [one for one in self._reads if now - one.at <= REQUEST_SECONDS]
             for one in given_up:
                 one.answer(None)
 
@@ -364,6 +364,6 @@ class Peers:
         )
 
 
-def _expired(asked: dict[int, _Asked], before: float) -> list[_Asked]:
+def _expired(asked: dict[int, _PendingRequest], before: float) -> list[_PendingRequest]:
     late = [seq for seq, one in asked.items() if one.at < before]
     return [asked.pop(seq) for seq in late]

@@ -9,7 +9,7 @@ from cluster import recovery
 from cluster.configuration import name_of
 from cluster.disk import Log, read_state
 from cluster.journal import FORMAT, Journal
-from cluster.migrate import refuse_newer, steps
+from cluster.migrate import check_schema_supported, pending_steps
 from cluster.table import Schema
 
 
@@ -57,9 +57,9 @@ def plan(directory: Path, schema: Schema) -> Plan | None:
     finally:
         journal.close()
     found = read_state(directory / recovery.STATE)
-    recovery.refuse_newer_words(found.words)
-    refuse_newer(found.schema, schema)
-    migrations, indexed = steps(found.schema, found.shape, schema)
+    recovery.check_entry_version(found.words)
+    check_schema_supported(found.schema, schema)
+    migrations, indexed = pending_steps(found.schema, found.shape, schema)
     return Plan(
         format=identity.format,
         knows_format=FORMAT,

@@ -9,13 +9,13 @@ from cluster import recovery
 from cluster.files import replace_file
 
 
-def promised(directory: Path) -> str | None:
+def load_promise(directory: Path) -> str | None:
     """The name of the node that holds this node's promise, or None."""
     with suppress(FileNotFoundError):
         return (directory / recovery.PROMISE).read_text("utf-8")
     return None
 
 
-def keep_promise(directory: Path, name: str) -> None:
+def save_promise(directory: Path, name: str) -> None:
     """Persist a promise. Must complete before the promise is sent."""
     replace_file(directory / recovery.PROMISE, name.encode())

@@ -116,7 +116,7 @@ class Core(SyncObj):  # type: ignore[misc]
     def _SyncObj__getEntries(
         self, start: int | None, count: int | None = None, maxSizeBytes: int | None = None
     ) -> list[LogEntry]:
-        return [] if start is None else self._raft.journal.run(start, count, maxSizeBytes)
+        return [] if start is None else self._raft.journal.read_entries(start, count, maxSizeBytes)
 
     def _SyncObj__getCurrentLogIndex(self) -> int:
         return self._raft.journal.last_index
@@ -183,7 +183,7 @@ class Core(SyncObj):  # type: ignore[misc]
 
     # Requests
 
-    def order(self, entry: bytes, answer: Answered) -> None:
+    def propose_entry(self, entry: bytes, answer: Answered) -> None:
         """Propose an entry, from any thread."""
 
         def called(value: Any, reason: int) -> None:
@@ -193,7 +193,7 @@ class Core(SyncObj):  # type: ignore[misc]
         with suppress(BlockingIOError):
             self._applyCommand(entry, called)
 
-    def hand_over(self, member: str | None, done: Callable[[bool], None]) -> None:
+    def transfer_to(self, member: str | None, done: Callable[[bool], None]) -> None:
         """Transfer leadership to `member`, or to the most up-to-date peer.
 
         `done` receives whether the transfer was initiated.
@@ -233,14 +233,14 @@ class Core(SyncObj):  # type: ignore[misc]
         """Schedule replication for the next tick."""
         self._SyncObj__newAppendEntriesTime = 0
 
-    def elect_at_once(self) -> None:
+    def start_election(self) -> None:
         self._SyncObj__raftElectionDeadline = 0.0
 
-    def elects(self, now: float) -> bool:
+    def election_due(self, now: float) -> bool:
         """Whether it would start an election in the next tick."""
         return not self.leads and self._SyncObj__raftElectionDeadline < now
 
-    def put_off_election(self, until: float) -> None:
+    def postpone_election(self, until: float) -> None:
         self._SyncObj__raftElectionDeadline = until
 
     @property
@@ -253,7 +253,7 @@ class Core(SyncObj):  # type: ignore[misc]
             self._SyncObj__lastSerializedEntry = None
         self.forceLogCompaction()
 
-    def take_over(self, index: int) -> bool:
+    def resume_from_snapshot(self, index: int) -> bool:
         """Continue after the snapshot that was installed. Returns whether PySyncObj accepted it."""
         self._SyncObj__loadDumpFile(clearJournal=True)
         if self.raftLastApplied != index or self._raft.journal.last_index != index:

@@ -16,12 +16,12 @@ from collections.abc import Callable
 from typing import Protocol
 
 from cluster import configuration, messages
-from cluster.compaction import Compaction, worth_it
+from cluster.compaction import Compaction, should_compact
 from cluster.configuration import MEMBERSHIP, MemberChange
 from cluster.contact import Contact
 from cluster.disk import State
 from cluster.errors import Damaged, DiskFull, DiskReadOnly
-from cluster.handshake import Link, hang_up
+from cluster.handshake import Link, close_socket
 from cluster.journal import NO_OP, Journal, LogEntry
 from cluster.message_filter import REGULAR, MessageFilter
 from cluster.messages import Message
@@ -40,7 +40,7 @@ RETRY_SNAPSHOT_SECONDS = 60.0
 RETRY_DISK_SECONDS = 0.25
 JOURNAL_SPARE = 4
 """Rewrite the journal file when it is larger than this many times the truncation threshold."""
-JOURNAL_ANEW_BYTES_MAX = 32 << 20
+JOURNAL_REWRITE_BYTES_MAX = 32 << 20
 """The largest journal rewritten between two ticks. A larger one would delay heartbeats."""
 EXIT_FATAL = 70
 
@@ -106,8 +106,8 @@ class Raft:
         self._stopping = False
         self.stalled = False
         """Whether the disk is read-only. This member then pauses."""
-        journal.be_patient(self._bear_with)
-        state.be_patient(self._bear_with)
+        journal.be_patient(self._wait_for_writable_disk)
+        state.be_patient(self._wait_for_writable_disk)
         self._wanted: list[tuple[int, Callable[[int | None], None]]] = []
         self._not_before = 0.0
         self._compaction: Compaction | None = None
@@ -132,10 +132,10 @@ class Raft:
             crash=self._crash,
         )
         core = self._core = Core(self, self.member, self.others, snapshots, state.applied[0])
-        self.carrier = carrier(self) if carrier is not None else self._wires()
+        self.carrier = carrier(self) if carrier is not None else self._create_connections()
         snapshots.backlog, snapshots.park = self.carrier.backlog, core.park
         if not self.others and self.standing:
-            core.elect_at_once()  # nobody else could lead
+            core.start_election()  # nobody else could lead
         core.addOnTickCallback(self._after_commands)
         self._thread = threading.Thread(target=self._run, name="raft", daemon=True)
 
@@ -155,7 +155,7 @@ class Raft:
         if self._compaction is not None:
             self._compaction.close()
         for link in self._links:
-            hang_up(link.socket)
+            close_socket(link.socket)
         self.carrier.close()
         self._core.free()
 
@@ -200,13 +200,13 @@ class Raft:
         """Whether this member is partitioned or stalled, so that waiting for a leader is futile."""
         return not self.alone and (self.stalled or self.contact.cut_off)
 
-    def believes(self, seconds: float) -> bool:
+    def had_lease_within(self, seconds: float) -> bool:
         """Whether this member held a valid lease within the last `seconds`."""
         return self._clock() < self.contact.current_until + seconds
 
-    def late(self, index: int, seconds: float) -> dict[str, float]:
+    def stale_members(self, index: int, seconds: float) -> dict[str, float]:
         """Map each member that has not applied `index` to its remaining seconds of stale reads."""
-        return self.contact.late(dict(self.peers.applied), index, seconds)
+        return self.contact.stale_members(dict(self.peers.applied), index, seconds)
 
     @property
     def term(self) -> int:
@@ -256,7 +256,7 @@ class Raft:
         def called(applied: Applied | None, done: bool, certain: bool) -> None:
             answer(applied if done else None, not done and certain)
 
-        self._core.order(REGULAR + entry, called)
+        self._core.propose_entry(REGULAR + entry, called)
 
     def call(self, work: Callable[[], None]) -> None:
         """Schedule `work` on the tick thread, between two ticks."""
@@ -299,7 +299,7 @@ class Raft:
             if not self.ready or change.member == self.member:
                 done(False)
             else:
-                self._core.order(configuration.encode(change), called)
+                self._core.propose_entry(configuration.encode(change), called)
 
         self.call(ask)
 
@@ -308,7 +308,7 @@ class Raft:
 
         `done` receives whether the transfer was initiated.
         """
-        self.call(lambda: self._core.hand_over(member, done))
+        self.call(lambda: self._core.transfer_to(member, done))
 
     def adopt(self, link: Link) -> None:
         """Hand an authenticated connection over to the tick thread."""
@@ -342,7 +342,7 @@ class Raft:
     def tick(self, wait: float) -> None:
         """One round: elect, commit, apply, handle requests, send, and wait for more."""
         self.journal.sync()
-        self._hold_election()
+        self._postpone_election()
         self._core.doTick(wait)
         self._between_ticks()
 
@@ -362,7 +362,7 @@ class Raft:
         if member not in self.others and message["type"] not in FROM_ANYONE:
             return
         if message["type"] == "taken":
-            self.snapshots.taken(Member(member), message["transfer"], message["number"])
+            self.snapshots.record_progress(Member(member), message["transfer"], message["number"])
         elif not self.peers.receive(member, message):
             self.guard.incoming(member, message)
 
@@ -418,7 +418,7 @@ class Raft:
             self._on_ready()
         return None
 
-    def _wires(self) -> RaftConnections:
+    def _create_connections(self) -> RaftConnections:
         return RaftConnections(
             self._core._poller, connected=self.connected, ended=self.ended, receive=self.receive
         )
@@ -435,7 +435,7 @@ class Raft:
             log.exception("Raft tick failed")
             self._crash(repr(error))
 
-    def _bear_with(self) -> bool:
+    def _wait_for_writable_disk(self) -> bool:
         """Pause while the disk is read-only. Returns whether to try again.
 
         The failed write is retried in place. Peers see a paused member, and reads continue.
@@ -452,20 +452,20 @@ class Raft:
     def _deliver(self, member: str, message: Message) -> None:
         self._core.deliver(member, message)
         if message["type"] == "append_entries" and self.leader == member:
-            self.peers.led()
+            self.peers.record_heartbeat()
 
     def _members_changed(self, change: MemberChange | None) -> None:
         self.others = self._core.others
         self._on_members(change)
 
-    def _hold_election(self) -> None:
+    def _postpone_election(self) -> None:
         """Postpone an election that cannot be won or would depose a healthy leader (M5)."""
         core, now = self._core, self._clock()
-        if not core.elects(now):
+        if not core.election_due(now):
             return
         wanted = not self.others or core.asked_to_lead or self.peers.may_campaign()
         if not self.standing or self.installing or not wanted:
-            core.put_off_election(now + HOLD_SECONDS)
+            core.postpone_election(now + HOLD_SECONDS)
 
     def _after_commands(self) -> None:
         """Called in each tick, after new entries were appended and before it waits."""
@@ -479,7 +479,7 @@ class Raft:
         peers.tick()
         self._quorum = peers.quorum()
         self._lease_until = peers.lease_until()
-        self.contact.look(peers.heard(), led=self._quorum, lease_until=self._lease_until)
+        self.contact.update(peers.live_peers(), led=self._quorum, lease_until=self._lease_until)
 
     def _between_ticks(self) -> None:
         if self.stalled:
@@ -491,7 +491,7 @@ class Raft:
             link = self._links.popleft()
             if isinstance(self.carrier, RaftConnections):
                 self.carrier.adopt(link)
-        shown = self.peers.shown() if self.others else None
+        shown = self.peers.slowest_applied() if self.others else None
         if shown != self._shown:
             self._shown = shown
             self._on_shown(shown)
@@ -504,7 +504,7 @@ class Raft:
         if self.snapshots.meta is not None:
             self._answer_snapshots(self.snapshots.meta.index)
         self._compact()
-        if self._wanted or self._due():
+        if self._wanted or self._snapshot_due():
             self._core.compact(again=self.snapshots.meta is None)
 
     def _begin_compaction(self) -> bool:
@@ -514,7 +514,9 @@ class Raft:
             if not self.snapshots.has_room(2 * meta.size):
                 return False
             path = self.snapshots.path / meta.file
-            self._compaction = Compaction(self._state, self.journal, path, self.snapshots.beside)
+            self._compaction = Compaction(
+                self._state, self.journal, path, self.snapshots.run_in_background
+            )
         return self._compaction is not None
 
     def _compact(self) -> None:
@@ -522,7 +524,7 @@ class Raft:
         meta = self.snapshots.meta
         if meta is not None and meta.index != self._looked_at:
             self._looked_at = meta.index
-            if worth_it(self._state.size(), meta.size):
+            if should_compact(self._state.size(), meta.size):
                 log.info(
                     "compacting the tables: %d bytes on disk, %d in use",
                     self._state.size(),
@@ -546,7 +548,7 @@ class Raft:
             tell(done)
 
     def _shorten_journal(self) -> None:
-        if self.journal.bytes <= JOURNAL_ANEW_BYTES_MAX:
+        if self.journal.bytes <= JOURNAL_REWRITE_BYTES_MAX:
             try:
                 self.journal.compact()
             except DiskFull as error:
@@ -562,15 +564,15 @@ class Raft:
         if progress is not None and leader is not None:
             transfer, number = progress
             self._send(leader, {"type": "taken", "transfer": transfer, "number": number})
-        arrived = self.snapshots.arrived()
+        arrived = self.snapshots.pop_received()
         if arrived is None:
             return
         if arrived.meta.index <= self.commit:
-            self.snapshots.refuse(arrived)
+            self.snapshots.discard_received(arrived)
             return
-        self.snapshots.take_over(arrived)
+        self.snapshots.install_received(arrived)
         meta = arrived.meta
-        if not self._core.take_over(meta.index):
+        if not self._core.resume_from_snapshot(meta.index):
             self._crash(f"the snapshot at {meta.index} could not be installed")
             return
         self.journal.setRaftCommitIndex(meta.index)
@@ -591,7 +593,7 @@ class Raft:
             else:
                 self._wanted.append((wanted, done))
 
-    def _due(self) -> bool:
+    def _snapshot_due(self) -> bool:
         if self._clock() < self._not_before:
             return False
         journal = self.journal

@@ -29,7 +29,7 @@ READ_BYTES_MAX: Final = 4 << 20
 RECEIVE_BYTES: Final = 256 << 10
 PARTS_MAX: Final = 64
 SILENT_SECONDS: Final = 2.0
-HELD_UP_SECONDS: Final = 0.3
+STALL_SECONDS: Final = 0.3
 KEPT_BYTES_MAX: Final = 1 << 20
 
 
@@ -228,7 +228,7 @@ class RaftConnections:
         now = time.monotonic()
         held_up, self._looked = now - self._looked, now
         for wire in list(self._wires.values()):
-            if held_up > HELD_UP_SECONDS:
+            if held_up > STALL_SECONDS:
                 wire.heard += held_up
             if wire.heard < now - SILENT_SECONDS:
                 log.info("closing Raft connection: no data received for %.1f s", now - wire.heard)

@@ -37,7 +37,7 @@ FIRST = ((NO_OP, 0, 0), (NO_OP, 1, 0))
 
 
 @dataclass(frozen=True, slots=True)
-class Opened:
+class OpenData:
     """An open, consistent data directory."""
 
     directory: Path
@@ -60,7 +60,7 @@ def is_fresh(directory: Path) -> bool:
     return not (directory / RAFT).exists() and not (directory / JOINING).exists()
 
 
-def adopt(directory: Path) -> None:
+def adopt_joined_data(directory: Path) -> None:
     """Replace the data of this node with the data copied from another cluster, if there is any.
 
     If this is interrupted, the next start completes it.
@@ -80,7 +80,7 @@ def adopt(directory: Path) -> None:
     shutil.rmtree(made)
 
 
-def abandon(directory: Path) -> None:
+def archive_data(directory: Path) -> None:
     """Move the data of a removed member aside; the next start creates a new cluster of one."""
     left = directory / LEFT
     if left.exists():
@@ -94,7 +94,7 @@ def abandon(directory: Path) -> None:
     sync_directory(directory)
 
 
-class Copy:
+class JoinCopy:
     """Stages the data of a joining member from the leader's snapshot and log."""
 
     def __init__(self, directory: Path, meta: Meta, member: str) -> None:
@@ -198,7 +198,7 @@ def recover(directory: Path, name: str) -> tuple[int, int]:
         if meta is not None:
             kept = msgspec.structs.replace(meta, cluster=made.cluster, members=made.members)
             replace_file(directory / SNAPSHOTS / copies.META, msgspec.msgpack.encode(kept))
-        journal.renew(made)
+        journal.replace_identity(made)
         index = journal.last_index
         term = journal.term_at(index)
     finally:
@@ -207,13 +207,15 @@ def recover(directory: Path, name: str) -> tuple[int, int]:
     return index, term or 0
 
 
-def reconcile(directory: Path, name: str, *, map_size: int, room: Callable[[int], bool]) -> Opened:
+def reconcile(
+    directory: Path, name: str, *, map_size: int, room: Callable[[int], bool]
+) -> OpenData:
     """Open a data directory, or create one in an empty directory. Raises Damaged.
 
     After an unclean shutdown, every page of the state file is verified. That check is skipped if
     only the process was killed, which loses no pages.
     """
-    adopt(directory)
+    adopt_joined_data(directory)
     closed = directory / CLOSED
     unclean = not closed.exists()
     closed.unlink(missing_ok=True)
@@ -230,11 +232,11 @@ def reconcile(directory: Path, name: str, *, map_size: int, room: Callable[[int]
             meta = copies.load(directory / SNAPSHOTS)
             if len(journal) < len(FIRST):
                 _begin(journal, state, meta, directory, name)
-            refuse_newer_words(state.words)
+            check_entry_version(state.words)
             journal.raise_format()
-            _agree(journal, state, meta, directory)
+            _ensure_consistent(journal, state, meta, directory)
             journal.commit_floor = state.applied[0]
-            journal.prove_writable()
+            journal.check_writable()
             snapshots = Snapshots(directory / SNAPSHOTS, state, journal, room=room)
         except BaseException:
             state.close()
@@ -242,7 +244,7 @@ def reconcile(directory: Path, name: str, *, map_size: int, room: Callable[[int]
     except BaseException:
         journal.close()
         raise
-    return Opened(directory, journal, state, snapshots)
+    return OpenData(directory, journal, state, snapshots)
 
 
 def restore(directory: Path, source: Path, name: str) -> int:
@@ -256,7 +258,7 @@ def restore(directory: Path, source: Path, name: str) -> int:
     meta = copies.load(source)
     if meta is None:
         raise Damaged(f"{source} holds no snapshot: there is no {copies.META}")
-    copied = copies.verified(source, meta)
+    copied = copies.verify_file(source, meta)
     made = directory.with_name(directory.name + ".restoring")
     for part in (made / STATE / "1", made / STATE, made / RAFT, made):
         remove_tree(part)
@@ -291,11 +293,11 @@ def _identity(name: str) -> Identity:
     return Identity(secrets.token_hex(8), member, (member,))
 
 
-def _agree(journal: Journal, state: State, meta: Meta | None, directory: Path) -> None:
+def _ensure_consistent(journal: Journal, state: State, meta: Meta | None, directory: Path) -> None:
     if meta is not None and meta.cluster != journal.identity.cluster:
         raise Damaged(f"the snapshot in {directory} belongs to another cluster")
     if meta is not None:
-        _finish_taking_over(journal, state, meta, directory)
+        _finish_snapshot_install(journal, state, meta, directory)
     base = journal.first_index + 1
     if state.applied == (0, 0) and base == FIRST[1][1]:
         state.mark(*FIRST[1][1:])
@@ -318,7 +320,7 @@ def _agree(journal: Journal, state: State, meta: Meta | None, directory: Path) -
             log_entries.decode(entry[1:])
 
 
-def refuse_newer_words(version: int) -> None:
+def check_entry_version(version: int) -> None:
     """Raise SchemaTooNew if this program does not support the log's entry version."""
     if version > log_entries.VERSION:
         raise SchemaTooNew(
@@ -327,13 +329,13 @@ def refuse_newer_words(version: int) -> None:
         )
 
 
-def _finish_taking_over(journal: Journal, state: State, meta: Meta, directory: Path) -> None:
+def _finish_snapshot_install(journal: Journal, state: State, meta: Meta, directory: Path) -> None:
     """Complete the installation of another member's snapshot after an interruption."""
     if journal.term_at(meta.index) == meta.term or meta.index <= journal.first_index:
         return
     if state.applied[0] < meta.index:
         log.warning("tables are at %d; installing the snapshot at %d", state.applied[0], meta.index)
-        state.install(copies.verified(directory / SNAPSHOTS, meta))
+        state.install(copies.verify_file(directory / SNAPSHOTS, meta))
     if state.applied == (meta.index, meta.term):
         log.warning("the journal begins after the snapshot at %d", meta.index)
         journal.clear()
@@ -356,4 +358,4 @@ def _reinstall(
         state.applied[0],
         base,
     )
-    state.install(copies.verified(directory / SNAPSHOTS, meta))
+    state.install(copies.verify_file(directory / SNAPSHOTS, meta))

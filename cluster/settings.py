@@ -12,7 +12,7 @@ from cluster.files import free_bytes, is_read_only
 from cluster.handshake import Address
 from cluster.lock import LOCK
 
-LOOK_SECONDS = 0.05
+CACHE_SECONDS = 0.05
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -57,7 +57,7 @@ class NodeSettings:
         return self.room()
 
 
-class Room:
+class DiskSpaceCheck:
     """Briefly caches a positive result of `NodeSettings.takes_writes`.
 
     Its system calls would otherwise release the GIL during every write.
@@ -72,5 +72,5 @@ class Room:
         if now < self._until:
             return True
         found = self._settings.takes_writes()
-        self._until = now + LOOK_SECONDS if found else 0.0
+        self._until = now + CACHE_SECONDS if found else 0.0
         return found

@@ -34,7 +34,7 @@ PIECE_BYTES: Final = 256 << 10
 BACKLOG_BYTES_MAX: Final = 4 << 20
 WINDOW: Final = 64
 """Flow control: the maximum number of chunks that the receiver has not yet written."""
-PIECES_A_TICK: Final = 8
+PIECES_PER_TICK: Final = 8
 """Keeps a tick short while a snapshot is sent."""
 
 
@@ -68,7 +68,7 @@ class Piece(msgspec.Struct, frozen=True, array_like=True):
 
 
 @dataclass(slots=True)
-class _Sending:
+class _OutgoingTransfer:
     """A transfer to one member."""
 
     id: bytes
@@ -86,7 +86,7 @@ class _Sending:
 
 
 @dataclass(slots=True)
-class _Receiving:
+class _IncomingTransfer:
     """A transfer from the leader, as far as it has arrived.
 
     A background job writes what is pending.
@@ -108,7 +108,7 @@ class _Receiving:
 
 
 @dataclass(frozen=True, slots=True)
-class Arrived:
+class ReceivedSnapshot:
     """A complete snapshot from another member, ready to replace the rows."""
 
     meta: Meta
@@ -142,11 +142,11 @@ class Snapshots:
         self._cut_to: int | None = None
         self._lock = threading.Lock()
         self._threads: list[threading.Thread] = []
-        self._sending: dict[Any, _Sending] = {}
-        self._receiving: _Receiving | None = None
-        self._last: _Receiving | None = None
+        self._sending: dict[Any, _OutgoingTransfer] = {}
+        self._receiving: _IncomingTransfer | None = None
+        self._last: _IncomingTransfer | None = None
         self._installing = False
-        self._arrived: Arrived | None = None
+        self._arrived: ReceivedSnapshot | None = None
         self.lent = 0
         """How many joining nodes copy the newest snapshot; the journal after it is kept for them.
         """
@@ -216,7 +216,7 @@ class Snapshots:
         self._threads.clear()
         for member in list(self._sending):
             self.cancelTransmisstion(member)
-        self._give_up()  # nothing is written from here on
+        self._abort_receiving()  # nothing is written from here on
         if self._last is not None:
             self._last.file.close()
         if self._arrived is not None:
@@ -234,7 +234,7 @@ class Snapshots:
         """Whether this many bytes can be written without touching the reserve."""
         return self._room(size)
 
-    def beside(self, work: Callable[[], None]) -> None:
+    def run_in_background(self, work: Callable[[], None]) -> None:
         """Run work in the background. `join` waits for it."""
         self._run(work)
 
@@ -249,11 +249,11 @@ class Snapshots:
         """
         more = False
         for one in self._sending.values():
-            more = more or (one.sent_in_tick >= PIECES_A_TICK and not one.must_wait)
+            more = more or (one.sent_in_tick >= PIECES_PER_TICK and not one.must_wait)
             one.sent_in_tick = 0
         return more
 
-    def taken(self, node: Any, transfer: bytes, number: int) -> None:
+    def record_progress(self, node: Any, transfer: bytes, number: int) -> None:
         """Note that a receiver has written a transfer up to this piece."""
         sending = self._sending.get(node)
         if sending is not None and sending.id == transfer:
@@ -275,10 +275,10 @@ class Snapshots:
                 return None
             file = (self.path / self.meta.file).open("rb")
             id_, digest = secrets.token_bytes(8), new_digest()
-            sending = self._sending[node] = _Sending(id_, self.meta, file, digest)
+            sending = self._sending[node] = _OutgoingTransfer(id_, self.meta, file, digest)
             log.info("sending %s the snapshot at %d", node.id, self.meta.index)
             return _piece(sending, msgspec.msgpack.encode(self.meta)), True, False
-        if sending.sent_in_tick >= PIECES_A_TICK or sending.must_wait:
+        if sending.sent_in_tick >= PIECES_PER_TICK or sending.must_wait:
             return None
         sending.sent_in_tick += 1
         content = sending.file.read(PIECE_BYTES)
@@ -287,11 +287,11 @@ class Snapshots:
         if last:
             self.cancelTransmisstion(node)
             if sending.digest.digest() != sending.meta.digest:
-                self.distrust(sending.meta)
+                self.discard_damaged(sending.meta)
                 return None
         return _piece(sending, content), False, last
 
-    def distrust(self, meta: Meta) -> None:
+    def discard_damaged(self, meta: Meta) -> None:
         """Drop a snapshot whose file was damaged; a new one is taken from the rows."""
         with self._lock:
             if self.meta is None or self.meta.file != meta.file:
@@ -350,19 +350,19 @@ class Snapshots:
         receiving.told = receiving.written
         return receiving.id, receiving.told
 
-    def arrived(self) -> Arrived | None:
+    def pop_received(self) -> ReceivedSnapshot | None:
         """Pop the fully received snapshot, if any. The caller must install or discard it."""
         found, self._arrived = self._arrived, None
         return found
 
-    def refuse(self, arrived: Arrived) -> None:
+    def discard_received(self, arrived: ReceivedSnapshot) -> None:
         """Discard a received snapshot that is not newer than the local commit index."""
         log.info("discarding the outdated snapshot at %d", arrived.meta.index)
         arrived.rows.discard()
         self._remove_others()
         self._installing = False
 
-    def take_over(self, arrived: Arrived) -> None:
+    def install_received(self, arrived: ReceivedSnapshot) -> None:
         """Install a received snapshot: write META first, then switch the state.
 
         After a crash in between, the next start completes the installation.
@@ -379,7 +379,7 @@ class Snapshots:
         others = [one for one in meta.members if one != self._journal.identity.member]
         return None, meta.last, meta.before, others
 
-    def _give_up(self) -> None:
+    def _abort_receiving(self) -> None:
         """Drop a transfer that will not be completed."""
         receiving, self._receiving = self._receiving, None
         if receiving is None:
@@ -390,7 +390,7 @@ class Snapshots:
                 return  # the job that writes it deletes it
         _discard(receiving)
 
-    def _write(self, receiving: _Receiving) -> None:
+    def _write(self, receiving: _IncomingTransfer) -> None:
         """Write pieces until none are left; in the background, one job at a time."""
         try:
             while True:
@@ -416,7 +416,7 @@ class Snapshots:
             self._prepare(receiving)
 
     def _begin_receiving(self, piece: Piece) -> None:
-        self._give_up()
+        self._abort_receiving()
         meta = msgspec.msgpack.decode(piece.content, type=Meta)
         if meta.cluster != self._cluster:
             raise Damaged("it belongs to another cluster")
@@ -425,11 +425,11 @@ class Snapshots:
         name = f"snap-{meta.index}-{secrets.token_hex(4)}.mdb"
         meta = msgspec.structs.replace(meta, file=name)  # never overwrite the current snapshot
         path = self.path / name
-        receiving = _Receiving(piece.transfer, meta, path, path.open("wb"), new_digest())
+        receiving = _IncomingTransfer(piece.transfer, meta, path, path.open("wb"), new_digest())
         self._receiving = self._last = receiving
         log.info("receiving the snapshot at %d, %d bytes", meta.index, meta.size)
 
-    def _prepare(self, receiving: _Receiving) -> None:
+    def _prepare(self, receiving: _IncomingTransfer) -> None:
         meta = receiving.meta
         try:
             with receiving.path.open("rb+") as file:
@@ -441,7 +441,7 @@ class Snapshots:
             if rows.applied != (meta.index, meta.term):
                 rows.discard()
                 raise Damaged(f"unexpected applied entry {rows.applied}")
-            self._arrived = Arrived(meta, rows)
+            self._arrived = ReceivedSnapshot(meta, rows)
         except Exception:
             log.exception("failed to install the snapshot at %d", meta.index)
             receiving.path.unlink(missing_ok=True)
@@ -491,7 +491,7 @@ class Snapshots:
             self._threads.append(thread)
 
 
-def _discard(receiving: _Receiving) -> None:
+def _discard(receiving: _IncomingTransfer) -> None:
     receiving.file.close()
     receiving.path.unlink(missing_ok=True)
 
@@ -499,7 +499,7 @@ def _discard(receiving: _Receiving) -> None:
 _decode_piece = msgspec.msgpack.Decoder(Piece).decode
 
 
-def _piece(sending: _Sending, content: bytes) -> bytes:
+def _piece(sending: _OutgoingTransfer, content: bytes) -> bytes:
     piece = msgspec.msgpack.encode(Piece(sending.id, sending.number, content))
     sending.number += 1
     return piece
@@ -521,7 +521,7 @@ def load(path: Path) -> Meta | None:
         raise Damaged(f"{path / META} cannot be read: {error}") from None
 
 
-def verified(path: Path, meta: Meta) -> Path:
+def verify_file(path: Path, meta: Meta) -> Path:
     """Verify a snapshot's size and digest, and return its file. Raises Damaged."""
     file = path / meta.file
     try:

@@ -58,7 +58,7 @@ class Rows(Protocol):
     def scan(self, space: Space, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]: ...
 
 
-class _Known:
+class _CachedRows:
     """Caches rows: a command reads most of the rows that it then overwrites."""
 
     __slots__ = ("_found", "_rows")
@@ -103,15 +103,15 @@ def apply(index: int, term: int, entry: bytes, rows: Rows) -> Applied:
         if known is not None:
             outcome = Outcome(known[8]) if known else Outcome.REFUSED
         else:
-            outcome = _apply_word(index, proposal.word, _Known(rows), changed)
+            outcome = _apply_command(index, proposal.word, _CachedRows(rows), changed)
             rows.put(Space.PROPOSALS, proposal.id, _u64(index) + bytes((outcome,)))
             fresh += proposal.id
         outcomes.append((proposal.id, outcome))
     if fresh:
         rows.put(Space.RECENT, _u64(index), fresh)
-    _forget(index - REMEMBERED, rows)
+    _expire_proposal_ids(index - REMEMBERED, rows)
     version = log_entries.version_of(entry)
-    if version > 1 and version > words_of(rows):
+    if version > 1 and version > entry_version_of(rows):
         rows.put(Space.META, WORDS, bytes((version,)))
     mark(index, term, rows)
     return Applied(index, tuple(outcomes), tuple(changed))
@@ -134,7 +134,7 @@ def schema_of(rows: Rows) -> tuple[int, bytes]:
     return (int.from_bytes(value[:8], "big"), value[8:]) if value else (0, b"")
 
 
-def words_of(rows: Rows) -> int:
+def entry_version_of(rows: Rows) -> int:
     """The version for new entries, which all members support."""
     value = rows.get(Space.META, WORDS)
     return value[0] if value else 1
@@ -155,12 +155,12 @@ def key_of_index_row(row: bytes) -> bytes:
     return row[8:]
 
 
-def _apply_word(
-    index: int, word: log_entries.Word, rows: Rows, changed: dict[bytes, None]
+def _apply_command(
+    index: int, word: log_entries.Command, rows: Rows, changed: dict[bytes, None]
 ) -> Outcome:
     match word:
         case log_entries.Commit(points, ranges, writes):
-            if not _holds(points, ranges, rows):
+            if not _reads_unchanged(points, ranges, rows):
                 return Outcome.CONFLICT
             for write in writes:
                 _write(index, write, rows, changed)
@@ -171,7 +171,11 @@ def _apply_word(
         case log_entries.Migrate(migration, parts, number, shape, unchanged):
             staged = list(rows.scan(Space.STAGED, _u32(0), _u32(parts)))
             whole = len(staged) == parts and all(value[:16] == migration for _, value in staged)
-            if not whole or schema_of(rows)[0] > number or not _holds((), unchanged, rows):
+            if (
+                not whole
+                or schema_of(rows)[0] > number
+                or not _reads_unchanged((), unchanged, rows)
+            ):
                 return Outcome.CONFLICT
             for _, value in staged:
                 for write in log_entries.decode_writes(value[16:]):
@@ -181,15 +185,15 @@ def _apply_word(
     return Outcome.COMMITTED
 
 
-def _holds(
+def _reads_unchanged(
     points: tuple[log_entries.Point, ...], ranges: tuple[log_entries.Range, ...], rows: Rows
 ) -> bool:
     return all(
         changed_at(rows.get(Space.ROWS, point.key)) == point.index for point in points
-    ) and all(_seen(one, rows) for one in ranges)
+    ) and all(_range_unchanged(one, rows) for one in ranges)
 
 
-def _seen(one: log_entries.Range, rows: Rows) -> bool:
+def _range_unchanged(one: log_entries.Range, rows: Rows) -> bool:
     count = newest = 0
     for _, row in rows.scan(Space.ROWS, one.start, one.stop):
         count += 1
@@ -245,7 +249,7 @@ def _keys(writes: tuple[log_entries.Write, ...]) -> list[bytes]:
     return [key for write in writes for key in (write.key, *write.index_keys)]
 
 
-def _forget(until: int, rows: Rows) -> None:
+def _expire_proposal_ids(until: int, rows: Rows) -> None:
     if until <= 0:
         return
     for key, ids in list(rows.scan(Space.RECENT, _u64(0), _u64(until + 1))):

@@ -40,8 +40,8 @@ LONG_DEADLINE_SECONDS: Final = 60.0
 ATTEMPT_SECONDS: Final = 2.0
 RETRY_SECONDS: Final = 0.02
 RUNS_MAX: Final = 16
-YIELD_SECONDS: Final = 0.25
-SHOW_SECONDS: Final = 1.0
+BACKOFF_MAX_SECONDS: Final = 0.25
+VISIBILITY_SECONDS: Final = 1.0
 """How long a committed write waits for the other healthy members to apply it."""
 
 BATCH_ITEMS_MAX: Final = 512
@@ -82,7 +82,7 @@ class Raft(Protocol):
     def settle(self, index: int, answer: Callable[[int | None], None]) -> None: ...
 
 
-class _Nobody:
+class _DetachedRaft:
     """Placeholder for the log while the node is not part of a cluster. Rejects every request."""
 
     ready = alone = lease_valid = cut_off = False
@@ -98,7 +98,7 @@ class _Nobody:
         answer(None)
 
 
-class _Pending:
+class _PendingProposal:
     """A queued proposal and the future that receives its outcome."""
 
     __slots__ = ("future", "id", "index", "item")
@@ -110,12 +110,12 @@ class _Pending:
         self.index = 0
 
 
-class _Sent:
+class _InFlightBatch:
     """A batch of proposals in flight. `timer` is None once it has completed or timed out."""
 
     __slots__ = ("batch", "timer")
 
-    def __init__(self, batch: list[_Pending]) -> None:
+    def __init__(self, batch: list[_PendingProposal]) -> None:
         self.batch = batch
         self.timer: asyncio.TimerHandle | None = None
 
@@ -133,7 +133,7 @@ class Store:
         self.schema: Final = schema
         self._state = state
         self._room = room
-        self._raft: Raft = _Nobody()
+        self._raft: Raft = _DetachedRaft()
         self._loop = asyncio.get_running_loop()
         self._subscribers: list[Callable[[Change], None]] = []
         self._tick_subscribers: list[Callable[[Change], None]] = []
@@ -147,7 +147,7 @@ class Store:
         """Tables that grant access. A transaction waits like `revoke` when it deletes one of their
         rows, or updates one so that the table's rule returns true for (old row, new row)."""
         self.members: Callable[[], tuple[Member, ...]] = tuple
-        self._queue: deque[_Pending] = deque()
+        self._queue: deque[_PendingProposal] = deque()
         self._queue_bytes = 0
         self._in_flight = 0
         self._pumping = False
@@ -201,7 +201,7 @@ class Store:
         A request that follows a write acknowledged by another member may arrive in this iteration.
         """
         while self._pending_changes:
-            _call(self._subscribers, self._pending_changes.popleft())
+            _notify(self._subscribers, self._pending_changes.popleft())
 
     async def transact(
         self, work: Callable[Concatenate[Transaction, P], T], /, *args: P.args, **kwargs: P.kwargs
@@ -212,7 +212,7 @@ class Store:
         pass such values as arguments. If it raises, nothing is written. Raises Conflict, NoLeader,
         OutcomeUnknown, Overloaded, TooLarge, DiskFull, KeyInvalid.
         """
-        return await self.transact_after(_nothing, work, *args, **kwargs)
+        return await self.transact_after(_no_effect, work, *args, **kwargs)
 
     async def transact_after(
         self,
@@ -247,7 +247,7 @@ class Store:
             if await effect():
                 result, commit = self._run(work, *args, **kwargs)
             deadline = self._loop.time() + DEADLINE_SECONDS
-            if await self._committed(commit, deadline):
+            if await self._try_commit(commit, deadline):
                 return result
             try:  # retries run one at a time, so that one of them commits in each round
                 await asyncio.wait_for(self._retry_lock.acquire(), deadline - self._loop.time())
@@ -255,9 +255,9 @@ class Store:
                 raise Conflict(f"{_name(work)} timed out waiting to retry a conflict") from None
             try:
                 for conflicts in range(RUNS_MAX - 1):
-                    await self._give_way(conflicts)
+                    await self._back_off(conflicts)
                     result, commit = self._run(work, *args, **kwargs)
-                    if await self._committed(commit, deadline):
+                    if await self._try_commit(commit, deadline):
                         return result
             finally:
                 self._retry_lock.release()
@@ -273,17 +273,17 @@ class Store:
                 (result, revocation), commit = await asyncio.to_thread(
                     self._run, work, *args, **kwargs
                 )
-                if await self._committed(commit, deadline):
+                if await self._try_commit(commit, deadline):
                     if revocation:
                         await self.wait_for_revocation()
                     return result
-                await self._give_way(conflicts)
+                await self._back_off(conflicts)
         raise Conflict(f"{_name(work)} conflicted {RUNS_MAX} times in a row")
 
-    async def _give_way(self, conflicts: int) -> None:
+    async def _back_off(self, conflicts: int) -> None:
         """Back off with jitter, so that conflicting writers on other members can commit."""
         if not self._raft.alone:
-            await asyncio.sleep(random.uniform(0, min(0.002 * 2**conflicts, YIELD_SECONDS)))
+            await asyncio.sleep(random.uniform(0, min(0.002 * 2**conflicts, BACKOFF_MAX_SECONDS)))
 
     async def barrier(self) -> None:
         """Return once everything committed anywhere before this call is applied here.
@@ -297,11 +297,11 @@ class Store:
             left = deadline - self._loop.time()
             if left <= 0 or self._raft.cut_off:
                 raise NoLeader("there is no leader")
-            if not self._raft.alone and await self._ask_read(left):
+            if not self._raft.alone and await self._await_read_index(left):
                 return
             await asyncio.sleep(RETRY_SECONDS)
 
-    async def _ask_read(self, seconds: float) -> bool:
+    async def _await_read_index(self, seconds: float) -> bool:
         if self._read is None:
             self._read = self._loop.create_future()
             self._loop.call_soon(self._begin_read)
@@ -347,7 +347,7 @@ class Store:
         `Node.stale_members` lists the members that may still serve stale reads. Raises
         OutcomeUnknown if the leader does not confirm before the deadline.
         """
-        result, _ = await self._transact(_nothing, work, *args, **kwargs)
+        result, _ = await self._transact(_no_effect, work, *args, **kwargs)
         await self.wait_for_revocation()
         return result
 
@@ -355,13 +355,13 @@ class Store:
         """Wait until every member has applied the writes applied here or has lost its lease."""
         deadline = self._loop.time() + DEADLINE_SECONDS
         index = self.applied
-        while not self._raft.alone and not await self._settled(index):
+        while not self._raft.alone and not await self._confirm_revocation(index):
             if self._loop.time() > deadline:
                 raise OutcomeUnknown("the write is committed, but not confirmed by every member")
             await asyncio.sleep(RETRY_SECONDS)
         self.on_revoked(index)
 
-    async def _settled(self, index: int) -> bool:
+    async def _confirm_revocation(self, index: int) -> bool:
         future: asyncio.Future[bool] = self._loop.create_future()
 
         def answered(found: int | None) -> None:
@@ -384,14 +384,14 @@ class Store:
             if not future.done():
                 future.set_result(None)
 
-    async def _visible(self, index: int) -> None:
+    async def _wait_until_visible(self, index: int) -> None:
         """Wait briefly until every healthy member has applied entry `index`."""
         if self._peer_index is None or self._peer_index >= index:
             return
         future: asyncio.Future[None] = self._loop.create_future()
         self._counter += 1
         heapq.heappush(self._visibility_waiters, (index, self._counter, future))
-        timer = self._loop.call_later(SHOW_SECONDS, _show, future)
+        timer = self._loop.call_later(VISIBILITY_SECONDS, _release_waiter, future)
         try:
             await future
         finally:
@@ -399,7 +399,7 @@ class Store:
 
     def invalidate_all(self, index: int) -> None:
         """Notify subscribers that any row may have changed, as after installing a snapshot."""
-        self._tell(Change(index, None))
+        self._publish_change(Change(index, None))
 
     def _run(
         self, work: Callable[Concatenate[Transaction, P], T], /, *args: P.args, **kwargs: P.kwargs
@@ -410,13 +410,13 @@ class Store:
             revocation = transaction.is_revocation(self.revocation_rules)
             return (result, revocation), transaction.commit()
 
-    async def _committed(self, commit: log_entries.Commit | None, deadline: float) -> bool:
+    async def _try_commit(self, commit: log_entries.Commit | None, deadline: float) -> bool:
         """Propose a commit and wait until it is visible. Returns False after a conflict."""
         if commit is None:
             return True
-        outcome, index = await self._order(commit, deadline)
+        outcome, index = await self._replicate(commit, deadline)
         if outcome is Outcome.COMMITTED:
-            await self._visible(index)
+            await self._wait_until_visible(index)
         return outcome is Outcome.COMMITTED
 
     @property
@@ -449,11 +449,11 @@ class Store:
             pass
         raise NoLeader(f"the log is not written in version {version} yet")
 
-    async def propose(self, word: log_entries.Word, deadline: float) -> Outcome:
+    async def propose(self, word: log_entries.Command, deadline: float) -> Outcome:
         """Replicate a command and return its outcome. Retries never apply it twice."""
-        return (await self._order(word, deadline))[0]
+        return (await self._replicate(word, deadline))[0]
 
-    async def _order(self, word: log_entries.Word, deadline: float) -> tuple[Outcome, int]:
+    async def _replicate(self, word: log_entries.Command, deadline: float) -> tuple[Outcome, int]:
         """Like `propose`, but also return the index of the entry."""
         self._counter += 1
         id = self._origin + self._counter.to_bytes(8, "big")
@@ -488,11 +488,11 @@ class Store:
             raise DiskFull("too little space is left on the disk of the data directory")
         if len(self._queue) >= QUEUE_ITEMS_MAX or self._queue_bytes + len(item) > QUEUE_BYTES_MAX:
             raise Overloaded(f"{len(self._queue)} writes are waiting")
-        pending = _Pending(id, item, self._loop.create_future())
+        pending = _PendingProposal(id, item, self._loop.create_future())
         self._queue.append(pending)
         self._queue_bytes += len(item)
         self._pump_soon()
-        timer = self._loop.call_later(seconds, _settle, pending, False)
+        timer = self._loop.call_later(seconds, _resolve_proposal, pending, False)
         try:
             return await pending.future, pending.index
         finally:
@@ -508,7 +508,7 @@ class Store:
     def _pump(self) -> None:
         self._pumping = False
         while self._queue and self._in_flight < IN_FLIGHT_MAX:
-            batch: list[_Pending] = []
+            batch: list[_PendingProposal] = []
             size = 0
             while self._queue and len(batch) < BATCH_ITEMS_MAX:
                 if batch and size + len(self._queue[0].item) > BATCH_BYTES_MAX:
@@ -523,18 +523,18 @@ class Store:
         if not self._in_flight and not self._queue:
             self._idle.set()
 
-    def _send(self, batch: list[_Pending]) -> None:
+    def _send(self, batch: list[_PendingProposal]) -> None:
         self._in_flight += 1
-        sent = _Sent(batch)
-        sent.timer = self._loop.call_later(ATTEMPT_SECONDS, self._answered, sent, None, False)
+        sent = _InFlightBatch(batch)
+        sent.timer = self._loop.call_later(ATTEMPT_SECONDS, self._complete_batch, sent, None, False)
 
         def answer(done: Applied | None, certain: bool) -> None:
-            self.post(self._answered, sent, done, certain)
+            self.post(self._complete_batch, sent, done, certain)
 
         items = [pending.item for pending in batch]
         self._raft.propose(log_entries.join(items, self._state.words), answer)
 
-    def _answered(self, sent: _Sent, done: Applied | None, certain: bool) -> None:
+    def _complete_batch(self, sent: _InFlightBatch, done: Applied | None, certain: bool) -> None:
         if sent.timer is None:
             return  # already timed out
         sent.timer.cancel()
@@ -545,10 +545,10 @@ class Store:
         if [id for id, _ in outcomes] == [pending.id for pending in batch]:
             for pending, (_, outcome) in zip(batch, outcomes, strict=True):
                 pending.index = 0 if done is None else done.index
-                _settle(pending, outcome)
+                _resolve_proposal(pending, outcome)
         else:  # the answer does not match what was proposed: the outcome is unknown
             for pending in batch:
-                _settle(pending, certain)
+                _resolve_proposal(pending, certain)
         self._pump_soon()
 
     def applied_entry(self, done: Applied) -> None:
@@ -560,12 +560,12 @@ class Store:
             name, *parts = unpack(key)
             if (table := self.schema.named(name)) is not None:
                 keys.append((table.record, tuple(parts)))
-        self._tell(Change(done.index, tuple(keys)))
+        self._publish_change(Change(done.index, tuple(keys)))
 
-    def _tell(self, change: Change) -> None:
+    def _publish_change(self, change: Change) -> None:
         # Queue first: code that sees the effect of an `at_once` callback can then flush the rest.
         self._pending_changes.append(change)
-        _call(self._tick_subscribers, change)
+        _notify(self._tick_subscribers, change)
         self.post(self.notify_subscribers)
 
     def post(self, callback: Callable[..., None], *args: object) -> None:
@@ -595,7 +595,7 @@ class Store:
     installed = invalidate_all
 
 
-def _call(callbacks: list[Callable[[Change], None]], change: Change) -> None:
+def _notify(callbacks: list[Callable[[Change], None]], change: Change) -> None:
     for callback in callbacks:
         try:
             callback(change)
@@ -603,7 +603,7 @@ def _call(callbacks: list[Callable[[Change], None]], change: Change) -> None:
             log.exception("a subscriber failed at entry %d", change.index)
 
 
-async def _nothing() -> None:
+async def _no_effect() -> None:
     """No effect outside the tables."""
 
 
@@ -611,11 +611,11 @@ def _name(work: Callable[..., object]) -> str:
     return getattr(work, "__qualname__", repr(work))
 
 
-def _show(future: asyncio.Future[None]) -> None:
+def _release_waiter(future: asyncio.Future[None]) -> None:
     if not future.done():
         future.set_result(None)
 
 
-def _settle(pending: _Pending, outcome: Outcome | bool) -> None:
+def _resolve_proposal(pending: _PendingProposal, outcome: Outcome | bool) -> None:
     if not pending.future.done():
         pending.future.set_result(outcome)

@@ -20,15 +20,15 @@ from msgspec.structs import replace
 
 from cluster import handshake
 from cluster.errors import LinkRefused
-from cluster.handshake import Address, Hello, Link, text_of
+from cluster.handshake import Address, Hello, Link, format_address
 
 log = logging.getLogger(__name__)
 
 FRAME_BYTES_MAX: Final = 1 << 20
-GREETING_MAX: Final = 64
+HANDSHAKES_MAX: Final = 64
 """Connections whose handshake is not complete; more wait in the kernel."""
 BACKLOG: Final = 128
-REFUSALS_SAID: Final = 3
+REFUSALS_BEFORE_WARNING: Final = 3
 REFUSED_SECONDS: Final = 60.0
 """How long a rejection is reported after the last attempt."""
 RAFT: Final = "raft"
@@ -66,7 +66,7 @@ Handler = Callable[[StreamPeer, FrameReader, FrameWriter], Awaitable[None]]
 
 
 @dataclass(frozen=True, slots=True)
-class Served:
+class Service:
     """The handler of a stream; `open` when the peer need not be a member."""
 
     handler: Handler
@@ -100,15 +100,15 @@ class Streams:
         `resolve` finds the address of a member by name or id. `on_raft` receives connections for
         the Raft log.
         """
-        self._key = handshake.key_of(secret)
+        self._key = handshake.derive_key(secret)
         self._hello = hello
         self._refuses = refuses
         self._resolve = resolve
         self._on_raft = on_raft
-        self._served: dict[str, Served] = {}
+        self._served: dict[str, Service] = {}
         self._listener: socket.socket | None = None
         self._tasks: set[asyncio.Task[None]] = set()
-        self._greeting = asyncio.Semaphore(GREETING_MAX)
+        self._greeting = asyncio.Semaphore(HANDSHAKES_MAX)
         self._refusals: dict[Address, _Refusal] = {}
 
     def serve(self, name: str, handler: Handler, *, open: bool = False) -> None:
@@ -116,7 +116,7 @@ class Streams:
 
         The stream ends when the handler returns; its exceptions are logged.
         """
-        self._served[name] = Served(handler, open)
+        self._served[name] = Service(handler, open)
 
     @asynccontextmanager
     async def open(
@@ -162,9 +162,9 @@ class Streams:
         """The addresses whose connections are repeatedly rejected, with the reason."""
         since = time.monotonic() - REFUSED_SECONDS
         return {
-            text_of(address): one.why
+            format_address(address): one.why
             for address, one in self._refusals.items()
-            if one.times >= REFUSALS_SAID and one.at > since
+            if one.times >= REFUSALS_BEFORE_WARNING and one.at > since
         }
 
     def _note_refusal(self, address: Address, why: str) -> None:
@@ -172,8 +172,8 @@ class Streams:
         before = self._refusals.get(address)
         times = before.times + 1 if before is not None and before.why == why else 1
         self._refusals[address] = _Refusal(why, times, time.monotonic())
-        if times == REFUSALS_SAID:
-            log.warning("no link with the node at %s: %s", text_of(address), why)
+        if times == REFUSALS_BEFORE_WARNING:
+            log.warning("no link with the node at %s: %s", format_address(address), why)
 
     async def listen(self, bind: Address) -> Address:
         """Accept connections from now on. Returns the address, since port 0 means any.
@@ -231,15 +231,15 @@ class Streams:
                 raise
             connection.setblocking(False)
             connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            answering = self._spawn(self._answer(connection))
+            answering = self._spawn(self._handle_connection(connection))
             answering.add_done_callback(partial(_close_if_cancelled, connection))
 
-    async def _answer(self, connection: socket.socket) -> None:
+    async def _handle_connection(self, connection: socket.socket) -> None:
         try:
-            link = await handshake.greeted(connection, self._key)
-            refused, removed, served = self._judge(link.peer)
+            link = await handshake.accept_link(connection, self._key)
+            refused, removed, served = self._authorize(link.peer)
             own = replace(self._hello(), refused=refused, removed=removed)
-            await handshake.welcome(link, own)
+            await handshake.send_hello(link, own)
         except (LinkRefused, OSError, TimeoutError) as error:
             log.info("a connection was refused: %s", error)
             connection.close()
@@ -257,7 +257,7 @@ class Streams:
         else:
             await self._run(served.handler, link)
 
-    def _judge(self, peer: Hello) -> tuple[str, bool, Served | None]:
+    def _authorize(self, peer: Hello) -> tuple[str, bool, Service | None]:
         served = self._served.get(peer.service)
         if served is None and peer.service != RAFT:
             return f"this node has no service {peer.service}", False, None

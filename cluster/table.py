@@ -65,7 +65,7 @@ class Index:
                 part = pack((value,))
                 packed = [head + part for head in packed]
         for head in packed:
-            yield bounded(head + key)
+            yield check_key_length(head + key)
 
 
 class Table(Generic[R]):
@@ -92,7 +92,9 @@ class Table(Generic[R]):
 
     def key_of(self, record: R) -> bytes:
         """The packed primary key of a record. Raises KeyInvalid."""
-        return bounded(self.prefix + pack(tuple([getattr(record, field) for field in self.key])))
+        return check_key_length(
+            self.prefix + pack(tuple([getattr(record, field) for field in self.key]))
+        )
 
     def index_keys_of(self, record: R, key: bytes) -> tuple[bytes, ...]:
         """The keys of all index rows of a record with this packed key."""
@@ -216,7 +218,7 @@ def unpack(packed: bytes) -> tuple[str, ...]:
     return tuple(packed[:-1].decode().split("\x00"))
 
 
-def bounded(key: bytes) -> bytes:
+def check_key_length(key: bytes) -> bytes:
     """Return the key. Raises KeyInvalid when it is longer than LMDB allows."""
     if len(key) > KEY_BYTES_MAX:
         raise KeyInvalid(f"a key of {len(key)} bytes, more than {KEY_BYTES_MAX}")

@@ -13,7 +13,7 @@ from cluster.status import Member
 from cluster.table import KEY_BYTES_MAX, R, Record, Schema, Table, after as behind, pack
 
 
-class Reading(Protocol):
+class RowReader(Protocol):
     """A read transaction over raw rows."""
 
     def get(self, key: bytes) -> bytes | None: ...
@@ -38,7 +38,7 @@ class View:
 
     def __init__(
         self,
-        open_reading: Callable[[], Reading],
+        open_reading: Callable[[], RowReader],
         schema: Schema,
         members: Callable[[], tuple[Member, ...]] = tuple,
     ) -> None:
@@ -46,7 +46,7 @@ class View:
         self._schema = schema
         self.members = members
         """Lists the members as this node sees them now. A change causes no conflict."""
-        self._rows: Reading
+        self._rows: RowReader
 
     def __enter__(self) -> View:
         self._rows = self._open()
@@ -151,7 +151,7 @@ class View:
         return sum(1 for _ in self._rows.scan(start, stop))
 
 
-class _Watched:
+class _ScannedRange:
     """The part of a key range that a scan consumed. Only this part is checked for conflicts."""
 
     __slots__ = ("newest", "rows", "start", "stop")
@@ -187,7 +187,7 @@ class _Put:
         self.index_keys = index_keys
 
 
-class _Written:
+class _WriteSet:
     """A transaction's writes, kept sorted because each scan may have to merge thousands."""
 
     __slots__ = ("_first", "_index_rows", "_keys", "by_key")
@@ -237,15 +237,15 @@ class Transaction(View):
 
     def __init__(
         self,
-        open_reading: Callable[[], Reading],
+        open_reading: Callable[[], RowReader],
         schema: Schema,
         members: Callable[[], tuple[Member, ...]] = tuple,
     ) -> None:
         super().__init__(open_reading, schema, members)
         self._points: dict[bytes, int] = {}
         self._seen: dict[bytes, Any] = {}
-        self._ranges: list[_Watched] = []
-        self._writes = _Written()
+        self._ranges: list[_ScannedRange] = []
+        self._writes = _WriteSet()
         self._revocation = False
 
     def __enter__(self) -> Transaction:
@@ -352,7 +352,7 @@ class Transaction(View):
         return stored + sum(1 for put in written.values() if put.record is not None)
 
     def _watch(self, start: bytes, stop: bytes, reverse: bool) -> Iterator[tuple[bytes, bytes]]:
-        watched = _Watched(start, stop, reverse)
+        watched = _ScannedRange(start, stop, reverse)
         self._ranges.append(watched)
         for key, row in self._rows.scan(start, stop, reverse=reverse):
             watched.saw(key, row, reverse)

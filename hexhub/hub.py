@@ -16,38 +16,38 @@ from typing import TYPE_CHECKING, Any
 from hexhub.backup.schedule import Schedule
 from hexhub.backup.write import Source
 from hexhub.derived.invalidation import Memo, TopicCounters
-from hexhub.domain import admission
-from hexhub.domain.tokens import Mint
+from hexhub.domain.auth.tokens import Mint
+from hexhub.domain.publishing import admission
 from hexhub.formats import sealed
 from hexhub.formats.access_token import TokenKey
-from hexhub.inspection import Inspection
 from hexhub.limits.failed_attempts import FailedAttempts
 from hexhub.limits.rate_limits import Limits
 from hexhub.limits.retry_after import RetryAfter
 from hexhub.mail import Sender
-from hexhub.openid import Issuers
+from hexhub.oidc.openid import Issuers
+from hexhub.oidc.sso import Provider
 from hexhub.passwords import Passwords
-from hexhub.provider import Provider
-from hexhub.rendering import Rendering
 from hexhub.repositories.filtered import FilteredRepositories
+from hexhub.repositories.hosted import HostedRegistry
+from hexhub.repositories.image_proxy import ImageProxy
 from hexhub.repositories.lock_check import LockCheck
 from hexhub.repositories.merged import MergedRepository
 from hexhub.repositories.mirror import Mirror
-from hexhub.repositories.own import Own
-from hexhub.repositories.pictures import Pictures
 from hexhub.repositories.settings_override import SettingsOverride
+from hexhub.sandbox.inspection import TarballInspector
+from hexhub.sandbox.rendering import Renderer
+from hexhub.sandbox.secret_scan import SecretScanner
 from hexhub.search import Catalogue, DocsSearch
-from hexhub.secret_scan import SecretSearch
 from hexhub.storage import Storage
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.spool import Spool
+from hexhub.storage.unpacked import PackCache
 from hexhub.task_runner import TaskRunner
 from hexhub.tasks.clock_skew import ClockSkew
 from hexhub.tasks.garbage_collection import GarbageCollector
 from hexhub.tasks.jobs import Jobs
 from hexhub.tasks.storage_integrity import StorageIntegrity
 from hexhub.tasks.usage_counters import UsageCounters
-from hexhub.unpacked import Unpacked
 
 if TYPE_CHECKING:
     from cluster import Node, Store
@@ -84,7 +84,7 @@ class AccessSettings:
     secret_scan: str = "warn"
     """Default action for a release that contains credentials. Organizations can override it."""
 
-    def take(self, other: AccessSettings) -> None:
+    def update_from(self, other: AccessSettings) -> None:
         """Copy all values from `other` in place."""
         for each in fields(self):
             setattr(self, each.name, getattr(other, each.name))
@@ -106,13 +106,13 @@ class Branding:
     title: str = "HexHub"
     logo: Logo | None = None
 
-    def take(self, other: Branding) -> None:
+    def update_from(self, other: Branding) -> None:
         """Copy all values from `other` in place."""
         self.title, self.logo = other.title, other.logo
 
 
 @dataclass(kw_only=True)
-class SetUpFile:
+class HubConfigFile:
     """The hub.yaml file that this node watches, and the result of applying it."""
 
     path: Path | None = None
@@ -124,7 +124,7 @@ class SetUpFile:
     """Set to reread the file immediately."""
     reloads: int = 0
 
-    def take(self, path: Path | None, *, prune: bool) -> None:
+    def reconfigure(self, path: Path | None, *, prune: bool) -> None:
         """Apply reloaded settings and trigger a reread."""
         self.path, self.prune = path, prune
         self.reloads += 1
@@ -132,11 +132,83 @@ class SetUpFile:
 
 
 @dataclass(frozen=True, slots=True)
-class Reloaded:
+class ReloadResult:
     """Names of settings that were changed, and of those that need a restart."""
 
     changed: list[str]
     needs_restart: list[str]
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HubKeys:
+    """Key material, loaded or derived at startup."""
+
+    token_key: TokenKey
+    sealing_key: bytes
+    """The key that encrypts two-factor secrets."""
+    hashing_key: bytes
+    root: bytes = field(repr=False)
+    """The root secret, needed for backups and rotation."""
+    public_key_pem: bytes
+    fingerprint: str
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Sandbox:
+    """Worker processes for untrusted content."""
+
+    rendering: Renderer
+    secret_scan: SecretScanner
+    """Finds credentials in packages."""
+    inspection: TarballInspector
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Registry:
+    """The sources of signed registry files and API package objects."""
+
+    hosted: HostedRegistry
+    filtered: FilteredRepositories
+    """Registry resources of organizations, without the releases that their rules block."""
+    merged: MergedRepository | None = None
+    """Hosted and upstream packages in one repository; None without a mirror."""
+    package_objects: Memo[Any]
+    """Cache of encoded API package objects."""
+    settings_override: SettingsOverride | None = None
+    """Settings of the mirror that apply to all nodes; None without a mirror."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FileServices:
+    """Services around the object storage."""
+
+    spool: Spool
+    small_blobs: SmallBlobs
+    unpacked: PackCache
+    unpacking: ThreadPoolExecutor
+    """Thread pool for archive processing. Small, to bound memory and CPU use."""
+    collector: GarbageCollector
+    integrity: StorageIntegrity
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Search:
+    """The search indexes of this node."""
+
+    packages: Catalogue
+    docs: DocsSearch
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Authentication:
+    """Services that verify credentials."""
+
+    passwords: Passwords
+    attempts: FailedAttempts
+    issuers: Issuers
+    """Signing keys of OIDC issuers, for trusted publishing and SSO."""
+    sso: Provider
+    """Client of the SSO identity provider, if one is configured."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -146,62 +218,32 @@ class Hub:
     node: Node
     store: Store
     storage: Storage
-    collector: GarbageCollector
-    integrity: StorageIntegrity
-    spool: Spool
-    own: Own
-    filtered: FilteredRepositories
-    """Registry resources of organizations, without the releases that their rules block."""
+    keys: HubKeys
+    sandbox: Sandbox
+    registry: Registry
+    files: FileServices
+    search: Search
+    auth: Authentication
     topics: TopicCounters
-    package_objects: Memo[Any]
-    """Cache of encoded API package objects."""
     mirror: Mirror | None = None
     """None without an upstream."""
-    merged: MergedRepository | None = None
-    """Hosted and upstream packages in one repository; None without a mirror."""
-    settings_override: SettingsOverride | None = None
-    """Settings of the mirror that apply to all nodes; None without a mirror."""
     jobs: Jobs
     backups: Schedule | None = None
     """None: BACKUP_DIR is not set."""
-    passwords: Passwords
     counters: UsageCounters
     clocks: ClockSkew | None = None
     """None without other members."""
     sender: Sender
     limits: Limits
-    small_blobs: SmallBlobs
-    unpacked: Unpacked
-    rendering: Rendering
-    secrets: SecretSearch
-    """Finds credentials in packages."""
-    inspection: Inspection
-    pictures: Pictures
+    pictures: ImageProxy
     """Proxy for external README images."""
-    issuers: Issuers
-    """Signing keys of OIDC issuers, for trusted publishing and SSO."""
-    provider: Provider
-    """Client of the SSO identity provider, if one is configured."""
-    catalogue: Catalogue
-    docs_search: DocsSearch
-    unpacking: ThreadPoolExecutor
-    """Thread pool for archive processing. Small, to bound memory and CPU use."""
-    attempts: FailedAttempts
     retry_after: RetryAfter
-    token_key: TokenKey
-    sealing_key: bytes
-    """The key that encrypts two-factor secrets."""
-    hashing_key: bytes
-    root: bytes = field(repr=False)
-    """The root secret, needed for backups and rotation."""
-    public_key_pem: bytes
-    fingerprint: str
     url: str
     docs_host: str | None = None
     """The separate documentation host, with an optional port."""
     access_settings: AccessSettings = field(default_factory=AccessSettings)
     branding: Branding = field(default_factory=Branding)
-    set_up_file: SetUpFile = field(default_factory=SetUpFile)
+    config_file: HubConfigFile = field(default_factory=HubConfigFile)
     offline: bool = False
     webhook_hosts: frozenset[str] = frozenset()
     test_mode: bool = False
@@ -217,7 +259,7 @@ class Hub:
     reopen: asyncio.Event = field(default_factory=asyncio.Event)
     """Set when this node's database was replaced, to rebuild all services that use it."""
 
-    reload: Callable[[], Awaitable[Reloaded]] | None = None
+    reload: Callable[[], Awaitable[ReloadResult]] | None = None
     """Reloads settings. Raises errors.CannotStart. None if there is no source to reload from."""
 
     @cached_property
@@ -269,7 +311,7 @@ class Hub:
     @property
     def lock_check(self) -> LockCheck:
         """A new lock file checker, with an empty cache."""
-        return LockCheck(self.store, self.filtered.rules, self.mirror)
+        return LockCheck(self.store, self.registry.filtered.rules, self.mirror)
 
     @property
     def api_url(self) -> str:
@@ -280,14 +322,14 @@ class Hub:
         return Source(
             node=self.node,
             storage=self.storage,
-            root=self.root,
-            fingerprint=self.fingerprint,
+            root=self.keys.root,
+            fingerprint=self.keys.fingerprint,
             now=self.now,
         )
 
     def secret_hash(self, secret: str) -> str:
         """Return the keyed hash under which an API key or link token is stored."""
-        return sealed.keyed_hash(self.hashing_key, secret)
+        return sealed.keyed_hash(self.keys.hashing_key, secret)
 
     def new_secret(self) -> str:
         """A new API key: 16 random bytes as 32 hex digits."""
@@ -295,7 +337,7 @@ class Hub:
 
     def new_mint(self) -> Mint:
         """The random values and the key for a new pair of tokens."""
-        return Mint(self.token_key, secrets.token_urlsafe(16), secrets.token_urlsafe(16))
+        return Mint(self.keys.token_key, secrets.token_urlsafe(16), secrets.token_urlsafe(16))
 
     def new_token(self) -> str:
         """A new token for a link."""

@@ -49,7 +49,7 @@ EMBEDDING = tuple(
 """IPv6 ranges that embed an IPv4 address."""
 
 
-class PublicAddresses(AbstractResolver):
+class FilteringResolver(AbstractResolver):
     """DNS resolver that returns only allowed IP addresses."""
 
     def __init__(self, allowed: Callable[[str], bool]) -> None:
@@ -132,7 +132,7 @@ class Client:
         self._check(url)
         proxy = None if self._proxy_https_only and url.scheme != "https" else proxy_for(str(url))
         if proxy is not None:
-            await self._look(url)
+            await self._check_resolved(url)
         if self._tls is None and (url.scheme == "https" or proxy is not None):
             self._tls = await asyncio.to_thread(trust_store.client_context, self._ca_file)
         session = self._session(proxied=proxy is not None)
@@ -156,7 +156,7 @@ class Client:
         if not fine:
             raise NotAllowed(f"requests to {url.host} are not allowed")
 
-    async def _look(self, url: URL) -> None:
+    async def _check_resolved(self, url: URL) -> None:
         """Reject a name with a private address. Unresolvable names are left to the proxy."""
         if self._allowed is None:
             return
@@ -170,7 +170,7 @@ class Client:
         """Return the direct or the proxied session. The proxy itself may have a private address."""
         if proxied not in self._sessions:
             guarded = self._allowed is not None and not proxied
-            resolver = PublicAddresses(self._allowed) if self._allowed and guarded else None
+            resolver = FilteringResolver(self._allowed) if self._allowed and guarded else None
             self._sessions[proxied] = ClientSession(
                 connector=TCPConnector(limit=self._at_once, resolver=resolver),
                 cookie_jar=DummyCookieJar(),

@@ -2,7 +2,7 @@
 
 Table and field names are a storage format. Give a new field a default, and never change the name,
 meaning or type of an existing one. Times are timezone-aware UTC datetimes. Checksums are 32 raw
-bytes. `domain/table_lifecycles.py` declares how the rows of each table are deleted.
+bytes. `domain/cascade/table_lifecycles.py` declares how the rows of each table are deleted.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ class User(Record, kw_only=True):
     handles: dict[str, str] = msgspec.field(default_factory=dict)
     admin: bool = False
     disabled: bool = False
-    """Whether any source suspends the account. Only `domain/suspension_state.py` writes it."""
+    """Whether any source suspends the account. Only `domain/core/suspension_state.py` writes it."""
     suspended_by: tuple[str, ...] = ()
     """The sources that suspend the account; read it with `suspension_state.sources`."""
     muted: tuple[str, ...] = ()
@@ -131,7 +131,7 @@ class Key(Record, kw_only=True):
     `owner` is `user:NAME` or `org:NAME`. `made_by` is `user:NAME` or `operator`; it is empty if the
     creator is unknown, and None in rows written by the first release. `narrowed` marks a key that
     recently administered its organization and lost that permission in an upgrade
-    (domain/organization_keys.py).
+    (domain/accounts/organization_keys.py).
     """
 
     lookup: str
@@ -142,7 +142,7 @@ class Key(Record, kw_only=True):
     made_by: str | None = None
     narrowed: bool = False
     provenance: Provenance | None = None
-    """The CI job that the key was issued to (domain/publishers.py), if any."""
+    """The CI job that the key was issued to (domain/trusted_publishing/publishers.py), if any."""
     publishers: tuple[str, ...] = ()
     """For a CI job's key, the publishers that matched, as `repository/package/id`."""
     revoke_at: datetime | None = None
@@ -335,7 +335,7 @@ class Identity(Record, kw_only=True):
     lapsed_at: datetime | None = None
     """When the provider rejected the user. Cleared at the next SSO sign-in."""
     suspended_at: datetime | None = None
-    """When the account was suspended after lapsing (domain/rechecks.py)."""
+    """When the account was suspended after lapsing (domain/sso/rechecks.py)."""
     failure: RecheckFailure | None = None
     created_at: datetime
     signed_in_at: datetime
@@ -386,7 +386,7 @@ class GroupRole(Record, kw_only=True):
 
     `by_hand` is the manually assigned role. The effective role is the higher of the two, and is
     stored in `Membership` or `User.admin`. `counts` is the value that was last written there
-    (domain/memberships.py).
+    (domain/accounts/memberships.py).
     """
 
     organization: str
@@ -735,7 +735,7 @@ class AuditRecord(Record, kw_only=True):
     `by` is the actor. `key` is an API key's name or `oauth:CLIENT`, and None for a password, a
     browser session or the operator. `moment` is ISO 8601 with microseconds, and `n` numbers one
     actor's records with the same timestamp. `place`, `previous` and `hash` link the record into the
-    hash chain, and are None until it is sealed (domain/audit.py).
+    hash chain, and are None until it is sealed (domain/core/audit.py).
     """
 
     moment: str
@@ -932,7 +932,7 @@ class DayFindings(Value, kw_only=True):
 class ProjectFindings(Record, kw_only=True):
     """The latest findings for a lock file, stored so that only new ones trigger alerts.
 
-    `known` holds the finding keys of `domain/project_alerts.py`. `days` is sorted oldest first.
+    `known` holds the finding keys of `domain/projects/project_alerts.py`. `days` is sorted oldest first.
     """
 
     organization: str
@@ -1414,7 +1414,7 @@ class AppliedFile(Record, kw_only=True):
 
 @schema.table("applied_parts", key=("id",))
 class AppliedPart(Record, kw_only=True):
-    """An item managed by hub.yaml (domain/hub_setup.py). `id` is a hash of kind and name."""
+    """An item managed by hub.yaml (domain/hub_config/hub_config.py). `id` is a hash of kind and name."""
 
     id: str
     kind: str

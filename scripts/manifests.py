@@ -14,7 +14,7 @@ CHECKSUM = re.compile(r"^ +checksum/.*\n", re.MULTILINE)
 """Only Helm keeps these annotations up to date."""
 
 
-def plain() -> dict[str, str]:
+def render_manifests() -> dict[str, str]:
     """Render the chart and return each manifest by file name."""
     with helm_python.Chart.load(str(K8S / "chart")) as chart:
         rendered = chart.render(VALUES, name="hexhub", namespace="default")
@@ -26,5 +26,5 @@ def plain() -> dict[str, str]:
 
 
 if __name__ == "__main__":
-    for name, text in plain().items():
+    for name, text in render_manifests().items():
         (K8S / name).write_text(text, encoding="utf-8")

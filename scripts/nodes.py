@@ -20,7 +20,7 @@ from typing import Any
 from hexhub.config import DEFAULT, Config, load, make_data_dir
 from hexhub.errors import CannotStart
 from hexhub.local import control_socket
-from hexhub.local.nodes import Running, Watch, killed, nodes, watch
+from hexhub.local.nodes import RunningNode, Watch, killed, nodes, watch
 
 ROOT = Path(__file__).resolve().parent.parent
 HOME = ROOT / "data"
@@ -74,7 +74,7 @@ def start(config: Config) -> int:
     """Run `hexhub serve` in the background and wait until it responds."""
     for node in nodes(HOME):
         if Path(node.data_dir) == config.data_dir:
-            return _already(node, config)
+            return _report_already_running(node, config)
     make_data_dir(config)
     log = _log(config)
     with log.open("ab") as output:
@@ -90,39 +90,39 @@ def start(config: Config) -> int:
         )
     _pid_file(config.data_dir).write_text(f"{process.pid}\n")
     try:
-        running = _wait_until_it_answers(process)
+        running = _wait_until_live(process)
     except KeyboardInterrupt:
         process.terminate()
         return 130
     if running is None:
-        return _not_started(config, process, _since(log, before))
-    _welcome(config, running, _since(log, before))
+        return _report_failed_start(config, process, _read_log_from(log, before))
+    _print_banner(config, running, _read_log_from(log, before))
     return 0
 
 
-def _already(running: Running, config: Config) -> int:
+def _report_already_running(running: RunningNode, config: Config) -> int:
     here = f"{running.name} already runs at {running.url} (pid {running.pid})"
     if running.port != config.port:
         return _error(f"{here}: stop it first, or set another NODE_NAME")
-    if _answer(running, "/health/live") != 200:
+    if _http_status(running, "/health/live") != 200:
         return _error(f"{here} but is not responding")
     print(here)
     return 0
 
 
-def _wait_until_it_answers(process: subprocess.Popen[bytes]) -> Running | None:
+def _wait_until_live(process: subprocess.Popen[bytes]) -> RunningNode | None:
     """Return the node once it is live; None if it exits or START_S elapses."""
     deadline = time.monotonic() + START_S
     while process.poll() is None and time.monotonic() < deadline:
         for running in nodes(HOME):
             # Compare the PID, because another process may be listening on the port.
-            if running.pid == process.pid and _answer(running, "/health/live") == 200:
+            if running.pid == process.pid and _http_status(running, "/health/live") == 200:
                 return running
         time.sleep(POLL_S)
     return None
 
 
-def _not_started(config: Config, process: subprocess.Popen[bytes], lines: list[str]) -> int:
+def _report_failed_start(config: Config, process: subprocess.Popen[bytes], lines: list[str]) -> int:
     if process.poll() is None:
         process.terminate()
         why = f"did not respond within {START_S:.0f} s"
@@ -142,7 +142,7 @@ def _reason(line: str) -> str:
         return line
 
 
-def _welcome(config: Config, running: Running, lines: list[str]) -> None:
+def _print_banner(config: Config, running: RunningNode, lines: list[str]) -> None:
     """Print the startup banner with the first-run link, which the node never logs."""
     words = [line for line in lines if not line.startswith("{")]
     first = config.data_dir / "first-run"
@@ -160,7 +160,7 @@ def _log(config: Config) -> Path:
     return config.log_file or config.data_dir / "hexhub.log"
 
 
-def _since(log: Path, offset: int) -> list[str]:
+def _read_log_from(log: Path, offset: int) -> list[str]:
     with log.open("rb") as file:
         # A shorter file means that the log was rotated.
         file.seek(offset if offset <= os.fstat(file.fileno()).st_size else 0)
@@ -196,7 +196,7 @@ def stop_named(config: Config) -> int:
     return stop(named)
 
 
-def stop(running: list[Running]) -> int:
+def stop(running: list[RunningNode]) -> int:
     """Send SIGTERM to all of these nodes, and wait until they exit."""
     if not running:
         print("no node runs from this checkout")
@@ -206,10 +206,10 @@ def stop(running: list[Running]) -> int:
         with contextlib.suppress(ProcessLookupError):
             os.kill(seen.running.pid, signal.SIGTERM)
     deadline = time.monotonic() + STOP_S
-    return max((_ended(seen, deadline) for seen in watches), default=0)
+    return max((_wait_for_exit(seen, deadline) for seen in watches), default=0)
 
 
-def _ended(seen: Watch, deadline: float) -> int:
+def _wait_for_exit(seen: Watch, deadline: float) -> int:
     with seen:
         node = seen.running
         while not seen.ended():
@@ -227,7 +227,9 @@ def _ended(seen: Watch, deadline: float) -> int:
 def status(*, as_json: bool) -> int:
     """Show every node of this checkout with its health."""
     found = [(node, _health(node), _cluster(node)) for node in nodes(HOME)]
-    found += [(node, "stopped", {}) for node in _missing([cluster for _, _, cluster in found])]
+    found += [
+        (node, "stopped", {}) for node in _killed_members([cluster for _, _, cluster in found])
+    ]
     found.sort(key=lambda row: row[0].name)
     if as_json:
         shown = [cluster | asdict(node) | {"health": health} for node, health, cluster in found]
@@ -237,7 +239,7 @@ def status(*, as_json: bool) -> int:
     else:
         for node, health, cluster in found:
             print(
-                f"{node.name:<16} {health:<14} {_part(cluster):<24} {node.url}  "
+                f"{node.name:<16} {health:<14} {_format_role(cluster):<24} {node.url}  "
                 f"pid {node.pid}  {node.data_dir}"
             )
             if cluster.get("waits_for"):
@@ -249,7 +251,7 @@ def status(*, as_json: bool) -> int:
     return 0 if all(health == "healthy" for _, health, _ in found) else 1
 
 
-def _missing(clusters: list[dict[str, Any]]) -> list[Running]:
+def _killed_members(clusters: list[dict[str, Any]]) -> list[RunningNode]:
     """Killed nodes of this checkout that a running cluster still lists as members."""
     named = {
         member["name"]
@@ -260,7 +262,7 @@ def _missing(clusters: list[dict[str, Any]]) -> list[Running]:
     return [node for node in killed(HOME) if node.name in named and Path(node.data_dir).is_dir()]
 
 
-def _part(cluster: dict[str, Any]) -> str:
+def _format_role(cluster: dict[str, Any]) -> str:
     """Format a node's role and cluster size."""
     members = cluster.get("members")
     if not members:
@@ -268,24 +270,24 @@ def _part(cluster: dict[str, Any]) -> str:
     return f"{cluster.get('role')} of {len(members)} member{'s' if len(members) > 1 else ''}"
 
 
-def _cluster(node: Running) -> dict[str, Any]:
+def _cluster(node: RunningNode) -> dict[str, Any]:
     """Fetch the node's status, in the format of `/api/cluster/status`; empty on failure."""
     try:
-        _, value = control_socket.ask(Path(node.data_dir), "GET", "/cluster", timeout_s=PROBE_S)
+        _, value = control_socket.request(Path(node.data_dir), "GET", "/cluster", timeout_s=PROBE_S)
     except (OSError, ValueError):
         return {}
     return value if isinstance(value, dict) and "members" in value else {}
 
 
-def _health(node: Running) -> str:
+def _health(node: RunningNode) -> str:
     """Return `healthy`, `not ready` or `no answer`, based on the readiness probe."""
-    ready = _answer(node, "/health/ready")
+    ready = _http_status(node, "/health/ready")
     if ready is None:
         return "no answer"
     return "healthy" if ready == 200 else "not ready"
 
 
-def _answer(node: Running, path: str) -> int | None:
+def _http_status(node: RunningNode, path: str) -> int | None:
     """The HTTP status of a GET request; None if the request fails."""
     host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(node.host, node.host)
     connection = http.client.HTTPConnection(host, node.port, timeout=PROBE_S)
@@ -306,9 +308,9 @@ def join(config: Config, target: str, *, discard: str | None) -> int:
 
     NODE_NAME or PORT selects a node. By default, every node that is not yet a member joins.
     """
-    chosen, told = _chosen(config)
+    chosen, told = _select_nodes(config)
     if not chosen:
-        return _error("no such node runs from this checkout" if told else NOBODY)
+        return _error("no such node runs from this checkout" if told else NO_NODES)
     wanted = target.partition("@")[0]
     if not told:
         chosen = [node for node in chosen if node.name != wanted]
@@ -318,14 +320,14 @@ def join(config: Config, target: str, *, discard: str | None) -> int:
             print(f"{node.name} is a member of the cluster of {wanted}")
         else:
             body = {"target": target, "discard": discard}
-            code = _do(node, "/cluster/join", body) or _until_counted(node)
+            code = _post(node, "/cluster/join", body) or _wait_for_membership(node)
             if code == 0:
                 print(f"{node.name} joined {wanted}")
             worst = max(worst, code)
     return worst
 
 
-def _until_counted(node: Running) -> int:
+def _wait_for_membership(node: RunningNode) -> int:
     """Wait until the node has restarted with the cluster's data and has become a member."""
     deadline = time.monotonic() + JOIN_S
     while time.monotonic() < deadline:
@@ -338,19 +340,19 @@ def _until_counted(node: Running) -> int:
 
 def leave(config: Config) -> int:
     """Remove the node selected by NODE_NAME or PORT from its cluster."""
-    chosen, told = _chosen(config)
+    chosen, told = _select_nodes(config)
     if len(chosen) > 1:
         return _error("several nodes are running: select one with NODE_NAME", code=2)
     if not chosen:
-        return _error("no such node runs from this checkout" if told else NOBODY)
+        return _error("no such node runs from this checkout" if told else NO_NODES)
     (node,) = chosen
-    code = _do(node, "/cluster/leave", {})
+    code = _post(node, "/cluster/leave", {})
     if code == 0:
         print(f"{node.name} left its cluster")
     return code
 
 
-def _said(value: Any) -> str:
+def _error_message(value: Any) -> str:
     if not isinstance(value, dict):
         return ""
     errors = value.get("errors")
@@ -359,10 +361,10 @@ def _said(value: Any) -> str:
     return str(value.get("message", ""))
 
 
-NOBODY = "no node runs from this checkout: start one first"
+NO_NODES = "no node runs from this checkout: start one first"
 
 
-def _chosen(config: Config) -> tuple[list[Running], bool]:
+def _select_nodes(config: Config) -> tuple[list[RunningNode], bool]:
     """Return the nodes selected by the environment (default: all), and whether it set a filter."""
     named = {name for name, source in config.sources.items() if source != DEFAULT}
     wanted = [
@@ -375,20 +377,22 @@ def _chosen(config: Config) -> tuple[list[Running], bool]:
     return wanted, bool(named & {"node_name", "port", "data_dir"})
 
 
-def _members(node: Running) -> list[str]:
+def _members(node: RunningNode) -> list[str]:
     """The names of the members of a node's cluster, other than itself."""
     members = _cluster(node).get("members", [])
     return [member["name"] for member in members if member["name"] != node.name]
 
 
-def _do(node: Running, path: str, body: dict[str, Any]) -> int:
+def _post(node: RunningNode, path: str, body: dict[str, Any]) -> int:
     """POST to a node's control socket, print any error, and return an exit code."""
     try:
-        code, value = control_socket.ask(Path(node.data_dir), "POST", path, body, timeout_s=JOIN_S)
+        code, value = control_socket.request(
+            Path(node.data_dir), "POST", path, body, timeout_s=JOIN_S
+        )
     except (OSError, ValueError) as error:
         return _error(f"{node.name} is not responding: {error}")
     if code >= 400:
-        return _error(f"{node.name}: {_said(value) or code}")
+        return _error(f"{node.name}: {_error_message(value) or code}")
     return 0
 
 

@@ -15,7 +15,7 @@ from cluster.discovery import PEERS_MAX, Peer, is_name
 
 log = logging.getLogger(__name__)
 
-ASK_SECONDS = 3.0
+QUERY_SECONDS = 3.0
 SRV_PREFIX = "_cluster._tcp."
 
 
@@ -40,7 +40,7 @@ class Dns:
     async def peers(self) -> list[Peer]:
         try:
             resolver = self._resolver or Resolver()
-            self._last = await self._ask(resolver)
+            self._last = await self._query(resolver)
             self._failing = False
         except (DNSException, OSError) as error:
             if not self._failing:
@@ -51,7 +51,7 @@ class Dns:
     async def close(self) -> None:
         pass
 
-    async def _ask(self, resolver: Resolver) -> list[Peer]:
+    async def _query(self, resolver: Resolver) -> list[Peer]:
         is_service = self._hostname.startswith("_")
         service = self._hostname if is_service else SRV_PREFIX + self._hostname
         try:
@@ -61,7 +61,7 @@ class Dns:
             if is_service:
                 raise
             records = []
-        peers = [_of_service(record.target.to_text(), record.port) for record in records]
+        peers = [_peer_from_srv(record.target.to_text(), record.port) for record in records]
         if not peers and not is_service:
             peers = await self._addresses(resolver)
         return sorted(set(peers))[:PEERS_MAX]
@@ -80,13 +80,13 @@ class Dns:
 async def _records(resolver: Resolver, name: str, kind: RdataType) -> list[Any]:
     """The records of one type; empty when the name or the type does not exist."""
     try:
-        answer = await resolver.resolve(name, kind, lifetime=ASK_SECONDS, search=True)
+        answer = await resolver.resolve(name, kind, lifetime=QUERY_SECONDS, search=True)
     except (NXDOMAIN, NoAnswer):
         return []
     return list(answer)
 
 
-def _of_service(target: str, port: int) -> Peer:
+def _peer_from_srv(target: str, port: int) -> Peer:
     host = target.rstrip(".")
     label = host.partition(".")[0]
     return Peer(label if is_name(label) else "", host, port)

@@ -16,8 +16,8 @@ from cluster.discovery import PEERS_MAX, Peer, is_host, is_loopback, is_name
 
 log = logging.getLogger(__name__)
 
-ASK_SECONDS = 1.5
-LOOK_SECONDS = 0.1
+QUERY_SECONDS = 1.5
+POLL_SECONDS = 0.1
 
 
 class Mdns:
@@ -39,7 +39,7 @@ class Mdns:
         try:
             found = cls(service, zeroconf)
             if me is not None:
-                await (await zeroconf.async_register_service(_announced(service, me)))
+                await (await zeroconf.async_register_service(_service_info(service, me)))
         except Error as error:
             await zeroconf.async_close()
             raise OSError(f"cannot announce {me}: {error}") from error
@@ -50,17 +50,17 @@ class Mdns:
 
     async def peers(self) -> list[Peer]:
         infos = [AsyncServiceInfo(self._service, name) for name in list(self._found)]
-        answers = await asyncio.gather(*(self._ask(info) for info in infos))
+        answers = await asyncio.gather(*(self._query(info) for info in infos))
         return sorted({peer for peer in answers if peer is not None})
 
-    async def find(self, name: str, wait_s: float = ASK_SECONDS) -> list[Peer]:
+    async def find(self, name: str, wait_s: float = QUERY_SECONDS) -> list[Peer]:
         """All nodes of this name; waits up to `wait_s` seconds for the first."""
         deadline = time.monotonic() + wait_s
         while True:
             found = [peer for peer in await self.peers() if peer.name == name]
             if found or time.monotonic() > deadline:
                 return found
-            await asyncio.sleep(LOOK_SECONDS)
+            await asyncio.sleep(POLL_SECONDS)
 
     async def close(self) -> None:
         await self._browser.async_cancel()
@@ -75,9 +75,9 @@ class Mdns:
         elif len(self._found) < PEERS_MAX:
             self._found[name] = None
 
-    async def _ask(self, info: AsyncServiceInfo) -> Peer | None:
+    async def _query(self, info: AsyncServiceInfo) -> Peer | None:
         try:
-            if not await info.async_request(self._zeroconf.zeroconf, ASK_SECONDS * 1000):
+            if not await info.async_request(self._zeroconf.zeroconf, QUERY_SECONDS * 1000):
                 return None
             return _peer(info)
         except (Error, OSError) as error:
@@ -96,7 +96,7 @@ def _interfaces(address: str) -> Any:
     return InterfaceChoice.All if one.is_unspecified else [address]
 
 
-def _announced(service: str, me: Peer) -> AsyncServiceInfo:
+def _service_info(service: str, me: Peer) -> AsyncServiceInfo:
     """Build the announcement. Its instance name is a hash, because node names may collide."""
     digest = hashlib.sha256(str(me).encode()).hexdigest()[:16]
     try:

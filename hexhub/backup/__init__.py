@@ -31,7 +31,7 @@ SMALL_MAX = 64 << 20
 """The maximum size of a header or manifest, in bytes."""
 
 
-class NotWhole(HubError):
+class InvalidBackup(HubError):
     """A backup is truncated, modified or invalid, or cannot be decrypted or restored."""
 
 

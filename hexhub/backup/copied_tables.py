@@ -12,7 +12,7 @@ from pathlib import Path
 
 from cluster import ClusterError, Node
 from cluster.files import replace_file
-from hexhub.domain import settings
+from hexhub.domain.core import settings
 
 NAME = "copied_tables"
 

@@ -24,11 +24,11 @@ from hexhub.backup import (
     SMALL_MAX,
     FileSum,
     Header,
+    InvalidBackup,
     Manifest,
-    NotWhole,
     secret as locked,
 )
-from hexhub.domain import settings
+from hexhub.domain.core import settings
 from hexhub.errors import Malformed
 from hexhub.formats import sealed, signing_key
 from hexhub.schema import schema
@@ -38,7 +38,7 @@ S = TypeVar("S", Header, Manifest)
 
 
 @dataclass(frozen=True)
-class Checked:
+class VerifiedBackup:
     """A complete backup; `size` is the sum of its members in bytes."""
 
     header: Header
@@ -51,12 +51,12 @@ class Checked:
         return sum(name.startswith(OBJECTS) for name in self.manifest.members)
 
 
-def verify(path: Path) -> Checked:
+def verify(path: Path) -> VerifiedBackup:
     """Read the whole backup and verify every checksum. Raises InvalidBackup."""
     return walk(path, lambda name, pieces: None)
 
 
-def walk(path: Path, take: Callable[[str, Iterator[bytes]], None]) -> Checked:
+def walk(path: Path, take: Callable[[str, Iterator[bytes]], None]) -> VerifiedBackup:
     """Pass each member of tables and objects to `take`, and check all of them.
 
     The data passed to `take` is valid only once this returns, because the manifest comes last.
@@ -66,23 +66,23 @@ def walk(path: Path, take: Callable[[str, Iterator[bytes]], None]) -> Checked:
     header: Header | None = None
     secret: bytes | None = None
     manifest: Manifest | None = None
-    with _opened(path) as archive:
+    with _open_archive(path) as archive:
         for info in archive:
             if not info.isreg() or not MEMBER.fullmatch(info.name) or info.name in seen:
-                raise NotWhole(f"{path}: {info.name[:80]!r} does not belong in a backup")
+                raise InvalidBackup(f"{path}: {info.name[:80]!r} does not belong in a backup")
             if manifest is not None:
-                raise NotWhole(f"{path}: unexpected data follows the manifest")
+                raise InvalidBackup(f"{path}: unexpected data follows the manifest")
             if (header is None) != (info.name == HEADER):
-                raise NotWhole(f"{path} is not a backup")
+                raise InvalidBackup(f"{path} is not a backup")
             file = archive.extractfile(info)
             assert file is not None
-            pieces = _Pieces(file)
+            pieces = _HashingReader(file)
             if info.name == HEADER:
-                header = known(_decoded(_small(info, pieces), Header))
+                header = check_supported(_decoded(_read_metadata(info, pieces), Header))
             elif info.name == SECRET:
-                secret = _small(info, pieces)
+                secret = _read_metadata(info, pieces)
             elif info.name == MANIFEST:
-                manifest = _decoded(_small(info, pieces), Manifest)
+                manifest = _decoded(_read_metadata(info, pieces), Manifest)
                 continue
             else:
                 take(info.name, iter(pieces))
@@ -91,37 +91,39 @@ def walk(path: Path, take: Callable[[str, Iterator[bytes]], None]) -> Checked:
                 info.name.startswith(OBJECTS)
                 and info.name[len(OBJECTS) :] != seen[info.name].sha256
             ):
-                raise NotWhole(f"{path}: {info.name} does not match its checksum")
+                raise InvalidBackup(f"{path}: {info.name} does not match its checksum")
     if header is None or manifest is None:
-        raise NotWhole(f"{path} is truncated: it has no manifest")
+        raise InvalidBackup(f"{path} is truncated: it has no manifest")
     if manifest.members != seen:
         wrong = {
             name
             for name in {*seen, *manifest.members}
             if seen.get(name) != manifest.members.get(name)
         }
-        raise NotWhole(f"{path} was changed or is damaged: {', '.join(sorted(wrong)[:5])}")
-    return Checked(header, manifest, secret, sum(member.size for member in seen.values()))
+        raise InvalidBackup(f"{path} was changed or is damaged: {', '.join(sorted(wrong)[:5])}")
+    return VerifiedBackup(header, manifest, secret, sum(member.size for member in seen.values()))
 
 
-def beginning(path: Path) -> tuple[Header, bytes | None]:
+def read_header(path: Path) -> tuple[Header, bytes | None]:
     """Read only the header and the encrypted root secret. Raises InvalidBackup."""
-    with _opened(path) as archive:
+    with _open_archive(path) as archive:
         header: Header | None = None
         for info in archive:
             file = archive.extractfile(info) if info.isreg() else None
             if info.name == HEADER and file is not None:
-                header = known(_decoded(_small(info, _Pieces(file)), Header))
+                header = check_supported(
+                    _decoded(_read_metadata(info, _HashingReader(file)), Header)
+                )
                 if header.secrets == "none":
                     return header, None
             elif info.name == SECRET and header is not None and file is not None:
-                return header, _small(info, _Pieces(file))
+                return header, _read_metadata(info, _HashingReader(file))
             else:
                 break
-    raise NotWhole(f"{path} is not a backup")
+    raise InvalidBackup(f"{path} is not a backup")
 
 
-def prove(header: Header, root: bytes) -> None:
+def verify_root_secret(header: Header, root: bytes) -> None:
     """Verify that `root` decrypts the backup's keys, and check the signing key's fingerprint.
 
     Raises InvalidBackup.
@@ -131,36 +133,40 @@ def prove(header: Header, root: bytes) -> None:
         sealed.unwrap(root, settings.HASHING_KEY, header.keys[settings.HASHING_KEY])
         found = signing_key.fingerprint(signing_key.load_private_key(pem))
     except KeyError:
-        raise NotWhole("the backup has no signing key") from None
+        raise InvalidBackup("the backup has no signing key") from None
     except Malformed:
-        raise NotWhole(
+        raise InvalidBackup(
             "the secret cannot decrypt the signing key of this backup: set the SECRET_KEY_BASE "
             "of the original hub"
         ) from None
     if found != header.fingerprint:
-        raise NotWhole(f"the signing key is {found}, but the header lists {header.fingerprint}")
+        raise InvalidBackup(
+            f"the signing key is {found}, but the header lists {header.fingerprint}"
+        )
 
 
-def root_of(header: Header, secret: bytes | None, passphrase: str | None) -> bytes | None:
+def decrypt_root_secret(
+    header: Header, secret: bytes | None, passphrase: str | None
+) -> bytes | None:
     """Decrypt the backup's root secret; None if it has none. Raises InvalidBackup."""
     if header.secrets == "none" or secret is None:
         return None
     if passphrase is None:
-        raise NotWhole("the secrets of this backup are encrypted: use --passphrase-file")
-    return locked.unlock(secret, passphrase)
+        raise InvalidBackup("the secrets of this backup are encrypted: use --passphrase-file")
+    return locked.decrypt(secret, passphrase)
 
 
-def known(header: Header) -> Header:
+def check_supported(header: Header) -> Header:
     """Return the header if its format and schema are supported. Raises InvalidBackup."""
     if header.format > FORMAT or header.schema > schema.number:
-        raise NotWhole(
+        raise InvalidBackup(
             f"this backup is from a newer HexHub ({header.version}): format {header.format}, "
             f"schema {header.schema}; this version supports format {FORMAT}, schema {schema.number}"
         )
     return header
 
 
-class _Pieces:
+class _HashingReader:
     """Hashes an archive member while it is read."""
 
     def __init__(self, file: IO[bytes]) -> None:
@@ -182,17 +188,17 @@ class _Pieces:
 
 
 @contextmanager
-def _opened(path: Path) -> Iterator[tarfile.TarFile]:
+def _open_archive(path: Path) -> Iterator[tarfile.TarFile]:
     try:
         with gzip.open(path) as plain, tarfile.open(fileobj=plain, mode="r|") as archive:
             yield archive
     except (tarfile.TarError, EOFError, zlib.error, OSError) as error:
-        raise NotWhole(f"{path} cannot be read as a backup: {error}") from None
+        raise InvalidBackup(f"{path} cannot be read as a backup: {error}") from None
 
 
-def _small(info: tarfile.TarInfo, pieces: _Pieces) -> bytes:
+def _read_metadata(info: tarfile.TarInfo, pieces: _HashingReader) -> bytes:
     if info.size > SMALL_MAX:
-        raise NotWhole(f"{info.name} is too big")
+        raise InvalidBackup(f"{info.name} is too big")
     return b"".join(pieces)
 
 
@@ -200,4 +206,4 @@ def _decoded(body: bytes, type: type[S]) -> S:
     try:
         return msgspec.json.decode(body, type=type)
     except msgspec.MsgspecError as error:
-        raise NotWhole(f"the {type.__name__.lower()} cannot be read: {error}") from None
+        raise InvalidBackup(f"the {type.__name__.lower()} cannot be read: {error}") from None

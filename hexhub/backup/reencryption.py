@@ -6,7 +6,7 @@ import asyncio
 import secrets
 
 from cluster import Store
-from hexhub.domain import secret_rotation
+from hexhub.domain.operations import secret_rotation
 from hexhub.formats import sealed
 
 

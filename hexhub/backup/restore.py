@@ -17,8 +17,8 @@ from pathlib import Path
 
 from cluster import Node, NodeSettings, restore as restore_tables
 from hexhub import __version__
-from hexhub.backup import OBJECTS, TABLES, Header, NotWhole, copied_tables, read, reencryption
-from hexhub.domain import settings
+from hexhub.backup import OBJECTS, TABLES, Header, InvalidBackup, copied_tables, read, reencryption
+from hexhub.domain.core import settings
 from hexhub.schema import schema
 from hexhub.storage import Spooled, Storage, ownership
 from hexhub.storage.backends import backend_of
@@ -40,7 +40,7 @@ class Target:
     """Whether the storage is outside the data directory, and so needs an ownership marker."""
 
 
-def unfinished(data_dir: Path) -> bool:
+def is_interrupted(data_dir: Path) -> bool:
     """Whether a restore into this directory was interrupted.
 
     Also removes the leftovers of a completed restore.
@@ -54,7 +54,7 @@ def unfinished(data_dir: Path) -> bool:
 def check_empty(data_dir: Path) -> None:
     """Raise InvalidBackup if the data directory already has tables."""
     if _has_tables(data_dir):
-        raise NotWhole(
+        raise InvalidBackup(
             f"{data_dir} already holds a hub: restore into an empty DATA_DIR, or move it away first"
         )
 
@@ -76,12 +76,12 @@ def _has_tables(data_dir: Path) -> bool:
 
 async def restore(
     path: Path, header: Header, old: bytes, target: Target, progress: Callable[[int], None]
-) -> read.Checked:
+) -> read.VerifiedBackup:
     """Restore a verified backup. `old` is the root secret that decrypts its keys.
 
     `progress` receives the size of each member. Raises InvalidBackup, ClusterError, StorageFull.
     """
-    read.prove(header, old)
+    read.verify_root_secret(header, old)
     made = begin(target.data_dir)
     backend = backend_of(target.storage)
     writes_shared = target.shared_storage and not header.tables_only
@@ -90,7 +90,7 @@ async def restore(
     await asyncio.to_thread(
         restore_tables, made / CLUSTER, made / TABLES.rstrip("/"), name=target.node
     )
-    cluster = await _own(made / CLUSTER, target, header, old)
+    cluster = await _verify_and_rekey(made / CLUSTER, target, header, old)
     copied_tables.mark(made / CLUSTER)
     if claims and not await backend.list_markers():
         await ownership.write_claim(backend, ownership.Marker(cluster, target.node))
@@ -105,7 +105,7 @@ async def restore(
 
 async def _unpack(
     path: Path, made: Path, storage: Storage, progress: Callable[[int], None]
-) -> read.Checked:
+) -> read.VerifiedBackup:
     loop = asyncio.get_running_loop()
     (made / TABLES).mkdir()
 
@@ -115,7 +115,7 @@ async def _unpack(
             return
         spooled = _write(made / "object", pieces)
         if spooled.checksum.hex() != name.removeprefix(OBJECTS):
-            raise NotWhole(f"{path}: {name} does not match its checksum")
+            raise InvalidBackup(f"{path}: {name} does not match its checksum")
         asyncio.run_coroutine_threadsafe(storage.keep(spooled), loop).result()
         progress(spooled.size)
 
@@ -132,7 +132,7 @@ def _write(path: Path, pieces: Iterator[bytes]) -> Spooled:
     return Spooled(path, size, digest.digest())
 
 
-async def _own(folder: Path, target: Target, header: Header, old: bytes) -> str:
+async def _verify_and_rekey(folder: Path, target: Target, header: Header, old: bytes) -> str:
     """Check the restored tables against the header, and re-encrypt them if the secret differs.
 
     Returns the new cluster ID.
@@ -144,7 +144,7 @@ async def _own(folder: Path, target: Target, header: Header, old: bytes) -> str:
         with node.store.view() as view:
             found = settings.get(view, settings.SIGNING_KEY)
         if found != header.keys[settings.SIGNING_KEY]:
-            raise NotWhole("the signing key in the tables does not match the backup header")
+            raise InvalidBackup("the signing key in the tables does not match the backup header")
         if old != target.root:
             await reencryption.rotate(node.store, old, target.root)
         return node.status().cluster

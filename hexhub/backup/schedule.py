@@ -12,18 +12,18 @@ from pathlib import Path
 import structlog
 
 from hexhub.backup import write
-from hexhub.domain.backups import Outcome
+from hexhub.domain.operations.backups import Outcome
 from hexhub.errors import NotFound
 from hexhub.task_runner import Task, describe
 
-LOOK_EVERY_S = 60.0
+CHECK_INTERVAL_S = 60.0
 STAMP = "%Y%m%dT%H%M%SZ"
 NAME = re.compile(r"hexhub-(\d{8}T\d{6}Z)\.tar\.gz")
 
-Note = Callable[[Outcome], Awaitable[None]]
+OutcomeCallback = Callable[[Outcome], Awaitable[None]]
 
 
-def _nothing(count: int) -> None:
+def _ignore_progress(count: int) -> None:
     """The default progress callback."""
 
 
@@ -45,33 +45,35 @@ class Schedule:
         self.last = max((moment for moment, _ in self.kept()), default=None)
         return self.last is None or now - self.last >= self.every
 
-    async def once(self, source: write.Source, progress: Callable[[int], None] = _nothing) -> Path:
+    async def create_backup(
+        self, source: write.Source, progress: Callable[[int], None] = _ignore_progress
+    ) -> Path:
         """Create a backup now and delete all but the newest `keep`. Raises OSError, ClusterError.
 
         `progress` gets the size of each piece that is written.
         """
         async with self._turn:
-            return await self._once(source, progress)
+            return await self._create_backup(source, progress)
 
-    async def _once(self, source: write.Source, progress: Callable[[int], None]) -> Path:
+    async def _create_backup(self, source: write.Source, progress: Callable[[int], None]) -> Path:
         self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         now = source.now()
         path = self.folder / f"hexhub-{now.astimezone(UTC).strftime(STAMP)}.tar.gz"
         pieces = write.stream(source, passphrase=self.passphrase, tables_only=self.tables_only)
-        await write.to_file(path, _told(pieces, progress))
+        await write.to_file(path, _with_progress(pieces, progress))
         self.last = now
         for _, old in sorted(self.kept())[: -self.keep]:
             old.unlink(missing_ok=True)
         return path
 
-    def task(self, source: write.Source, note: Note) -> Task:
+    def task(self, source: write.Source, note: OutcomeCallback) -> Task:
         """Create a backup on the leader whenever one is due. `note` receives each result."""
 
         async def step() -> None:
             try:
                 if not await asyncio.to_thread(self.due, source.now()):
                     return
-                path = await self.once(source)
+                path = await self.create_backup(source)
                 outcome = Outcome(at=source.now(), file=path.name, size=path.stat().st_size)
             except Exception as error:
                 self.failures += 1
@@ -80,7 +82,7 @@ class Schedule:
             structlog.get_logger().info("backup created", path=str(path))
             await note(outcome)
 
-        return Task("backup", step, LOOK_EVERY_S, initial_delay_s=0, leader_only=True)
+        return Task("backup", step, CHECK_INTERVAL_S, initial_delay_s=0, leader_only=True)
 
     def find(self, name: str) -> Path:
         """The backup with this file name. Raises NotFound for every other name."""
@@ -101,7 +103,7 @@ class Schedule:
         ]
 
 
-async def _told(
+async def _with_progress(
     pieces: AsyncIterator[bytes], progress: Callable[[int], None]
 ) -> AsyncIterator[bytes]:
     async for piece in pieces:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import hashlib
 
-from hexhub.backup import NotWhole
+from hexhub.backup import InvalidBackup
 from hexhub.errors import Malformed
 from hexhub.formats import sealed
 from hexhub.schema import schema
@@ -16,22 +16,22 @@ PURPOSE = "root secret in a backup"
 PASSPHRASE_MIN = 12
 
 
-def lock(root: bytes, passphrase: str, salt: bytes, nonce: bytes) -> bytes:
+def encrypt(root: bytes, passphrase: str, salt: bytes, nonce: bytes) -> bytes:
     """Return the salt followed by the encrypted secret. `salt` and `nonce` must be random."""
-    key = _stretched(passphrase, salt)
+    key = _derive_key(passphrase, salt)
     return salt + sealed.wrap(key, PURPOSE, root, nonce, schema.number)
 
 
-def unlock(locked: bytes, passphrase: str) -> bytes:
+def decrypt(locked: bytes, passphrase: str) -> bytes:
     """Decrypt the root secret. Raises InvalidBackup if the passphrase is wrong."""
     salt, wrapped = locked[:SALT_SIZE], locked[SALT_SIZE:]
     try:
-        return sealed.unwrap(_stretched(passphrase, salt), PURPOSE, wrapped)
+        return sealed.unwrap(_derive_key(passphrase, salt), PURPOSE, wrapped)
     except Malformed:
-        raise NotWhole("the passphrase for this backup is incorrect") from None
+        raise InvalidBackup("the passphrase for this backup is incorrect") from None
 
 
-def _stretched(passphrase: str, salt: bytes) -> bytes:
+def _derive_key(passphrase: str, salt: bytes) -> bytes:
     return hashlib.scrypt(
         passphrase.encode(), salt=salt, n=COST, r=BLOCK, p=PARALLEL, maxmem=MEMORY_MAX, dklen=32
     )

@@ -30,7 +30,7 @@ from hexhub.backup import (
     Manifest,
     secret as locked,
 )
-from hexhub.domain import encryption, objects, settings
+from hexhub.domain.core import encryption, objects, settings
 from hexhub.errors import HubError
 from hexhub.schema import schema
 from hexhub.storage import Storage
@@ -63,17 +63,17 @@ async def stream(
     """
     writer = _Writer()
     with ExitStack() as opened:
-        wanted = set() if tables_only else _pointed_to(source)
+        wanted = set() if tables_only else _referenced_objects(source)
         folder = await source.node.snapshot()
         # opened before anything is awaited, since the next snapshot replaces this one
         files = [(path, opened.enter_context(path.open("rb"))) for path in _tables(folder)]
         if not tables_only:
-            wanted |= _pointed_to(source)
+            wanted |= _referenced_objects(source)
         header = _header(source, passphrase, tables_only)
         yield await writer.small(HEADER, msgspec.json.encode(header))
         if passphrase is not None:
             nonce, salt = secrets.token_bytes(12), secrets.token_bytes(locked.SALT_SIZE)
-            sealed = await asyncio.to_thread(locked.lock, source.root, passphrase, salt, nonce)
+            sealed = await asyncio.to_thread(locked.encrypt, source.root, passphrase, salt, nonce)
             yield await writer.small(SECRET, sealed)
         for path, file in files:
             size = os.fstat(file.fileno()).st_size
@@ -102,9 +102,9 @@ def _tables(folder: Path) -> list[Path]:
     return [meta, *(path for path in folder.glob("snap-*.mdb") if path.name.encode() in named)]
 
 
-def _pointed_to(source: Source) -> set[bytes]:
+def _referenced_objects(source: Source) -> set[bytes]:
     with source.node.store.view() as view:
-        return set(objects.pointed_to(view))
+        return set(objects.referenced_checksums(view))
 
 
 def _header(source: Source, passphrase: str | None, tables_only: bool) -> Header:

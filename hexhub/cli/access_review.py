@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from hexhub.cli.node import table
+from hexhub.cli.node import format_table
 
 SECTIONS = {
     "organizations": ("Organizations", ("name", "role", "groups")),
@@ -28,7 +28,7 @@ def format_report(report: dict[str, Any]) -> str:
     for section, (title, fields) in SECTIONS.items():
         rows = [tuple(_cell(row[field]) for field in fields) for row in report[section]]
         headings = tuple(HEADINGS.get(field, field.upper()) for field in fields)
-        parts.append(f"{title}\n{table(rows, headings)}" if rows else f"{title}: none")
+        parts.append(f"{title}\n{format_table(rows, headings)}" if rows else f"{title}: none")
     return "\n\n".join(parts)
 
 

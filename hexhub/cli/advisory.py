@@ -7,7 +7,7 @@ from pathlib import Path
 import click
 
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Failed, Options, as_json, segment, show, table
+from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.errors import Malformed
 from hexhub.formats import osv
 from hexhub.formats.control_characters import for_terminal
@@ -33,7 +33,9 @@ def import_(options: Options, file: Path, as_json: bool) -> None:
     problems: list[str] = []
     try:
         for batch in osv.read_export(file.read_bytes(), problems):
-            value = options.ask("POST", "/advisories", body={"advisories": [v for v, _ in batch]})
+            value = options.request(
+                "POST", "/advisories", body={"advisories": [v for v, _ in batch]}
+            )
             read, changed = read + value["read"], changed + len(value["changed"])
             about_hex = about_hex or any(entry.affected for _, entry in batch)
     except Malformed as error:
@@ -53,12 +55,12 @@ def import_(options: Options, file: Path, as_json: bool) -> None:
 @click.pass_obj
 def list_advisories(options: Options, as_json: bool) -> None:
     """List the stored advisories."""
-    value = options.ask("GET", "/advisories")
+    value = options.request("GET", "/advisories")
     rows = [
         (row["id"], row["rating"] or "", " ".join(row["packages"]), row["summary"][:80])
         for row in value
     ]
-    show(value, as_json, table(rows, ("ID", "RATING", "PACKAGES", "SUMMARY")))
+    show(value, as_json, format_table(rows, ("ID", "RATING", "PACKAGES", "SUMMARY")))
 
 
 def _scope(scope: str) -> tuple[str, dict[str, str]]:
@@ -66,7 +68,7 @@ def _scope(scope: str) -> tuple[str, dict[str, str]]:
     organization, slash, project = scope.lower().partition("/")
     if not organization or (slash and not project):  # an unset variable must not widen the scope
         raise Failed("SCOPE must be ORG or ORG/PROJECT", 2)
-    return f"/accepted-advisories/{segment(organization)}", {"project": project}
+    return f"/accepted-advisories/{quote_segment(organization)}", {"project": project}
 
 
 @advisory.command("accept")
@@ -80,7 +82,7 @@ def accept(options: Options, scope: str, id: str, reason: str, expires: str, as_
     """Accept an advisory, so that it does not fail the gate. SCOPE is ORG or ORG/PROJECT."""
     path, query = _scope(scope)
     body = {"reason": reason, "expires_on": expires}
-    value = options.ask("PUT", f"{path}/{segment(id)}", query=query, body=body)
+    value = options.request("PUT", f"{path}/{quote_segment(id)}", query=query, body=body)
     show(value, as_json, f"accepted {value['advisory']} for {scope} until {value['expires_on']}")
 
 
@@ -92,7 +94,7 @@ def accept(options: Options, scope: str, id: str, reason: str, expires: str, as_
 def revoke(options: Options, scope: str, id: str, as_json: bool) -> None:
     """Revoke the acceptance of an advisory. SCOPE is ORG or ORG/PROJECT."""
     path, query = _scope(scope)
-    value = options.ask("DELETE", f"{path}/{segment(id)}", query=query)
+    value = options.request("DELETE", f"{path}/{quote_segment(id)}", query=query)
     show(value, as_json, f"revoked the acceptance of {id} for {scope}")
 
 
@@ -103,7 +105,7 @@ def revoke(options: Options, scope: str, id: str, as_json: bool) -> None:
 def list_accepted(options: Options, scope: str, as_json: bool) -> None:
     """List accepted advisories. SCOPE is ORG or ORG/PROJECT."""
     path, query = _scope(scope)
-    value = options.ask("GET", path, query=query)
+    value = options.request("GET", path, query=query)
     rows = [
         (
             row["advisory"],
@@ -113,7 +115,7 @@ def list_accepted(options: Options, scope: str, as_json: bool) -> None:
         )
         for row in value
     ]
-    show(value, as_json, table(rows, ("ID", "PROJECT", "EXPIRES", "REASON")))
+    show(value, as_json, format_table(rows, ("ID", "PROJECT", "EXPIRES", "REASON")))
 
 
 COMMANDS = (advisory,)

@@ -9,7 +9,7 @@ import click
 
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
-from hexhub.domain import audit as chain
+from hexhub.domain.core import audit as chain
 from hexhub.errors import Malformed
 from hexhub.formats import text_file
 from hexhub.formats.control_characters import json_for_terminal
@@ -28,7 +28,7 @@ def export(options: Options, since: str | None) -> None:
     after = 0
     while True:
         query = {"after": str(after)} | ({"since": since} if since else {})
-        lines = options.ask("GET", "/audit", query=query)
+        lines = options.request("GET", "/audit", query=query)
         if not lines:
             return
         for line in lines:
@@ -42,7 +42,9 @@ def export(options: Options, since: str | None) -> None:
 def verify(file: BinaryIO, as_json: bool) -> None:
     """Verify that no record in an export was changed or removed."""
     try:
-        count = chain.verify(json.loads(line) for line in text_file.lines(file) if line.strip())
+        count = chain.verify(
+            json.loads(line) for line in text_file.read_lines(file) if line.strip()
+        )
     except (Malformed, ValueError, AttributeError) as error:
         raise Failed(f"the hash chain is broken: {error}", 5) from None
     show({"records": count, "holds": True}, as_json, f"{count} records, the hash chain is intact")

@@ -12,14 +12,14 @@ from typing import Any
 import click
 
 from cluster import ClusterError
-from hexhub.backup import NotWhole, read, restore as restoring, secret as locked, write
-from hexhub.cli import given_files
+from hexhub.backup import InvalidBackup, read, restore as restoring, secret as locked, write
+from hexhub.cli import input_files
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.errors import HubError
-from hexhub.local.ownership import give_to_owner
+from hexhub.local.ownership import restore_ownership
 
-NOT_WHOLE, PARTIAL = 7, 10
+CORRUPT, PARTIAL = 7, 10
 path = click.Path(path_type=Path, dir_okay=False)
 passphrase_file = click.option(
     "--passphrase-file",
@@ -31,7 +31,7 @@ passphrase_file = click.option(
 def _passphrase(file: Path | None) -> str | None:
     if file is None:
         return None
-    text = given_files.text(file).partition("\n")[0].strip()
+    text = input_files.read_text(file).partition("\n")[0].strip()
     if len(text) < locked.PASSPHRASE_MIN:
         raise Failed(
             f"{file}: the passphrase must have at least {locked.PASSPHRASE_MIN} characters", 2
@@ -76,43 +76,43 @@ def create(
     body = {"passphrase": _passphrase(passphrase_file), "tables_only": tables_only}
     began = time.monotonic()
     try:
-        with options.streamed("/backup", body) as pieces:
-            size = _written(file, pieces)
+        with options.request_stream("/backup", body) as pieces:
+            size = _write_backup(file, pieces)
         checked = read.verify(file)
-    except NotWhole as error:
-        raise Failed(f"backup failed: {error}", NOT_WHOLE) from None
+    except InvalidBackup as error:
+        raise Failed(f"backup failed: {error}", CORRUPT) from None
     if without_secrets:
         click.echo(
             "hexhub: this backup has no secrets: restoring it requires the "
             "hub's current SECRET_KEY_BASE",
             err=True,
         )
-    value = _described(file, checked) | {
+    value = _describe_backup(file, checked) | {
         "bytes": size,
         "seconds": round(time.monotonic() - began, 2),
     }
-    show(value, as_json, _sentence(value))
+    show(value, as_json, _format_summary(value))
     if checked.manifest.missing:
         raise Failed(
             f"{len(checked.manifest.missing)} objects are missing from the backup", PARTIAL
         )
 
 
-def _written(file: Path, pieces: Iterator[bytes]) -> int:
+def _write_backup(file: Path, pieces: Iterator[bytes]) -> int:
     try:
-        return asyncio.run(write.to_file(file, _as_they_come(pieces)))
+        return asyncio.run(write.to_file(file, _to_async_iterator(pieces)))
     except (ConnectionError, TimeoutError):
         raise  # Options.streamed reports these as an unreachable node.
     except OSError as error:
         raise Failed(f"backup failed: {error.strerror or error}") from None
 
 
-async def _as_they_come(pieces: Any) -> Any:
+async def _to_async_iterator(pieces: Any) -> Any:
     for piece in pieces:
         yield piece
 
 
-def _described(file: Path, checked: read.Checked) -> dict[str, Any]:
+def _describe_backup(file: Path, checked: read.VerifiedBackup) -> dict[str, Any]:
     header = checked.header
     return {
         "file": str(file),
@@ -129,7 +129,7 @@ def _described(file: Path, checked: read.Checked) -> dict[str, Any]:
     }
 
 
-def _sentence(value: dict[str, Any]) -> str:
+def _format_summary(value: dict[str, Any]) -> str:
     return (
         f"{value['file']}: intact, created at {value['created_at']}, log entry {value['applied']}, "
         f"{value['objects']} objects, {value['content_bytes']} bytes, secrets {value['secrets']}, "
@@ -149,13 +149,15 @@ def verify(file: Path, passphrase_file: Path | None, as_json: bool) -> None:
     try:
         checked = read.verify(file)
         if passphrase_file is not None and checked.header.secrets == "wrapped":
-            root = read.root_of(checked.header, checked.locked, _passphrase(passphrase_file))
+            root = read.decrypt_root_secret(
+                checked.header, checked.locked, _passphrase(passphrase_file)
+            )
             if root is not None:
-                read.prove(checked.header, root)
-    except NotWhole as error:
-        raise Failed(str(error), NOT_WHOLE) from None
-    value = _described(file, checked)
-    show(value, as_json, _sentence(value))
+                read.verify_root_secret(checked.header, root)
+    except InvalidBackup as error:
+        raise Failed(str(error), CORRUPT) from None
+    value = _describe_backup(file, checked)
+    show(value, as_json, _format_summary(value))
 
 
 @backup.command("restore")
@@ -176,14 +178,14 @@ def restore(
     """
     try:
         value = asyncio.run(_restore(options, file, _passphrase(passphrase_file), dry_run))
-    except NotWhole as error:
-        raise Failed(str(error), NOT_WHOLE) from None
+    except InvalidBackup as error:
+        raise Failed(str(error), CORRUPT) from None
     except (HubError, ClusterError) as error:
         raise Failed(f"restore failed: {error}") from None
     except OSError as error:
         raise Failed(f"restore failed: {error.strerror or error}") from None
     word = "can be restored" if dry_run else "restored; start the node"
-    show(value, as_json, f"{_sentence(value)}\n{word}, data in {value['data_dir']}")
+    show(value, as_json, f"{_format_summary(value)}\n{word}, data in {value['data_dir']}")
 
 
 async def _restore(
@@ -192,22 +194,24 @@ async def _restore(
     from hexhub.node import components, keyring, storage_ownership
 
     config = options.config
-    header, wrapped = read.beginning(file)
-    carried = read.root_of(header, wrapped, passphrase)
+    header, wrapped = read.read_header(file)
+    carried = read.decrypt_root_secret(header, wrapped, passphrase)
     given = keyring.existing_root_secret(config)
     old = carried or given
     if old is None:
-        raise NotWhole("this backup has no secrets: set the SECRET_KEY_BASE of the original hub")
-    read.prove(header, old)
+        raise InvalidBackup(
+            "this backup has no secrets: set the SECRET_KEY_BASE of the original hub"
+        )
+    read.verify_root_secret(header, old)
     restoring.check_empty(config.data_dir)
     checked = read.verify(file)
-    value = _described(file, checked) | {"data_dir": str(config.data_dir)}
+    value = _describe_backup(file, checked) | {"data_dir": str(config.data_dir)}
     if dry_run:
         return value
     config.data_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
     restoring.begin(config.data_dir)
     if given is None:
-        keyring.keep_root_secret(config, old)
+        keyring.save_root_secret(config, old)
     storage = await components.open_storage(config)
     done = 0
     last = time.monotonic()
@@ -231,7 +235,7 @@ async def _restore(
     finally:
         await storage.close()
         for folder in (config.data_dir, config.storage_path):
-            give_to_owner(folder)
+            restore_ownership(folder)
     return value
 
 

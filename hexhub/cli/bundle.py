@@ -11,7 +11,7 @@ from typing import Any
 
 import click
 
-from hexhub.cli.mirror import finish, mirror, progress, result, size_text
+from hexhub.cli.mirror import file_result, format_size, mirror, progress, report_results
 from hexhub.cli.node import Failed, Options, as_json, show
 
 FORMAT = 1
@@ -31,9 +31,11 @@ ORDER = ("names", "versions", "packages", "installs", "builds", "tarballs", "doc
 def mirror_export(options: Options, file: str, as_json: bool) -> None:
     """Export the cache and its upstream signatures for an air-gapped hub."""
     rows = [
-        row for row in options.ask("GET", "/mirror/kept") if row["path"].partition("/")[0] in ORDER
+        row
+        for row in options.request("GET", "/mirror/kept")
+        if row["path"].partition("/")[0] in ORDER
     ]
-    rows.sort(key=_rank)
+    rows.sort(key=_export_order)
     manifest = {
         "format": FORMAT,
         "files": rows,
@@ -44,7 +46,7 @@ def mirror_export(options: Options, file: str, as_json: bool) -> None:
         with tarfile.open(partial, "w", format=tarfile.PAX_FORMAT) as bundle:
             _write(bundle, MANIFEST, json.dumps(manifest).encode())
             for row in progress(rows, len(rows), "Exporting"):
-                data = options.exchange("GET", "/mirror/bytes", {"path": row["path"]})
+                data = options.request_bytes("GET", "/mirror/bytes", {"path": row["path"]})
                 _write(bundle, FILES + row["path"], data)
         partial.replace(target)
     except OSError as error:
@@ -53,10 +55,10 @@ def mirror_export(options: Options, file: str, as_json: bool) -> None:
         partial.unlink(missing_ok=True)
     size = sum(row["size"] for row in rows)
     value = {"files": len(rows), "bytes": size}
-    show(value, as_json, f"Exported {len(rows)} files ({size_text(size)}) to {file}")
+    show(value, as_json, f"Exported {len(rows)} files ({format_size(size)}) to {file}")
 
 
-def _rank(row: Mapping[str, Any]) -> tuple[int, bool, int, str]:
+def _export_order(row: Mapping[str, Any]) -> tuple[int, bool, int, str]:
     """Sort key for an export. Build indexes precede the builds that they list."""
     path = str(row["path"])
     kind = path.partition("/")[0]
@@ -82,17 +84,17 @@ def mirror_import(options: Options, file: str, as_json: bool) -> None:
     """
     try:
         with tarfile.open(file, "r:") as bundle:
-            rows = _manifest(bundle)
+            rows = _read_manifest(bundle)
             results = [
-                _bring(options, bundle, row) for row in progress(rows, len(rows), "Importing")
+                _import_file(options, bundle, row) for row in progress(rows, len(rows), "Importing")
             ]
     except (tarfile.TarError, OSError, EOFError) as error:
         raise Failed(f"{file}: not a mirror export: {error}", 2) from None
-    finish(results, as_json)
+    report_results(results, as_json)
 
 
-def _manifest(bundle: tarfile.TarFile) -> list[dict[str, Any]]:
-    data = _member(bundle, MANIFEST, MANIFEST_SIZE_MAX)
+def _read_manifest(bundle: tarfile.TarFile) -> list[dict[str, Any]]:
+    data = _read_member(bundle, MANIFEST, MANIFEST_SIZE_MAX)
     try:
         manifest = json.loads(data or b"")
         rows = manifest["files"]
@@ -104,10 +106,10 @@ def _manifest(bundle: tarfile.TarFile) -> list[dict[str, Any]]:
         raise Failed(f"unsupported export format {number} (supported: {FORMAT}); upgrade HexHub", 2)
     if not known:
         raise Failed("not a mirror export: a manifest entry is incomplete", 2)
-    return sorted(rows, key=_rank)
+    return sorted(rows, key=_export_order)
 
 
-def _member(bundle: tarfile.TarFile, name: str, size_max: int) -> bytes | None:
+def _read_member(bundle: tarfile.TarFile, name: str, size_max: int) -> bytes | None:
     """The content of an entry; None when it is missing, not a regular file, or too big."""
     try:
         entry = bundle.getmember(name)
@@ -119,20 +121,22 @@ def _member(bundle: tarfile.TarFile, name: str, size_max: int) -> bytes | None:
     return file.read() if file is not None else None
 
 
-def _bring(options: Options, bundle: tarfile.TarFile, row: dict[str, Any]) -> dict[str, Any]:
+def _import_file(options: Options, bundle: tarfile.TarFile, row: dict[str, Any]) -> dict[str, Any]:
     path = row["path"]
-    data = _member(bundle, FILES + path, FILE_SIZE_MAX)
+    data = _read_member(bundle, FILES + path, FILE_SIZE_MAX)
     if data is None:
-        return result(path, "failed", "missing from the export")
+        return file_result(path, "failed", "missing from the export")
     query = {"path": path, "at": str(row.get("checked_at") or row["fetched_at"])}
     if isinstance(row.get("etag"), str):
         query["etag"] = row["etag"]
     try:
-        found: dict[str, Any] = json.loads(options.exchange("POST", "/mirror/bring", query, data))
+        found: dict[str, Any] = json.loads(
+            options.request_bytes("POST", "/mirror/bring", query, data)
+        )
     except Failed as error:
         if error.exit_code == 6:
             raise
-        return result(path, "failed", str(error))
+        return file_result(path, "failed", str(error))
     return found
 
 

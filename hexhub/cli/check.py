@@ -14,12 +14,12 @@ from aiohttp import ClientError
 
 from hexhub import __version__
 from hexhub.cli.node import Failed, as_json
-from hexhub.domain.lock_findings import LEVELS
+from hexhub.domain.projects.lock_findings import LEVELS
 from hexhub.formats.control_characters import for_terminal, json_for_terminal
 from hexhub.outbound import Client, NotAllowed, TooLarge, read
 
-ANSWER_MAX = 32 * 1024 * 1024
-ASK_S = 60.0
+RESPONSE_SIZE_MAX = 32 * 1024 * 1024
+REQUEST_TIMEOUT_S = 60.0
 FOUND = 5
 UNAVAILABLE = 6
 ADVICE = {
@@ -129,7 +129,7 @@ def _message(body: bytes) -> str:
 
 
 async def _request(url: str, data: bytes, query: dict[str, str]) -> tuple[int, str | None, bytes]:
-    client = Client(user_agent=f"HexHub/{__version__} (check)", time_s=ASK_S)
+    client = Client(user_agent=f"HexHub/{__version__} (check)", time_s=REQUEST_TIMEOUT_S)
     secret = os.environ.get("HEX_API_KEY")
     headers = {"Content-Type": "application/octet-stream"}
     headers |= {"Authorization": secret} if secret else {}
@@ -140,7 +140,7 @@ async def _request(url: str, data: bytes, query: dict[str, str]) -> tuple[int, s
             return (
                 answer.status,
                 answer.headers.get("X-Check-Outcome"),
-                await read(answer, ANSWER_MAX),
+                await read(answer, RESPONSE_SIZE_MAX),
             )
     finally:
         await client.close()

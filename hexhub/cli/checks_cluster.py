@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from hexhub.cli.checks_here import Finding
+from hexhub.cli.checks_local import Finding
 from hexhub.cli.cluster_state import REJOIN, read_state
 from hexhub.cli.node import Failed, Options
 
 
-def membership(options: Options) -> Iterator[Finding]:
+def check_membership(options: Options) -> Iterator[Finding]:
     """Whether this node is in service, and whether all members run the same version."""
     try:
         state = read_state(options)
@@ -30,10 +30,10 @@ def _versions(members: list[dict[str, Any]]) -> Finding:
     return Finding("versions", "note", listed, "run the same version on every member")
 
 
-def background_tasks(options: Options) -> Iterator[Finding]:
+def check_background_tasks(options: Options) -> Iterator[Finding]:
     """Each task that has failed since startup, and a summary of the others."""
     try:
-        tasks = options.ask("GET", "/tasks")
+        tasks = options.request("GET", "/tasks")
     except Failed as error:
         yield Finding("tasks", "note", "background tasks were not checked", str(error))
         return

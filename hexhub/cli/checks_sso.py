@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hexhub.cli.checks_here import Finding
+from hexhub.cli.checks_local import Finding
 from hexhub.cli.node import Failed, Options
 
 NAMES_SHOWN = 10
@@ -23,10 +23,10 @@ def _names(rows: list[dict[str, str]]) -> str:
     return f"{names} and {len(rows) - NAMES_SHOWN} more" if len(rows) > NAMES_SHOWN else names
 
 
-def deprovisioning(options: Options) -> Iterator[Finding]:
+def check_deprovisioning(options: Options) -> Iterator[Finding]:
     """Report users who would retain access after leaving."""
     try:
-        status = options.ask("GET", "/sso/status")
+        status = options.request("GET", "/sso/status")
     except Failed:
         return  # The node check reports an unreachable node.
     for key, (title, advice) in GAPS.items():
@@ -35,10 +35,10 @@ def deprovisioning(options: Options) -> Iterator[Finding]:
             yield Finding("sso", "note", f"{title}: {_names(status[key])}", fix)
 
 
-def encrypted_values(options: Options) -> Iterator[Finding]:
+def check_encrypted_values(options: Options) -> Iterator[Finding]:
     """Report a stale root secret, and values that the current one does not decrypt."""
     try:
-        status = options.ask("GET", "/secret/status")
+        status = options.request("GET", "/secret/status")
     except Failed:
         return
     if status["stale"]:

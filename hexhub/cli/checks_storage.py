@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hexhub.cli.checks_here import Finding
+from hexhub.cli.checks_local import Finding
 from hexhub.cli.node import Failed, Options
 
 CLAIM = "if no other cluster uses this storage, run `hexhub storage claim`"
@@ -14,7 +14,7 @@ REVIEW = "review `hexhub storage sweep --dry-run`, then run `hexhub storage swee
 def check_storage(options: Options) -> Iterator[Finding]:
     about = "garbage collection"
     try:
-        status = options.ask("GET", "/storage/status")
+        status = options.request("GET", "/storage/status")
     except Failed as error:
         yield Finding(about, "note", f"not checked: {error}")
         return

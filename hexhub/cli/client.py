@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import click
 
-from hexhub.cli.deleting import Consent, deletes
+from hexhub.cli.deleting import Consent, confirmation_options
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Failed, Options, as_json, segment, show, table
+from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 
 
 @click.group("client", cls=CommandGroup)
@@ -19,7 +19,7 @@ def client() -> None:
 @click.pass_obj
 def client_list(options: Options, as_json: bool) -> None:
     """List OAuth clients."""
-    value = options.ask("GET", "/clients")
+    value = options.request("GET", "/clients")
     rows = [
         (
             row["client_id"],
@@ -30,7 +30,7 @@ def client_list(options: Options, as_json: bool) -> None:
         )
         for row in value
     ]
-    show(value, as_json, table(rows, ("ID", "NAME", "KIND", "SCOPES", "REDIRECTS")))
+    show(value, as_json, format_table(rows, ("ID", "NAME", "KIND", "SCOPES", "REDIRECTS")))
 
 
 @client.command("create")
@@ -55,7 +55,7 @@ def client_create(
         "scopes": list(scopes),
         "confidential": confidential,
     }
-    value = options.ask("POST", "/clients", body=body)
+    value = options.request("POST", "/clients", body=body)
     text = f"client_id {value['client_id']}"
     if value["client_secret"]:
         text += f"\nclient_secret {value['client_secret']}"
@@ -66,14 +66,14 @@ def client_create(
 @click.argument("client_id")
 @as_json
 @click.pass_obj
-@deletes
+@confirmation_options
 def client_remove(options: Options, client_id: str, as_json: bool, consent: Consent) -> None:
     """Remove an OAuth client and revoke its sessions."""
-    if not any(row["client_id"] == client_id.lower() for row in options.ask("GET", "/clients")):
+    if not any(row["client_id"] == client_id.lower() for row in options.request("GET", "/clients")):
         raise Failed(f"there is no client {client_id}", 3)
-    if not consent.given(f"the client {client_id} with its sessions", as_json):
+    if not consent.confirm(f"the client {client_id} with its sessions", as_json):
         return
-    value = options.ask("POST", f"/clients/{segment(client_id)}/remove")
+    value = options.request("POST", f"/clients/{quote_segment(client_id)}/remove")
     show(value, as_json, f"Removed client {client_id} and revoked {value['sessions']} sessions")
 
 

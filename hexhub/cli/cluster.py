@@ -9,8 +9,8 @@ import click
 
 from hexhub.cli.cluster_state import REJOIN, read_state
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Failed, Options, as_json, segment, show, table
-from hexhub.local.ownership import give_to_owner
+from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
+from hexhub.local.ownership import restore_ownership
 
 JOIN_S = 300.0
 """Allows time for a joining node to copy the cluster's data."""
@@ -60,7 +60,7 @@ def status(options: Options, as_json: bool) -> None:
     show(
         value,
         as_json,
-        words + table(rows, ("MEMBER", "ROLE", "REACHABLE", "APPLIED", "LAG", "VERSION")),
+        words + format_table(rows, ("MEMBER", "ROLE", "REACHABLE", "APPLIED", "LAG", "VERSION")),
     )
     if not value["quorum"] or value.get("former_member"):
         raise click.exceptions.Exit(6)
@@ -79,12 +79,12 @@ def join(options: Options, target: str, force: bool, discard: str | None, as_jso
     if force != (discard is not None):
         raise click.UsageError("--force and --discard NODE_NAME must be used together")
     body = {"target": target, "discard": discard}
-    value = options.ask("POST", "/cluster/join", body=body, timeout_s=JOIN_S)
-    _wait_until_counted(options)
+    value = options.request("POST", "/cluster/join", body=body, timeout_s=JOIN_S)
+    _wait_for_membership(options)
     show(value, as_json, f"joined {value['joined']}")
 
 
-def _wait_until_counted(options: Options) -> None:
+def _wait_for_membership(options: Options) -> None:
     """Wait until the node has opened the cluster's data and is a member."""
     deadline = time.monotonic() + JOIN_S
     waits_for = "the other members"
@@ -107,7 +107,7 @@ def _wait_until_counted(options: Options) -> None:
 @click.pass_obj
 def leave(options: Options, as_json: bool) -> None:
     """Leave the cluster. This node then serves no clients until `join` or `init`."""
-    value = options.ask("POST", "/cluster/leave", timeout_s=JOIN_S)
+    value = options.request("POST", "/cluster/leave", timeout_s=JOIN_S)
     if not _reopens(options, cleared="removed"):
         click.echo("The node left, but does not accept commands yet. Check its log.", err=True)
     show(value, as_json, f"{value['left']} has left the cluster")
@@ -121,7 +121,7 @@ def init(options: Options, as_json: bool) -> None:
 
     Remove the node from the old cluster's load balancer first: it passes health checks again.
     """
-    value = options.ask("POST", "/cluster/init")
+    value = options.request("POST", "/cluster/init")
     if not _reopens(options, cleared="former_member"):
         raise Failed("the node did not reopen as a new hub; check its log", 6)
     show(value, as_json, f"{value['node']} is now a separate hub")
@@ -148,7 +148,7 @@ def drain(options: Options, as_json: bool) -> None:
     The node fails /health/read and /health/ready and hands over leadership, but keeps serving and
     voting. It stays drained after a restart, until `hexhub cluster undrain`.
     """
-    value = options.ask("POST", "/cluster/drain", timeout_s=REOPEN_S)
+    value = options.request("POST", "/cluster/drain", timeout_s=REOPEN_S)
     text = f"{value['node']} is drained"
     if value["leader"] == value["node"]:
         text += ", but remains the leader: no other member is available to take over"
@@ -160,7 +160,7 @@ def drain(options: Options, as_json: bool) -> None:
 @click.pass_obj
 def undrain(options: Options, as_json: bool) -> None:
     """Return a drained node to the load balancer."""
-    value = options.ask("POST", "/cluster/undrain")
+    value = options.request("POST", "/cluster/undrain")
     show(value, as_json, f"{value['node']} is no longer drained")
 
 
@@ -170,7 +170,9 @@ def undrain(options: Options, as_json: bool) -> None:
 @click.pass_obj
 def remove(options: Options, name: str, as_json: bool) -> None:
     """Remove a permanently failed member."""
-    value = options.ask("POST", f"/cluster/members/{segment(name)}/remove", timeout_s=JOIN_S)
+    value = options.request(
+        "POST", f"/cluster/members/{quote_segment(name)}/remove", timeout_s=JOIN_S
+    )
     show(value, as_json, f"{name} is no longer a member")
 
 
@@ -180,7 +182,7 @@ def remove(options: Options, name: str, as_json: bool) -> None:
 @click.pass_obj
 def transfer(options: Options, name: str | None, as_json: bool) -> None:
     """Transfer leadership to NAME, or to the most up-to-date member."""
-    value = options.ask("POST", "/cluster/transfer", body={"to": name})
+    value = options.request("POST", "/cluster/transfer", body={"to": name})
     show(value, as_json, f"{value['leader']} is now the leader")
 
 
@@ -189,7 +191,7 @@ def transfer(options: Options, name: str | None, as_json: bool) -> None:
 @click.pass_obj
 def snapshot(options: Options, as_json: bool) -> None:
     """Take a snapshot and truncate this node's Raft log."""
-    value = options.ask("POST", "/cluster/snapshot", timeout_s=JOIN_S)
+    value = options.request("POST", "/cluster/snapshot", timeout_s=JOIN_S)
     show(value, as_json, f"Snapshot written to {value['folder']}")
 
 
@@ -266,7 +268,7 @@ def recover(options: Options, discard_others: bool, names: tuple[str, ...], as_j
     except ClusterError as error:
         raise Failed(str(error), 5) from None
     finally:
-        give_to_owner(options.config.data_dir)
+        restore_ownership(options.config.data_dir)
     show(
         {"index": index, "term": term, "discarded": others},
         as_json,

@@ -13,9 +13,9 @@ REJOIN = "run `hexhub cluster join`, or `hexhub cluster init` to start a new hub
 def read_state(options: Options) -> dict[str, Any]:
     """Return the cluster state. The status is ignored, because it is 503 without a quorum."""
     try:
-        _, value = control_socket.ask(options.node_dir, "GET", "/cluster")
+        _, value = control_socket.request(options.node_dir, "GET", "/cluster")
     except OSError:
-        value = options.ask("GET", "/cluster")  # raises the standard connection error
+        value = options.request("GET", "/cluster")  # raises the standard connection error
     if not isinstance(value, dict) or "members" not in value:
         raise Failed("the node did not report its state", 6)
     return value

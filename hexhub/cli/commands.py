@@ -13,9 +13,9 @@ import click
 
 from hexhub.cli.examples import examples_for
 
-HOMES: Mapping[str, tuple[str, ...]] = {
+COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
     "advisory": ("advisory",),
-    "apply": ("hub_setup",),
+    "apply": ("hub_config",),
     "audit": ("audit",),
     "backup": ("backup",),
     "check": ("check",),
@@ -25,13 +25,13 @@ HOMES: Mapping[str, tuple[str, ...]] = {
     "compact": ("compact",),
     "config": ("config", "config_init"),
     "doctor": ("doctor",),
-    "export": ("hub_setup",),
+    "export": ("hub_config",),
     "gen-config": ("gen_config", "service"),
     "health": ("health",),
     "help": ("help",),
-    "hook": ("hooks",),
+    "hook": ("webhooks",),
     "import": ("importing", "import_hub"),
-    "issuer": ("publishers",),
+    "issuer": ("trusted_publishing",),
     "key": ("key",),
     "man": ("manual",),
     "mcp": ("mcp",),
@@ -42,7 +42,7 @@ HOMES: Mapping[str, tuple[str, ...]] = {
     "package": ("package", "publishing", "removals"),
     "policy": ("policy",),
     "public-key": ("public_key",),
-    "publisher": ("publishers",),
+    "publisher": ("trusted_publishing",),
     "quota": ("quota",),
     "retention": ("retention",),
     "routes": ("routes",),
@@ -107,17 +107,17 @@ class Commands(MutableMapping[str, click.Command]):
     """A read-only mapping that imports each command when click looks it up."""
 
     def __getitem__(self, word: str) -> click.Command:
-        home, *_ = [import_module(f"hexhub.cli.{name}") for name in HOMES[word]]
+        home, *_ = [import_module(f"hexhub.cli.{name}") for name in COMMAND_MODULES[word]]
         declared: tuple[click.Command, ...] = home.COMMANDS
         command = next(command for command in declared if command.name == word)
         _set_epilogs(command, word)
         return command
 
     def __iter__(self) -> Iterator[str]:
-        return iter(HOMES)
+        return iter(COMMAND_MODULES)
 
     def __len__(self) -> int:
-        return len(HOMES)
+        return len(COMMAND_MODULES)
 
     def __setitem__(self, word: str, command: click.Command) -> None:
         raise TypeError("add a command to HOMES")

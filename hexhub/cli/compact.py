@@ -18,7 +18,7 @@ def compact(options: Options, as_json: bool) -> None:
     The node keeps running, and needs free space for a temporary copy of the database. Compaction
     also runs automatically after a snapshot when more than half of the database file is unused.
     """
-    value = options.ask("POST", "/compact", timeout_s=TIMEOUT_S)
+    value = options.request("POST", "/compact", timeout_s=TIMEOUT_S)
     text = f"{value['bytes_before']} bytes on disk before, {value['bytes_after']} after"
     show(value, as_json, text)
 

@@ -7,7 +7,7 @@ from dataclasses import asdict
 import click
 
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Failed, Options, as_json, show, table
+from hexhub.cli.node import Failed, Options, as_json, format_table, show
 from hexhub.config import check_data_dir, check_listening, describe, reference
 from hexhub.storage.s3_client import check_extra
 
@@ -24,7 +24,7 @@ def config_show(options: Options, as_json: bool) -> None:
     """Show every setting, its value, and its source."""
     settings = describe(options.config)
     rows = [(setting.name, setting.value, setting.source) for setting in settings]
-    show([asdict(s) for s in settings], as_json, table(rows, ("NAME", "VALUE", "SOURCE")))
+    show([asdict(s) for s in settings], as_json, format_table(rows, ("NAME", "VALUE", "SOURCE")))
 
 
 @config.command("reference")
@@ -46,9 +46,9 @@ def config_check(options: Options, as_json: bool) -> None:
     check_extra(options.config.storage_type)
     settings = options.config
     if settings.upstream_enabled and not settings.offline and settings.upstream_key_unknown:
-        from hexhub.repositories.upstream import KEY_LINE, KEY_UNKNOWN
+        from hexhub.repositories.upstream import KEY_COMMAND, KEY_UNKNOWN
 
-        click.echo(f"warning: UPSTREAM_URL: {KEY_UNKNOWN}. Run `{KEY_LINE}`.", err=True)
+        click.echo(f"warning: UPSTREAM_URL: {KEY_UNKNOWN}. Run `{KEY_COMMAND}`.", err=True)
     show({"good": True}, as_json, "the settings are valid")
 
 
@@ -61,7 +61,7 @@ def config_reload(options: Options, as_json: bool) -> None:
     Exit code 10: some changes require a restart. Exit code 1: the settings are invalid and nothing
     was changed.
     """
-    value = options.ask("POST", "/config/reload")
+    value = options.request("POST", "/config/reload")
     lines = [f"{name} has changed" for name in value["changed"]]
     lines += [f"{name} needs a restart" for name in value["needs_restart"]]
     show(value, as_json, "\n".join(lines) or "nothing changed")

@@ -20,7 +20,7 @@ class Consent:
     yes: bool
     dry_run: bool
 
-    def given(self, what: str, as_json: bool, *, asks_always: bool = False) -> bool:
+    def confirm(self, what: str, as_json: bool, *, asks_always: bool = False) -> bool:
         """Return whether to delete `what`. Raises Failed if the user declines.
 
         Non-interactive callers are not prompted unless `asks_always` is set.
@@ -40,7 +40,7 @@ def at_terminal() -> bool:
     return sys.stdin.isatty()
 
 
-def deletes(command: Callable[..., None]) -> Callable[..., None]:
+def confirmation_options(command: Callable[..., None]) -> Callable[..., None]:
     """Add `--yes` and `--dry-run` to a command, and pass them as `consent`."""
 
     @wraps(command)

@@ -10,8 +10,8 @@ from string import Template
 import click
 
 from hexhub import snippets
-from hexhub.cli import checks_around as around, checks_cluster, checks_here as here, checks_sso
-from hexhub.cli.checks_here import Finding, now
+from hexhub.cli import checks_cluster, checks_local as here, checks_network as around, checks_sso
+from hexhub.cli.checks_local import Finding, now
 from hexhub.cli.checks_storage import check_storage
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
@@ -22,34 +22,34 @@ LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
 def examine(options: Options) -> Iterator[Finding]:
     """Run all checks in order. They do not modify the hub."""
     config = options.config
-    yield from here.settings(config)
-    yield from here.disk(config, options.node_dir)
-    yield from here.descriptors()
-    yield from here.secret(config)
-    yield from here.keys(config)
-    yield from here.certificate(config)
-    yield from around.dns(config)
-    yield from around.node(options)
-    yield from around.signing(options)
-    yield from organization_keys(options)
-    yield from grants(options)
-    yield from administrators(options)
-    yield from checks_sso.deprovisioning(options)
-    yield from checks_sso.encrypted_values(options)
-    yield from set_up_file(options)
-    yield from checks_cluster.membership(options)
-    yield from around.members(options)
-    yield from checks_cluster.background_tasks(options)
-    yield from around.bucket(config)
+    yield from here.check_settings(config)
+    yield from here.check_disk(config, options.node_dir)
+    yield from here.check_file_limit()
+    yield from here.check_root_secret(config)
+    yield from here.check_key_files(config)
+    yield from here.check_certificate(config)
+    yield from around.check_dns(config)
+    yield from around.check_node(options)
+    yield from around.check_signing_key(options)
+    yield from check_organization_keys(options)
+    yield from check_grants(options)
+    yield from check_administrators(options)
+    yield from checks_sso.check_deprovisioning(options)
+    yield from checks_sso.check_encrypted_values(options)
+    yield from check_hub_config(options)
+    yield from checks_cluster.check_membership(options)
+    yield from around.check_members(options)
+    yield from checks_cluster.check_background_tasks(options)
+    yield from around.check_bucket(config)
     yield from check_storage(options)
-    yield from around.mail(config)
-    yield from around.upstream(config)
+    yield from around.check_smtp(config)
+    yield from around.check_upstream(config)
 
 
-def organization_keys(options: Options) -> Iterator[Finding]:
+def check_organization_keys(options: Options) -> Iterator[Finding]:
     """Report organization keys that lost administrative access in an upgrade."""
     try:
-        found = options.ask("GET", "/keys/narrowed")
+        found = options.request("GET", "/keys/narrowed")
     except Failed:
         return
     for key in found:
@@ -60,10 +60,10 @@ def organization_keys(options: Options) -> Iterator[Finding]:
         yield Finding("keys", "note", said, f"to restore access: {key['allow_again']}")
 
 
-def grants(options: Options) -> Iterator[Finding]:
+def check_grants(options: Options) -> Iterator[Finding]:
     """Report grants that their creator is no longer permitted to create."""
     try:
-        found = options.ask("GET", "/grants/review")
+        found = options.request("GET", "/grants/review")
     except Failed as error:
         yield Finding("grants", "note", f"not checked: {error}", "run doctor on a running node")
         return
@@ -73,10 +73,10 @@ def grants(options: Options) -> Iterator[Finding]:
         yield Finding("grants", "note", problem, f"replace or remove it: {grant['command']}")
 
 
-def administrators(options: Options) -> Iterator[Finding]:
+def check_administrators(options: Options) -> Iterator[Finding]:
     """Report organizations, or the hub, whose administrators are all disabled or suspended."""
     try:
-        found = options.ask("GET", "/unattended")
+        found = options.request("GET", "/unattended")
     except Failed:
         return
     for row in found:
@@ -87,10 +87,10 @@ def administrators(options: Options) -> Iterator[Finding]:
         yield Finding("administrators", "bad", said, f"hexhub user resume NAME, or {give}")
 
 
-def set_up_file(options: Options) -> Iterator[Finding]:
+def check_hub_config(options: Options) -> Iterator[Finding]:
     """Check that the configuration in HEXHUB_APPLY has been applied."""
     try:
-        found = options.ask("GET", "/setup/file")
+        found = options.request("GET", "/setup/file")
     except Failed:
         return
     if found is not None:
@@ -127,7 +127,7 @@ def doctor(context: click.Context, as_json: bool) -> None:
 @click.pass_obj
 def client(options: Options, url: str | None) -> None:
     """Print a POSIX script that checks a developer's machine against this hub."""
-    fingerprint = options.ask("GET", "/public-key")["fingerprint"]
+    fingerprint = options.request("GET", "/public-key")["fingerprint"]
     text = (files("hexhub.cli") / "generated" / "doctor_client.txt").read_text("utf-8")
     given = (url or options.config.url).rstrip("/")
     if "'" in given:

@@ -19,11 +19,11 @@ def _template(name: str) -> str:
     return (files("hexhub.cli") / "generated" / f"{name}.txt").read_text("utf-8")
 
 
-def _filled(template: str, **values: str) -> str:
+def _render_template(template: str, **values: str) -> str:
     return Template(_template(template)).substitute(values)
 
 
-def addresses(config: Config, given: Sequence[str]) -> list[str]:
+def node_addresses(config: Config, given: Sequence[str]) -> list[str]:
     """Return each node's `host:port` from `given`, CLUSTER_NODES or the local node."""
     if given:
         return [each if ":" in each else f"{each}:{config.port}" for each in given]
@@ -37,7 +37,7 @@ def gen_config() -> None:
     """Generate load balancer, systemd or Compose files."""
 
 
-nodes = click.option(
+node_option = click.option(
     "--node",
     "given",
     multiple=True,
@@ -51,14 +51,14 @@ def _host(config: Config) -> str:
 
 
 @gen_config.command("nginx")
-@nodes
+@node_option
 @click.pass_obj
 def nginx(options: Options, given: tuple[str, ...]) -> None:
     """Print an nginx configuration to include in the http block."""
     config = options.config
-    servers = "\n".join(f"    server {each} max_fails=0;" for each in addresses(config, given))
+    servers = "\n".join(f"    server {each} max_fails=0;" for each in node_addresses(config, given))
     name = _host(config)
-    text = _filled(
+    text = _render_template(
         "nginx",
         servers=servers,
         name=name,
@@ -69,17 +69,17 @@ def nginx(options: Options, given: tuple[str, ...]) -> None:
 
 
 @gen_config.command("caddy")
-@nodes
+@node_option
 @click.pass_obj
 def caddy(options: Options, given: tuple[str, ...]) -> None:
     """Print a Caddyfile with automatic TLS."""
     config = options.config
-    servers = " ".join(addresses(config, given))
-    click.echo(_filled("caddy", name=_host(config), servers=servers), nl=False)
+    servers = " ".join(node_addresses(config, given))
+    click.echo(_render_template("caddy", name=_host(config), servers=servers), nl=False)
 
 
 @gen_config.command("haproxy")
-@nodes
+@node_option
 @click.pass_obj
 def haproxy(options: Options, given: tuple[str, ...]) -> None:
     """Print a haproxy.cfg with health checks and separate read and write backends."""
@@ -88,10 +88,10 @@ def haproxy(options: Options, given: tuple[str, ...]) -> None:
     def servers(line: str) -> str:
         return "\n".join(
             "    server " + line.format(name=f"node{number}", address=each)
-            for number, each in enumerate(addresses(config, given), start=1)
+            for number, each in enumerate(node_addresses(config, given), start=1)
         )
 
-    text = _filled(
+    text = _render_template(
         "haproxy",
         servers=servers("{name} {address}"),
         ready_servers=servers("{name} {address} track writes/{name}"),

@@ -14,7 +14,7 @@ TIMEOUT_S = 4.0
 PATHS = {"all": "/health", "live": "/health/live", "read": "/health/read", "ready": "/health/ready"}
 
 
-def ask(options: Options, path: str) -> tuple[int, bytes]:
+def request_health(options: Options, path: str) -> tuple[int, bytes]:
     """GET a path on the local node and return status and body. Raises Failed if unreachable."""
     config, (host, port) = options.config, options.listening
     host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)
@@ -44,7 +44,7 @@ def health(options: Options, part: str, as_json: bool) -> None:
 
     Exit code 6: the node is unhealthy or unreachable.
     """
-    status, body = ask(options, PATHS[part])
+    status, body = request_health(options, PATHS[part])
     try:
         value = json.loads(body)
     except ValueError:  # an empty body, or a proxy's error page

@@ -12,8 +12,16 @@ from typing import Any
 
 import click
 
-from hexhub.cli import given_files
-from hexhub.cli.importing import Importer, by, dry_run, import_, into, reason_of, said_of
+from hexhub.cli import input_files
+from hexhub.cli.importing import (
+    Importer,
+    dry_run,
+    import_,
+    repository_option,
+    retirement_reason_name,
+    signed_fields,
+    user_option,
+)
 from hexhub.cli.node import Failed, Options, as_json
 from hexhub.cli.progress import Progress
 from hexhub.errors import Malformed
@@ -21,12 +29,12 @@ from hexhub.formats.registry_values import RegistryRelease
 from hexhub.formats.version import Version
 from hexhub.schema import PUBLIC
 
-AT_ONCE = 4
+CONCURRENCY = 4
 UNVERIFIED = 7
 
 
 @dataclass(frozen=True, slots=True)
-class Wanted:
+class ImportScope:
     """The scope of an import. An empty `packages` selects all packages."""
 
     packages: tuple[str, ...]
@@ -66,8 +74,8 @@ class Wanted:
 )
 @click.option("--docs/--no-docs", default=True, show_default=True, help="Import documentation too.")
 @click.option("--owners/--no-owners", default=True, show_default=True, help="Import owners too.")
-@into
-@by
+@repository_option
+@user_option
 @dry_run
 @as_json
 @click.pass_obj
@@ -99,9 +107,9 @@ def hub(
     """
     if pem_file is None and fingerprint is None:
         raise click.UsageError("specify the key to trust with --public-key FILE or --fingerprint")
-    place = _place(url, api_url, organization, _key(key_file))
+    place = _source_location(url, api_url, organization, _key(key_file))
     importer = Importer(options, repository, user, dry_run)
-    wanted = Wanted(packages, docs, owners)
+    wanted = ImportScope(packages, docs, owners)
     broken = asyncio.run(_run(importer, place, wanted, pem_file, fingerprint, ca_file))
     if broken is not None:
         importer.report.skipped["what was left"] = f"{broken}; run this again to continue"
@@ -111,62 +119,64 @@ def hub(
 def _key(file: Path | None) -> str | None:
     if file is None:
         return None
-    text = sys.stdin.readline() if str(file) == "-" else given_files.text(file)
+    text = sys.stdin.readline() if str(file) == "-" else input_files.read_text(file)
     text = text.strip()
     if not text or not text.isascii() or not text.isprintable():
         raise Failed("the key must be one line of printable characters", 2)
     return text
 
 
-def _place(url: str, api_url: str | None, organization: str | None, key: str | None) -> Any:
-    from hexhub.cli.other_hub import Place, checked_url
+def _source_location(
+    url: str, api_url: str | None, organization: str | None, key: str | None
+) -> Any:
+    from hexhub.cli.source_client import SourceLocation, validate_url
 
     try:
-        registry_url = checked_url(url, key=key is not None)
-        api = checked_url(api_url or f"{registry_url.removesuffix('/repo')}/api", key=bool(key))
+        registry_url = validate_url(url, key=key is not None)
+        api = validate_url(api_url or f"{registry_url.removesuffix('/repo')}/api", key=bool(key))
     except ValueError as error:
         raise Failed(f"the URL {error}", 2) from None
-    return Place(registry_url, api, organization or PUBLIC, organization, key)
+    return SourceLocation(registry_url, api, organization or PUBLIC, organization, key)
 
 
 async def _run(
     importer: Importer,
     place: Any,
-    wanted: Wanted,
+    wanted: ImportScope,
     pem_file: Path | None,
     fingerprint: str | None,
     ca_file: Path | None,
 ) -> str | None:
     """Run the import. Returns the error that interrupted it, or None if it completed."""
-    from hexhub.cli.other_hub import Away, connected
+    from hexhub.cli.source_client import SourceUnavailable, connect_source
 
-    async with connected(place, ca_file) as source:
+    async with connect_source(place, ca_file) as source:
         try:
             pem = None if pem_file is None else await asyncio.to_thread(pem_file.read_bytes)
             await source.trust(pem, fingerprint)
             names = list(wanted.packages) or await source.names()
         except Malformed as error:
             raise Failed(f"{place.registry_url}: {error}", UNVERIFIED) from None
-        except Away as error:
+        except SourceUnavailable as error:
             raise Failed(str(error), 1) from None
-        users = {row["username"] for row in await _ask(importer, "GET", "/users")}
+        users = {row["username"] for row in await _request_node(importer, "GET", "/users")}
         transfer = Transfer(importer, source, wanted, frozenset(users))
         try:
-            await transfer.all(names)
-        except Away as error:
+            await transfer.import_packages(names)
+        except SourceUnavailable as error:
             return str(error)
     return None
 
 
-async def _ask(importer: Importer, method: str, path: str, **more: Any) -> Any:
-    return await asyncio.to_thread(importer.options.ask, method, path, **more)
+async def _request_node(importer: Importer, method: str, path: str, **more: Any) -> Any:
+    return await asyncio.to_thread(importer.options.request, method, path, **more)
 
 
 class Transfer:
     """Imports packages concurrently. A rejected package does not stop the others."""
 
     def __init__(
-        self, importer: Importer, source: Any, wanted: Wanted, users: frozenset[str]
+        self, importer: Importer, source: Any, wanted: ImportScope, users: frozenset[str]
     ) -> None:
         self._importer = importer
         self._source = source
@@ -175,7 +185,7 @@ class Transfer:
         self._done = 0
         self._bar = Progress("packages")
 
-    async def all(self, names: list[str]) -> None:
+    async def import_packages(self, names: list[str]) -> None:
         """Import the packages. Raises SourceUnavailable, or Failed if the local node fails."""
         waiting = iter(names)
 
@@ -188,7 +198,7 @@ class Transfer:
                 self._done += 1
                 self._bar.show(self._done, len(names))
 
-        tasks = [asyncio.create_task(work()) for _ in range(AT_ONCE)]
+        tasks = [asyncio.create_task(work()) for _ in range(CONCURRENCY)]
         try:
             await asyncio.gather(*tasks)
         finally:
@@ -202,18 +212,18 @@ class Transfer:
         if found is None:
             self._importer.report.skipped[name] = "there is no such package"
             return
-        here = await self._here(name)
+        here = await self._existing_releases(name)
         owners = await self._owners(name)
         first = next((who for who, level in owners if level == "full"), None)
         came = False
         for release in sorted(found.releases, key=lambda release: _order(release.version)):
             came |= await self._release(name, release, here.get(release.version), first)
         if came or here:
-            await self._give(name, owners)
+            await self._import_owners(name, owners)
 
-    async def _here(self, name: str) -> dict[str, dict[str, Any]]:
+    async def _existing_releases(self, name: str) -> dict[str, dict[str, Any]]:
         query = {"repository": self._importer.repository, "package": name}
-        rows = await _ask(self._importer, "GET", "/import/releases", query=query)
+        rows = await _request_node(self._importer, "GET", "/import/releases", query=query)
         return {row["version"]: row for row in rows}
 
     async def _owners(self, name: str) -> list[tuple[str, str]]:
@@ -229,10 +239,12 @@ class Transfer:
             self._importer.report.counts["owners without an account here"] += len(told) - len(known)
         return known
 
-    async def _give(self, name: str, owners: list[tuple[str, str]]) -> None:
+    async def _import_owners(self, name: str, owners: list[tuple[str, str]]) -> None:
         for who, level in sorted(owners, key=lambda owner: owner[1] != "full"):
             body = {"package": name, "username": who, "level": level}
-            await asyncio.to_thread(self._importer.fact, "owner", f"owner {who} of {name}", body)
+            await asyncio.to_thread(
+                self._importer.import_record, "owner", f"owner {who} of {name}", body
+            )
 
     async def _release(
         self,
@@ -252,11 +264,11 @@ class Transfer:
             said = {
                 "package": name,
                 "version": version,
-                "reason": reason_of(release.retired.reason),
+                "reason": retirement_reason_name(release.retired.reason),
                 "message": release.retired.message,
             }
             await asyncio.to_thread(
-                importer.fact, "retirement", f"retirement of {name} {version}", said
+                importer.import_record, "retirement", f"retirement of {name} {version}", said
             )
         if self._wanted.docs and not (here and here["docs"]):
             await self._documentation(name, version)
@@ -271,7 +283,7 @@ class Transfer:
         if body is None or problem:
             self._importer.report.skipped[file] = problem
             return False
-        more = said_of(name, release)
+        more = signed_fields(name, release)
         if (source := self._source.place.repository) != "hexpm":
             # A rebar3 tarball does not state which dependencies are private; the registry does.
             private = [
@@ -280,13 +292,13 @@ class Transfer:
             more["private_dependencies"] = " ".join(private)
         if owner is not None:
             more["user"] = owner
-        return await asyncio.to_thread(self._importer.file, "release", file, body, **more)
+        return await asyncio.to_thread(self._importer.import_file, "release", file, body, **more)
 
     async def _documentation(self, name: str, version: str) -> None:
         body = await self._source.docs(name, version)
         if body is not None:
             await asyncio.to_thread(
-                self._importer.file,
+                self._importer.import_file,
                 "docs",
                 f"{name}-{version}.tar.gz",
                 body,

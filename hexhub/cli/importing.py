@@ -47,11 +47,11 @@ class Importer:
         self.dry_run = dry_run
         self.report = Report()
 
-    def file(self, kind: str, name: str, body: bytes, **more: str) -> bool:
+    def import_file(self, kind: str, name: str, body: bytes, **more: str) -> bool:
         """Send a tarball or documentation archive. Returns whether it is on the hub now."""
         try:
             query = self._query | more
-            said = json.loads(self.options.exchange("POST", f"/import/{kind}", query, body))
+            said = json.loads(self.options.request_bytes("POST", f"/import/{kind}", query, body))
         except Failed as error:
             if error.exit_code == 6:
                 raise
@@ -62,14 +62,14 @@ class Importer:
             self.report.counts["names that could not be looked up at the upstream"] += 1
         return True
 
-    def fact(self, kind: str, name: str, body: dict[str, Any]) -> None:
+    def import_record(self, kind: str, name: str, body: dict[str, Any]) -> None:
         """Send an owner or a retirement."""
         if self.dry_run:
             self.report.counts[f"{kind} would be imported"] += 1
             return
         query = {key: value for key, value in self._query.items() if key != "dry_run"}
         try:
-            said = self.options.ask("POST", f"/import/{kind}", query=query, body=body)
+            said = self.options.request("POST", f"/import/{kind}", query=query, body=body)
         except Failed as error:
             if error.exit_code == 6:
                 raise
@@ -95,17 +95,19 @@ def import_() -> None:
     """
 
 
-into = click.option(
+repository_option = click.option(
     "--repository", default="hexpm", show_default=True, help="The repository to import into."
 )
-by = click.option("--user", required=True, help="The publisher for packages without a local owner.")
+user_option = click.option(
+    "--user", required=True, help="The publisher for packages without a local owner."
+)
 dry_run = click.option("--dry-run", is_flag=True, help="Validate without importing.")
 
 
 @import_.command("static")
 @click.argument("folder", type=click.Path(path_type=Path, exists=True, file_okay=False))
-@into
-@by
+@repository_option
+@user_option
 @dry_run
 @as_json
 @click.pass_obj
@@ -122,8 +124,8 @@ def static(
     importer = Importer(options, repository, user, dry_run)
     known = dict(_registry(folder, importer.report))
     found = sorted(tarballs.glob("*.tar"), key=lambda path: _order(path.name))
-    for path in progress.each(found, "tarballs"):
-        name, version = _named(path.name)
+    for path in progress.track(found, "tarballs"):
+        name, version = _parse_archive_name(path.name)
         said = known.get((name, version))
         if path.stat().st_size > FILE_SIZE_MAX:
             importer.report.skipped[path.name] = "too big"
@@ -131,11 +133,15 @@ def static(
         if known and said is None:
             importer.report.skipped[path.name] = "not in the registry's packages/"
             continue
-        more = said_of(name, said) if said else {}
-        if importer.file("release", path.name, path.read_bytes(), **more) and said and said.retired:
-            reason = reason_of(said.retired.reason)
+        more = signed_fields(name, said) if said else {}
+        if (
+            importer.import_file("release", path.name, path.read_bytes(), **more)
+            and said
+            and said.retired
+        ):
+            reason = retirement_reason_name(said.retired.reason)
             message = said.retired.message or "retired where it came from"
-            importer.fact(
+            importer.import_record(
                 "retirement",
                 path.name,
                 {"package": name, "version": version, "reason": reason, "message": message},
@@ -143,7 +149,7 @@ def static(
     importer.finish(as_json)
 
 
-def said_of(name: str, release: RegistryRelease) -> dict[str, str]:
+def signed_fields(name: str, release: RegistryRelease) -> dict[str, str]:
     """Return the signed fields that the node verifies a tarball against, and its publish date."""
     more = {"package": name, "version": release.version, "inner": release.inner_checksum.hex()}
     if release.outer_checksum is not None:
@@ -153,7 +159,7 @@ def said_of(name: str, release: RegistryRelease) -> dict[str, str]:
     return more
 
 
-def reason_of(number: int) -> str:
+def retirement_reason_name(number: int) -> str:
     """The name of a retirement reason; `other` for an unknown one."""
     try:
         return RetirementReason(number).name.lower()
@@ -183,8 +189,8 @@ def _registry(folder: Path, report: Report) -> Iterator[tuple[tuple[str, str], R
 
 @import_.command("phoenix")
 @click.argument("file", type=click.Path(path_type=Path, exists=True, dir_okay=False))
-@into
-@by
+@repository_option
+@user_option
 @dry_run
 @as_json
 @click.pass_obj
@@ -218,17 +224,17 @@ def _from_phoenix(archive: tarfile.TarFile, importer: Importer, options: Options
     names = [name for name in members if ARCHIVE_NAME.fullmatch(name)]
     # In these backups a `.tar.gz` file may be uncompressed, so the content decides.
     tarballs = sorted((n for n in names if n.startswith("packages/")), key=_order)
-    for name in progress.each(tarballs, "tarballs"):
-        package = _named(name)[0]
+    for name in progress.track(tarballs, "tarballs"):
+        package = _parse_archive_name(name)[0]
         more = {"user": first[package]} if package in first and not importer.dry_run else {}
-        importer.file("release", name, _body(archive, members[name]), **more)
+        importer.import_file("release", name, _body(archive, members[name]), **more)
     for row in owners:
         body = {
             "package": row.get("package_name"),
             "username": row.get("username"),
             "level": row.get("level"),
         }
-        importer.fact("owner", f"owner {body['username']} of {body['package']}", body)
+        importer.import_record("owner", f"owner {body['username']} of {body['package']}", body)
     for row in _rows(archive, members, "releases.json"):
         retired = row.get("retired")
         if isinstance(retired, dict) and retired.get("reason"):
@@ -238,15 +244,17 @@ def _from_phoenix(archive: tarfile.TarFile, importer: Importer, options: Options
                 "reason": retired["reason"],
                 "message": retired.get("message") or "retired where it came from",
             }
-            importer.fact("retirement", f"retirement of {said['package']}", said)
+            importer.import_record("retirement", f"retirement of {said['package']}", said)
     docs = sorted((n for n in names if n.startswith("docs/")), key=_order)
-    for name in progress.each(docs, "docs"):
-        package, version = _named(name)
-        importer.file("docs", name, _body(archive, members[name]), package=package, version=version)
+    for name in progress.track(docs, "docs"):
+        package, version = _parse_archive_name(name)
+        importer.import_file(
+            "docs", name, _body(archive, members[name]), package=package, version=version
+        )
 
 
 def _users(rows: list[dict[str, Any]], importer: Importer, options: Options) -> None:
-    there = {row["username"] for row in options.ask("GET", "/users")}
+    there = {row["username"] for row in options.request("GET", "/users")}
     for row in rows:
         name = str(row.get("username"))
         if name in there or row.get("deactivated_at"):
@@ -256,7 +264,7 @@ def _users(rows: list[dict[str, Any]], importer: Importer, options: Options) -> 
             importer.report.counts["users would be imported"] += 1
             continue
         try:
-            options.ask("POST", "/users", body={"name": name, "email": row.get("email")})
+            options.request("POST", "/users", body={"name": name, "email": row.get("email")})
         except Failed as error:
             importer.report.skipped[f"user {name}"] = str(error)
             continue
@@ -284,14 +292,14 @@ def _body(archive: tarfile.TarFile, info: tarfile.TarInfo) -> bytes:
     return file.read() if file is not None else b""
 
 
-def _named(file: str) -> tuple[str, str]:
+def _parse_archive_name(file: str) -> tuple[str, str]:
     match = ARCHIVE_NAME.fullmatch(file)
     return (match[1], match[2]) if match else (file, "")
 
 
 def _order(file: str) -> tuple[str, bool, Any]:
     """Sort key: package, then version, with invalid versions last."""
-    name, version = _named(file)
+    name, version = _parse_archive_name(file)
     try:
         return name, False, Version.parse(version)
     except Malformed:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from hexhub.cli.members import role_option
-from hexhub.cli.node import Options, as_json, segment, show, table
+from hexhub.cli.node import Options, as_json, format_table, quote_segment, show
 from hexhub.cli.org import org
 
 
@@ -25,8 +25,8 @@ def send(options: Options, organization: str, email: str, role: str, as_json: bo
 
     Prints the invitation link if email is not configured.
     """
-    path, body = f"/orgs/{segment(organization)}/invitations", {"email": email, "role": role}
-    value = options.ask("POST", path, body=body)
+    path, body = f"/orgs/{quote_segment(organization)}/invitations", {"email": email, "role": role}
+    value = options.request("POST", path, body=body)
     show(value, as_json, value.get("link") or f"Invited {email} to {organization}")
 
 
@@ -36,9 +36,9 @@ def send(options: Options, organization: str, email: str, role: str, as_json: bo
 @click.pass_obj
 def list_invitations(options: Options, organization: str, as_json: bool) -> None:
     """List pending invitations."""
-    value = options.ask("GET", f"/orgs/{segment(organization)}/invitations")
+    value = options.request("GET", f"/orgs/{quote_segment(organization)}/invitations")
     rows = [(row["email"], row["role"], row["expires_at"]) for row in value]
-    show(value, as_json, table(rows, ("EMAIL", "ROLE", "EXPIRES")))
+    show(value, as_json, format_table(rows, ("EMAIL", "ROLE", "EXPIRES")))
 
 
 @invitation.command("withdraw")
@@ -48,6 +48,6 @@ def list_invitations(options: Options, organization: str, as_json: bool) -> None
 @click.pass_obj
 def withdraw(options: Options, organization: str, email: str, as_json: bool) -> None:
     """Cancel an invitation."""
-    path = f"/orgs/{segment(organization)}/invitations/{segment(email)}"
-    value = options.ask("DELETE", path)
+    path = f"/orgs/{quote_segment(organization)}/invitations/{quote_segment(email)}"
+    value = options.request("DELETE", path)
     show(value, as_json, f"{email} is no longer invited to {organization}")

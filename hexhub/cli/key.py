@@ -6,9 +6,9 @@ import re
 
 import click
 
-from hexhub.cli.deleting import Consent, deletes
+from hexhub.cli.deleting import Consent, confirmation_options
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Failed, Options, as_json, segment, show, table
+from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 
 UNITS_S = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 
@@ -61,7 +61,7 @@ def key_create(
         "permissions": [_permission(text) for text in permissions],
         "expires_s": _seconds(expires) if expires else None,
     }
-    value = options.ask("POST", "/keys", body=body | _owner(user_name, org))
+    value = options.request("POST", "/keys", body=body | _owner(user_name, org))
     show(value, as_json, value["secret"])
 
 
@@ -84,7 +84,7 @@ def _seconds(text: str) -> int:
 @click.pass_obj
 def key_list(options: Options, user_name: str | None, org: str | None, as_json: bool) -> None:
     """List the active API keys of a user or organization."""
-    value = options.ask("GET", "/keys", query=_owner(user_name, org))
+    value = options.request("GET", "/keys", query=_owner(user_name, org))
     rows = [
         (
             row["name"],
@@ -94,7 +94,7 @@ def key_list(options: Options, user_name: str | None, org: str | None, as_json: 
         )
         for row in value
     ]
-    show(value, as_json, table(rows, ("NAME", "PERMISSIONS", "EXPIRES", "LAST USED")))
+    show(value, as_json, format_table(rows, ("NAME", "PERMISSIONS", "EXPIRES", "LAST USED")))
 
 
 @key.command("grant")
@@ -120,8 +120,8 @@ def key_grant(
     organization key manage members, settings, policies, owners and other keys.
     """
     body: dict[str, object] = {"permission": _permission(permission), "remove": remove}
-    path = f"/keys/{segment(name)}/permissions"
-    value = options.ask("POST", path, body=body | _owner(user_name, org))
+    path = f"/keys/{quote_segment(name)}/permissions"
+    value = options.request("POST", path, body=body | _owner(user_name, org))
     show(value, as_json, f"Permissions of {name}: {' '.join(value['key']['permissions'])}")
 
 
@@ -131,7 +131,7 @@ def key_grant(
 @owner_options[1]
 @as_json
 @click.pass_obj
-@deletes
+@confirmation_options
 def key_revoke(
     options: Options,
     name: str,
@@ -142,11 +142,11 @@ def key_revoke(
 ) -> None:
     """Revoke a key."""
     owner = _owner(user_name, org)
-    if not any(row["name"] == name for row in options.ask("GET", "/keys", query=owner)):
+    if not any(row["name"] == name for row in options.request("GET", "/keys", query=owner)):
         raise Failed(f"{user_name or org} has no key {name}", 3)
-    if not consent.given(f"the key {name} of {user_name or org}", as_json):
+    if not consent.confirm(f"the key {name} of {user_name or org}", as_json):
         return
-    value = options.ask("DELETE", f"/keys/{segment(name)}", query=owner)
+    value = options.request("DELETE", f"/keys/{quote_segment(name)}", query=owner)
     show(value, as_json, f"Revoked key {name}")
 
 

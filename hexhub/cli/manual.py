@@ -14,7 +14,7 @@ from hexhub.cli.groups import help_paragraphs
 from hexhub.cli.reference import render_reference
 
 
-def _escaped(text: str) -> str:
+def _escape_roff(text: str) -> str:
     """Escape text for roff, so that no word is taken for a request."""
     text = text.replace("\\", "\\e").replace("-", "\\-")
     return re.sub(r"^(?=[.'])", r"\\&", text, flags=re.M)
@@ -29,34 +29,41 @@ def _commands(command: click.Command, name: str) -> Iterator[tuple[str, click.Co
     yield name, command
 
 
-def manual(root: click.Command) -> str:
+def render_man_page(root: click.Command) -> str:
     """Render the man page as roff."""
     lines = [
         f'.TH HEXHUB 1 "" "hexhub {__version__}"',
         ".SH NAME",
         "hexhub \\- a private Hex package repository",
         ".SH DESCRIPTION",
-        _escaped(" ".join(help_paragraphs(root))),
+        _escape_roff(" ".join(help_paragraphs(root))),
         ".SH COMMANDS",
     ]
     for name, command in _commands(root, "hexhub"):
         lines += _command(name, command)
     lines.append(".SH EXIT STATUS")
     for code, text in EXIT_CODES.items():
-        lines += [".br", _escaped(f"{code} {text}")]
+        lines += [".br", _escape_roff(f"{code} {text}")]
     return "\n".join(lines) + "\n"
 
 
 def _command(name: str, command: click.Command) -> list[str]:
     context = click.Context(command, info_name=name)
     usage = " ".join(command.collect_usage_pieces(context))
-    lines = [".SS " + _escaped(f"{name} {usage}"), _escaped(" ".join((command.help or "").split()))]
+    lines = [
+        ".SS " + _escape_roff(f"{name} {usage}"),
+        _escape_roff(" ".join((command.help or "").split())),
+    ]
     for parameter in command.params:
         if isinstance(parameter, click.Option) and not parameter.hidden:
             words = ", ".join(parameter.opts)
-            lines += [".TP", f"\\fB{_escaped(words)}\\fR", _escaped(parameter.help or "See above.")]
+            lines += [
+                ".TP",
+                f"\\fB{_escape_roff(words)}\\fR",
+                _escape_roff(parameter.help or "See above."),
+            ]
     if examples := examples_for(name.partition(" ")[2]):
-        lines += [".PP", "Examples:", ".nf", *map(_escaped, examples), ".fi"]
+        lines += [".PP", "Examples:", ".nf", *map(_escape_roff, examples), ".fi"]
     return lines
 
 
@@ -67,7 +74,7 @@ def man(context: click.Context, markdown: bool) -> None:
     """Print the man page."""
     root = context.find_root().command
     assert isinstance(root, click.Group)
-    click.echo(render_reference(root) if markdown else manual(root), nl=False)
+    click.echo(render_reference(root) if markdown else render_man_page(root), nl=False)
 
 
 COMMANDS = (man,)

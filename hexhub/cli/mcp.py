@@ -16,8 +16,8 @@ from hexhub.cli.node import Failed
 from hexhub.formats import mcp as protocol
 from hexhub.outbound import Client, NotAllowed, TooLarge, read
 
-ANSWER_MAX = 4 * 1024 * 1024
-ASK_S = 60.0
+RESPONSE_SIZE_MAX = 4 * 1024 * 1024
+REQUEST_TIMEOUT_S = 60.0
 FAILED = -32603
 
 
@@ -37,17 +37,17 @@ def mcp(hub: str | None) -> None:
 
 
 async def _serve(url: str) -> None:
-    client = Client(user_agent=f"HexHub/{__version__} (mcp)", time_s=ASK_S)
+    client = Client(user_agent=f"HexHub/{__version__} (mcp)", time_s=REQUEST_TIMEOUT_S)
     try:
         while line := await asyncio.to_thread(sys.stdin.readline):
-            if line.strip() and (answer := await _answer(client, url, line)):
+            if line.strip() and (answer := await _forward_message(client, url, line)):
                 sys.stdout.write(answer + "\n")
                 sys.stdout.flush()
     finally:
         await client.close()
 
 
-async def _answer(client: Client, url: str, line: str) -> str:
+async def _forward_message(client: Client, url: str, line: str) -> str:
     """Forward a message and return the response as one line, or "" for a notification."""
     try:
         message = msgspec.json.decode(line, type=dict[str, Any])
@@ -58,7 +58,7 @@ async def _answer(client: Client, url: str, line: str) -> str:
         headers["Authorization"] = f"Bearer {secret}"
     try:
         async with client.open("POST", f"{url}/mcp", data=line.encode(), headers=headers) as answer:
-            body = (await read(answer, ANSWER_MAX)).decode()
+            body = (await read(answer, RESPONSE_SIZE_MAX)).decode()
             status = answer.status
     except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
         text = f"cannot reach {url}: {str(error) or type(error).__name__}"
@@ -66,7 +66,7 @@ async def _answer(client: Client, url: str, line: str) -> str:
     if "id" not in message:
         return ""
     if '"jsonrpc"' not in body:  # refused before the message was read
-        return _error(message["id"], FAILED, f"{url} returned {status}: {_said(body)}")
+        return _error(message["id"], FAILED, f"{url} returned {status}: {_error_message(body)}")
     return body.replace("\n", " ")
 
 
@@ -79,11 +79,11 @@ def _headers(message: dict[str, Any]) -> dict[str, str]:
         return {}
     method = str(message.get("method"))
     headers = {"MCP-Protocol-Version": version, "Mcp-Method": method}
-    named = params.get(protocol.NAMED.get(method, ""))
-    return headers | ({"Mcp-Name": protocol.encoded(named)} if isinstance(named, str) else {})
+    named = params.get(protocol.NAME_PARAMETERS.get(method, ""))
+    return headers | ({"Mcp-Name": protocol.encode_header(named)} if isinstance(named, str) else {})
 
 
-def _said(body: str) -> str:
+def _error_message(body: str) -> str:
     try:
         return str(msgspec.json.decode(body, type=dict[str, Any]).get("message", ""))
     except msgspec.DecodeError:

@@ -6,10 +6,10 @@ from contextlib import suppress
 
 import click
 
-from hexhub.cli.node import Failed, Options, as_json, segment, show, table
+from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.org import org
 from hexhub.formats.control_characters import for_terminal
-from hexhub.formats.shell import word
+from hexhub.formats.shell import quote_argument
 
 role_option = click.option(
     "--role",
@@ -34,7 +34,7 @@ def member() -> None:
 def add(options: Options, organization: str, username: str, role: str, as_json: bool) -> None:
     """Add a member."""
     body = {"name": username, "role": role}
-    value = options.ask("POST", f"/orgs/{segment(organization)}/members", body=body)
+    value = options.request("POST", f"/orgs/{quote_segment(organization)}/members", body=body)
     show(value, as_json, f"{value['username']} has the {value['role']} role in {organization}")
 
 
@@ -46,8 +46,8 @@ def add(options: Options, organization: str, username: str, role: str, as_json: 
 @click.pass_obj
 def set_role(options: Options, organization: str, username: str, role: str, as_json: bool) -> None:
     """Change the role of a member."""
-    path = f"/orgs/{segment(organization)}/members/{segment(username)}"
-    value = options.ask("POST", path, body={"role": role})
+    path = f"/orgs/{quote_segment(organization)}/members/{quote_segment(username)}"
+    value = options.request("POST", path, body={"role": role})
     show(value, as_json, f"{value['username']} has the {value['role']} role in {organization}")
 
 
@@ -61,11 +61,11 @@ def remove(options: Options, organization: str, username: str, as_json: bool) ->
 
     Cancels their invitations and approvals, and lists their remaining grants.
     """
-    path = f"/orgs/{segment(organization)}/members/{segment(username)}"
-    value = options.ask("DELETE", path)
+    path = f"/orgs/{quote_segment(organization)}/members/{quote_segment(username)}"
+    value = options.request("DELETE", path)
     text = f"Removed {username} from {organization}"
     commands = [grant["command"] for grant in value.get("remaining_grants", ())] or [
-        f"hexhub key revoke {word(name)} --org {organization}"
+        f"hexhub key revoke {quote_argument(name)} --org {organization}"
         for name in value.get("keys_left", ())  # all that a node of an earlier release reports
     ]
     if commands:
@@ -83,15 +83,15 @@ def remove(options: Options, organization: str, username: str, as_json: bool) ->
 @click.pass_obj
 def list_members(options: Options, organization: str, as_json: bool) -> None:
     """List the members with their roles."""
-    value = options.ask("GET", f"/orgs/{segment(organization)}/members")
+    value = options.request("GET", f"/orgs/{quote_segment(organization)}/members")
     rows = [(row["username"], row["role"], ", ".join(row["groups"])) for row in value]
-    text = table(rows, ("NAME", "ROLE", "SSO GROUPS"))
+    text = format_table(rows, ("NAME", "ROLE", "SSO GROUPS"))
     expected = ()
     with suppress(Failed):  # older nodes have no pending members
-        expected = options.ask("GET", f"/orgs/{segment(organization)}/expected")
+        expected = options.request("GET", f"/orgs/{quote_segment(organization)}/expected")
     if expected:
         rows = [(row["name"], row["role"]) for row in expected]
-        text += "\n\n" + table(rows, ("PENDING", "ROLE"))
+        text += "\n\n" + format_table(rows, ("PENDING", "ROLE"))
     show(value, as_json, text)
 
 

@@ -13,14 +13,14 @@ from typing import Any
 import click
 
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Failed, Options, as_json, show, table
+from hexhub.cli.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.rules import read_lock
 from hexhub.config import Config
 from hexhub.errors import Malformed
-from hexhub.formats.lockfile import Locked
+from hexhub.formats.lockfile import LockedRelease
 from hexhub.schema import PUBLIC
 
-AT_ONCE = 8
+CONCURRENCY = 8
 
 
 @click.group("mirror", cls=CommandGroup)
@@ -42,10 +42,10 @@ def mirror() -> None:
 @click.pass_obj
 def mirror_add(options: Options, locks: tuple[str, ...], with_docs: bool, as_json: bool) -> None:
     """Prefetch the releases in one or more lock files."""
-    wanted, results = _wanted(locks)
-    results += options.ask("POST", "/mirror/lists")
+    wanted, results = _locked_releases(locks)
+    results += options.request("POST", "/mirror/lists")
 
-    def fetch(each: Locked) -> list[dict[str, Any]]:
+    def fetch(each: LockedRelease) -> list[dict[str, Any]]:
         body = {
             "name": each.name,
             "version": each.version,
@@ -53,24 +53,24 @@ def mirror_add(options: Options, locks: tuple[str, ...], with_docs: bool, as_jso
             "docs": with_docs,
         }
         try:
-            found: list[dict[str, Any]] = options.ask(
+            found: list[dict[str, Any]] = options.request(
                 "POST", "/mirror/fetch", body=body, timeout_s=120
             )
         except Failed as error:
             if error.exit_code == 6:
                 raise
-            return [result(f"tarballs/{each.name}-{each.version}.tar", "failed", str(error))]
+            return [file_result(f"tarballs/{each.name}-{each.version}.tar", "failed", str(error))]
         return found
 
-    with ThreadPoolExecutor(AT_ONCE) as pool:
+    with ThreadPoolExecutor(CONCURRENCY) as pool:
         for found in progress(pool.map(fetch, wanted), len(wanted), "Fetching"):
             results += found
-    finish(results, as_json)
+    report_results(results, as_json)
 
 
-def _wanted(locks: Iterable[str]) -> tuple[list[Locked], list[dict[str, Any]]]:
+def _locked_releases(locks: Iterable[str]) -> tuple[list[LockedRelease], list[dict[str, Any]]]:
     """Return the distinct releases to fetch, and the entries that the mirror cannot serve."""
-    wanted: dict[tuple[str, str], Locked] = {}
+    wanted: dict[tuple[str, str], LockedRelease] = {}
     skipped = []
     for path in locks:
         lock = read_lock(path)
@@ -79,12 +79,12 @@ def _wanted(locks: Iterable[str]) -> tuple[list[Locked], list[dict[str, Any]]]:
                 wanted[each.name, each.version] = each
             else:
                 why = f"it belongs to the repository {each.repository}"
-                skipped.append(result(f"{each.name} {each.version}", "skipped", why))
-        skipped += [result(each, "skipped", "it is not a Hex package") for each in lock.other]
+                skipped.append(file_result(f"{each.name} {each.version}", "skipped", why))
+        skipped += [file_result(each, "skipped", "it is not a Hex package") for each in lock.other]
     return list(wanted.values()), skipped
 
 
-def result(path: str, status: str, why: str = "") -> dict[str, Any]:
+def file_result(path: str, status: str, why: str = "") -> dict[str, Any]:
     return {"path": path, "status": status, "why": why}
 
 
@@ -97,7 +97,7 @@ def progress(items: Iterable[Any], length: int, label: str) -> Iterator[Any]:
         yield from bar
 
 
-def finish(results: list[dict[str, Any]], as_json: bool) -> None:
+def report_results(results: list[dict[str, Any]], as_json: bool) -> None:
     """Print the result for each file. Raises Failed unless all of them are cached."""
     counts = Counter(row["status"] for row in results)
     told = [row for row in results if row["status"] not in ("had", "fetched")]
@@ -105,7 +105,7 @@ def finish(results: list[dict[str, Any]], as_json: bool) -> None:
     sums = ", ".join(f"{counts[each]} {each}" for each in sorted(counts))
     text = f"{len(results)} files requested: {sums or 'nothing'}"
     if lines:
-        text = table(lines, ("FILE", "RESULT", "REASON")) + "\n\n" + text
+        text = format_table(lines, ("FILE", "RESULT", "REASON")) + "\n\n" + text
     show({"wanted": len(results), **counts, "files": results}, as_json, text)
     if counts["failed"] or counts["missing"]:
         raise Failed(f"{counts['failed'] + counts['missing']} files are not cached", 1)
@@ -152,23 +152,23 @@ def mirror_key(
 
 async def _upstream_key(config: Config, fingerprint: str | None) -> tuple[str, bytes]:
     """The fingerprint and PEM of the key that the upstream offers. Raises Failed."""
-    from hexhub.cli.other_hub import Away, Place, connected
+    from hexhub.cli.source_client import SourceLocation, SourceUnavailable, connect_source
     from hexhub.formats import signing_key
 
     secret = config.upstream_auth_key
-    place = Place(
+    place = SourceLocation(
         registry_url=config.upstream_repo_url,
         api_url=config.upstream_api_url,
         repository=PUBLIC,
         organization=None,
         key=secret.reveal() if secret else None,
     )
-    async with connected(place, config.upstream_ca_file) as source:
+    async with connect_source(place, config.upstream_ca_file) as source:
         try:
             seen = await source.trust(None, fingerprint)
         except Malformed as error:
             raise Failed(f"{place.registry_url}: {error}", 7) from None
-        except Away as error:
+        except SourceUnavailable as error:
             raise Failed(str(error), 1) from None
         assert source.key is not None
         return seen, signing_key.public_key_pem(source.key)
@@ -179,7 +179,7 @@ async def _upstream_key(config: Config, fingerprint: str | None) -> tuple[str, b
 @click.pass_obj
 def mirror_list(options: Options, as_json: bool) -> None:
     """List the packages that have cached files."""
-    value = options.ask("GET", "/mirror/kept")
+    value = options.request("GET", "/mirror/kept")
     packages: dict[str, list[dict[str, Any]]] = {}
     for row in value:
         kind, _, rest = row["path"].partition("/")
@@ -190,12 +190,12 @@ def mirror_list(options: Options, as_json: bool) -> None:
             name,
             str(sum(row["path"].startswith("tarballs/") for row in files)),
             str(sum(row["path"].startswith("docs/") for row in files)),
-            size_text(sum(row["size"] for row in files)),
+            format_size(sum(row["size"] for row in files)),
             max(row["used_at"] for row in files)[:16],
         )
         for name, files in sorted(packages.items())
     ]
-    text = table(rows, ("PACKAGE", "TARBALLS", "DOCS", "SIZE", "LAST USED"))
+    text = format_table(rows, ("PACKAGE", "TARBALLS", "DOCS", "SIZE", "LAST USED"))
     show(value, as_json, text)
 
 
@@ -205,13 +205,13 @@ def mirror_list(options: Options, as_json: bool) -> None:
 @click.pass_obj
 def mirror_show(options: Options, package: str, as_json: bool) -> None:
     """List the cached files of a package."""
-    value = options.ask("GET", "/mirror/kept", query={"package": package})
+    value = options.request("GET", "/mirror/kept", query={"package": package})
     if not value:
         raise Failed(f"{package} has no cached files", 3)
     rows = [
         (
             row["path"],
-            size_text(row["size"]),
+            format_size(row["size"]),
             row["fetched_at"][:16],
             row["used_at"][:16],
             (row.get("removed_at") or "")[:16],
@@ -219,7 +219,7 @@ def mirror_show(options: Options, package: str, as_json: bool) -> None:
         for row in value
     ]
     heads = ("FILE", "SIZE", "FETCHED", "LAST USED", "REMOVED UPSTREAM")
-    show(value, as_json, table(rows, heads))
+    show(value, as_json, format_table(rows, heads))
 
 
 @mirror.command("stats")
@@ -227,16 +227,17 @@ def mirror_show(options: Options, package: str, as_json: bool) -> None:
 @click.pass_obj
 def mirror_stats(options: Options, as_json: bool) -> None:
     """Show the cache size, request counts and upstream status."""
-    value = options.ask("GET", "/mirror/stats")
+    value = options.request("GET", "/mirror/stats")
     upstream = value["upstream"]
     rows = [
-        (kind, str(sums["files"]), size_text(sums["bytes"])) for kind, sums in value["kept"].items()
+        (kind, str(sums["files"]), format_size(sums["bytes"]))
+        for kind, sums in value["kept"].items()
     ]
     state = "offline mode" if upstream["offline"] else f"circuit {upstream['circuit']}"
     if upstream.get("key_unknown"):
         state = "public key not configured (hexhub mirror key)"
     lines = [
-        table(rows, ("KIND", "FILES", "SIZE")),
+        format_table(rows, ("KIND", "FILES", "SIZE")),
         "",
         f"upstream  {upstream['url']}, {state}"
         + (f", last error: {upstream['last_error']}" if upstream["last_error"] else ""),
@@ -252,7 +253,7 @@ def _sums(counts: dict[str, int]) -> str:
     return ", ".join(f"{count} {name}" for name, count in sorted(counts.items())) or "none"
 
 
-def size_text(size: float) -> str:
+def format_size(size: float) -> str:
     for unit in ("B", "kB", "MB", "GB"):
         if size < 1000 or unit == "GB":
             break
@@ -268,17 +269,17 @@ def mirror_verify(options: Options, as_json: bool) -> None:
 
     Exit code 1: some files are damaged.
     """
-    rows = options.ask("GET", "/mirror/kept")
+    rows = options.request("GET", "/mirror/kept")
 
     def check(row: dict[str, Any]) -> Any:
-        return options.ask("POST", "/mirror/verify", body={"path": row["path"]}, timeout_s=120)
+        return options.request("POST", "/mirror/verify", body={"path": row["path"]}, timeout_s=120)
 
     results = list(progress(map(check, rows), len(rows), "Verifying"))
     bad = [row for row in results if row["status"] != "good"]
     text = f"{len(results)} files, {len(bad)} damaged"
     if bad:
         lines = [(row["path"], row["why"]) for row in bad]
-        text = table(lines, ("FILE", "REASON")) + "\n\n" + text
+        text = format_table(lines, ("FILE", "REASON")) + "\n\n" + text
     show(results, as_json, text)
     if bad:
         raise Failed("evict the damaged files; they will be fetched again on demand", 1)
@@ -311,12 +312,12 @@ def mirror_evict(
     if sum(each is not None for each in (package, path, quota)) != 1:
         raise Failed("specify exactly one of PACKAGE, --path and --quota", 2)
     body = {"package": package, "path": path, "quota": quota, "dry_run": dry_run}
-    value = options.ask("POST", "/mirror/evict", body=body)
-    rows = [(row["path"], size_text(row["size"]), row["used_at"][:16]) for row in value]
-    size = size_text(sum(row["size"] for row in value))
+    value = options.request("POST", "/mirror/evict", body=body)
+    rows = [(row["path"], format_size(row["size"]), row["used_at"][:16]) for row in value]
+    size = format_size(sum(row["size"] for row in value))
     verb = "would be evicted" if dry_run else "evicted"
     show(
         value,
         as_json,
-        table(rows, ("FILE", "SIZE", "LAST USED")) + f"\n\n{len(rows)} files, {size} {verb}",
+        format_table(rows, ("FILE", "SIZE", "LAST USED")) + f"\n\n{len(rows)} files, {size} {verb}",
     )

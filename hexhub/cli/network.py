@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Options, as_json, show, table
+from hexhub.cli.node import Options, as_json, format_table, show
 
 
 @click.group("network", cls=CommandGroup)
@@ -15,7 +15,7 @@ def network() -> None:
 
 def _put(options: Options, address: str, rule: str, reason: str, as_json: bool) -> None:
     body = {"network": address, "rule": rule, "reason": reason}
-    value = options.ask("POST", "/networks", body=body)
+    value = options.request("POST", "/networks", body=body)
     show(value, as_json, f"{value['network']} is {rule}")
 
 
@@ -45,7 +45,7 @@ def unlimit(options: Options, address: str, reason: str, as_json: bool) -> None:
 @click.pass_obj
 def forget(options: Options, address: str, as_json: bool) -> None:
     """Remove the rule for an IP address or CIDR range."""
-    value = options.ask("POST", "/networks/forget", body={"network": address})
+    value = options.request("POST", "/networks/forget", body={"network": address})
     show(value, as_json, f"Removed the rule for {address}")
 
 
@@ -54,9 +54,9 @@ def forget(options: Options, address: str, as_json: bool) -> None:
 @click.pass_obj
 def list_networks(options: Options, as_json: bool) -> None:
     """List network rules."""
-    value = options.ask("GET", "/networks")
+    value = options.request("GET", "/networks")
     rows = [(row["network"], row["rule"], row["reason"]) for row in value]
-    show(value, as_json, table(rows, ("NETWORK", "RULE", "REASON")))
+    show(value, as_json, format_table(rows, ("NETWORK", "RULE", "REASON")))
 
 
 COMMANDS = (network,)

@@ -30,7 +30,7 @@ class Failed(Exception):
         self.exit_code = exit_code
 
 
-def _typed(path: str) -> str:
+def _resolve_path(path: str) -> str:
     """Resolve a command-line path against the current directory.
 
     A path that exists only in the checkout is resolved there, as in earlier versions.
@@ -56,8 +56,8 @@ class Options:
         """Load the settings, bypassing the cache."""
         flags = ({"data_dir": self.data_dir} if self.data_dir else {}) | self.flags
         if "data_dir" in flags:
-            flags["data_dir"] = _typed(flags["data_dir"])
-        file = Path(_typed(self.config_file)) if self.config_file else None
+            flags["data_dir"] = _resolve_path(flags["data_dir"])
+        file = Path(_resolve_path(self.config_file)) if self.config_file else None
         home = find_home(os.environ)
         return load(os.environ, checkout=find_checkout(), home=home, file=file, flags=flags)
 
@@ -92,7 +92,7 @@ class Options:
         names = ", ".join(f"{node.name} ({node.data_dir})" for node in running)
         raise Failed(f"several nodes are running: set NODE_NAME or DATA_DIR to one of {names}", 2)
 
-    def ask(
+    def request(
         self,
         method: str,
         path: str,
@@ -104,44 +104,44 @@ class Options:
         """Send a request to the node and return the decoded JSON. Raises Failed."""
         if query:
             path += "?" + urlencode(query)
-        with self._answering():
-            status, value = control_socket.ask(
+        with self._connection_errors():
+            status, value = control_socket.request(
                 self.node_dir, method, path, body, timeout_s=timeout_s, tell=_warn
             )
         if status >= 400:
-            raise Failed(_problem(value, status), EXIT_CODES.get(status, 1))
+            raise Failed(_error_message(value, status), EXIT_CODES.get(status, 1))
         return value
 
-    def exchange(
+    def request_bytes(
         self, method: str, path: str, query: Mapping[str, str], payload: bytes | None = None
     ) -> bytes:
         """Send raw bytes to the node and return the response body. Raises Failed."""
-        with self._answering():
-            status, data = control_socket.exchange(
+        with self._connection_errors():
+            status, data = control_socket.request_bytes(
                 self.node_dir, method, f"{path}?{urlencode(query)}", payload
             )
         if status >= 400:
-            raise Failed(_problem(json.loads(data), status), EXIT_CODES.get(status, 1))
+            raise Failed(_error_message(json.loads(data), status), EXIT_CODES.get(status, 1))
         return data
 
     @contextmanager
-    def streamed(self, path: str, body: Mapping[str, object]) -> Iterator[Iterator[bytes]]:
+    def request_stream(self, path: str, body: Mapping[str, object]) -> Iterator[Iterator[bytes]]:
         """POST to the node and stream the response body. Raises Failed."""
         with (
-            self._answering(),
-            control_socket.streamed(self.node_dir, path, body) as (status, pieces),
+            self._connection_errors(),
+            control_socket.request_stream(self.node_dir, path, body) as (status, pieces),
         ):
             if status >= 400:
                 value = json.loads(b"".join(pieces))
-                raise Failed(_problem(value, status), EXIT_CODES.get(status, 1))
+                raise Failed(_error_message(value, status), EXIT_CODES.get(status, 1))
             yield pieces
 
     @contextmanager
-    def _answering(self) -> Iterator[None]:
+    def _connection_errors(self) -> Iterator[None]:
         try:
             yield
         except OSError as error:
-            raise Failed(_no_answer(self.node_dir, error), 6) from None
+            raise Failed(_unreachable_message(self.node_dir, error), 6) from None
 
 
 def _warn(text: str) -> None:
@@ -149,19 +149,19 @@ def _warn(text: str) -> None:
     click.echo(for_terminal(text, lines=True), err=True)
 
 
-def _no_answer(node_dir: Path, error: OSError) -> str:
+def _unreachable_message(node_dir: Path, error: OSError) -> str:
     prefix = f"cannot reach a node in {node_dir} ({error.strerror or error}); "
     if isinstance(error, PermissionError):
         return prefix + "another user owns the directory: run this as that user, or with sudo"
     return prefix + "start one with `hexhub serve`, or specify its --data-dir"
 
 
-def segment(text: str) -> str:
+def quote_segment(text: str) -> str:
     """Quote one segment of a path."""
     return quote(text, safe="")
 
 
-def _problem(value: Any, status: int) -> str:
+def _error_message(value: Any, status: int) -> str:
     if not isinstance(value, dict):
         return f"the node returned {status}"
     errors = value.get("errors")
@@ -187,7 +187,7 @@ def show(value: object, as_json: bool, text: str) -> None:
     click.echo(json.dumps(value, indent=2) if as_json else for_terminal(text, lines=True))
 
 
-def table(rows: Sequence[tuple[str, ...]], titles: tuple[str, ...]) -> str:
+def format_table(rows: Sequence[tuple[str, ...]], titles: tuple[str, ...]) -> str:
     """Format rows as aligned columns, one line per row."""
     rows = [tuple(map(for_terminal, row)) for row in rows]
     widths = [max(len(row[i]) for row in [titles, *rows]) for i in range(len(titles))]

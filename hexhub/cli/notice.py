@@ -26,7 +26,7 @@ def notice() -> None:
 @click.pass_obj
 def set_notice(options: Options, text: str, level: str, as_json: bool) -> None:
     """Set the notice that is sent with API responses."""
-    value = options.ask("PUT", "/notice", body={"text": text, "level": level})
+    value = options.request("PUT", "/notice", body={"text": text, "level": level})
     show(value, as_json, f"Notice set: {value['text']}")
 
 
@@ -35,7 +35,7 @@ def set_notice(options: Options, text: str, level: str, as_json: bool) -> None:
 @click.pass_obj
 def clear(options: Options, as_json: bool) -> None:
     """Remove the notice."""
-    show(options.ask("DELETE", "/notice"), as_json, "Notice cleared")
+    show(options.request("DELETE", "/notice"), as_json, "Notice cleared")
 
 
 @notice.command("show")
@@ -43,7 +43,7 @@ def clear(options: Options, as_json: bool) -> None:
 @click.pass_obj
 def show_notice(options: Options, as_json: bool) -> None:
     """Show the current notice."""
-    value = options.ask("GET", "/notice")
+    value = options.request("GET", "/notice")
     show(value, as_json, value["text"] or "no notice is set")
 
 

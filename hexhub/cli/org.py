@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Options, as_json, show, table
+from hexhub.cli.node import Options, as_json, format_table, show
 
 
 @click.group("org", cls=CommandGroup)
@@ -20,7 +20,7 @@ def org() -> None:
 @click.pass_obj
 def org_create(options: Options, name: str, admin: str, as_json: bool) -> None:
     """Create an organization with its private repository."""
-    value = options.ask("POST", "/orgs", body={"name": name, "admin": admin})
+    value = options.request("POST", "/orgs", body={"name": name, "admin": admin})
     show(value, as_json, f"Created organization {value['name']} with administrator {admin}")
 
 
@@ -29,12 +29,12 @@ def org_create(options: Options, name: str, admin: str, as_json: bool) -> None:
 @click.pass_obj
 def org_list(options: Options, as_json: bool) -> None:
     """List every organization with its members."""
-    value = options.ask("GET", "/orgs")
+    value = options.request("GET", "/orgs")
     rows = [
         (row["name"], " ".join(f"{name}({role})" for name, role in row["members"].items()))
         for row in value
     ]
-    show(value, as_json, table(rows, ("NAME", "MEMBERS")))
+    show(value, as_json, format_table(rows, ("NAME", "MEMBERS")))
 
 
 COMMANDS = (org,)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import click
 
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Failed, Options, as_json, segment, show, table
+from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 
 
 @click.group("package", cls=CommandGroup)
@@ -34,7 +34,7 @@ def package_allow(options: Options, name: str, wins: str, as_json: bool) -> None
     """Allow publishing a name that also exists upstream."""
     repository, package_name = _split(name)
     body = {"repository": repository, "name": package_name, "wins": wins}
-    value = options.ask("POST", "/names/allowed", body=body)
+    value = options.request("POST", "/names/allowed", body=body)
     show(value, as_json, f"{name} is allowed; {wins} wins")
 
 
@@ -45,7 +45,9 @@ def package_allow(options: Options, name: str, wins: str, as_json: bool) -> None
 def package_disallow(options: Options, name: str, as_json: bool) -> None:
     """Revoke an exception created by `package allow`."""
     repository, package_name = _split(name)
-    value = options.ask("DELETE", f"/names/allowed/{segment(repository)}/{segment(package_name)}")
+    value = options.request(
+        "DELETE", f"/names/allowed/{quote_segment(repository)}/{quote_segment(package_name)}"
+    )
     show(value, as_json, f"{name} is no longer allowed")
 
 
@@ -54,9 +56,9 @@ def package_disallow(options: Options, name: str, as_json: bool) -> None:
 @click.pass_obj
 def package_allowed(options: Options, as_json: bool) -> None:
     """List names that are allowed despite an upstream conflict."""
-    value = options.ask("GET", "/names/allowed")
+    value = options.request("GET", "/names/allowed")
     rows = [(f"{row['repository']}/{row['name']}", row["wins"]) for row in value]
-    show(value, as_json, table(rows, ("NAME", "WINS")))
+    show(value, as_json, format_table(rows, ("NAME", "WINS")))
 
 
 @package.command("clashes")
@@ -64,9 +66,9 @@ def package_allowed(options: Options, as_json: bool) -> None:
 @click.pass_obj
 def package_clashes(options: Options, as_json: bool) -> None:
     """List hosted packages whose names exist upstream or are not checked yet."""
-    value = options.ask("GET", "/names/clashes")
+    value = options.request("GET", "/names/clashes")
     rows = [(f"{row['repository']}/{row['name']}", row["clash"]) for row in value]
-    show(value, as_json, table(rows, ("NAME", "UPSTREAM")))
+    show(value, as_json, format_table(rows, ("NAME", "UPSTREAM")))
 
 
 @package.command("reserve")
@@ -75,7 +77,7 @@ def package_clashes(options: Options, as_json: bool) -> None:
 @click.pass_obj
 def package_reserve(options: Options, pattern: str, as_json: bool) -> None:
     """Reserve a name pattern, so that it is never fetched from the upstream."""
-    value = options.ask("POST", "/names/reserved", body={"pattern": pattern})
+    value = options.request("POST", "/names/reserved", body={"pattern": pattern})
     show(value, as_json, f"{pattern} is reserved")
 
 
@@ -85,7 +87,7 @@ def package_reserve(options: Options, pattern: str, as_json: bool) -> None:
 @click.pass_obj
 def package_release(options: Options, pattern: str, as_json: bool) -> None:
     """Remove a name reservation."""
-    value = options.ask("DELETE", f"/names/reserved/{segment(pattern)}")
+    value = options.request("DELETE", f"/names/reserved/{quote_segment(pattern)}")
     show(value, as_json, f"{pattern} is no longer reserved")
 
 
@@ -94,7 +96,7 @@ def package_release(options: Options, pattern: str, as_json: bool) -> None:
 @click.pass_obj
 def package_reserved(options: Options, as_json: bool) -> None:
     """List the reserved patterns."""
-    value = options.ask("GET", "/names/reserved")
+    value = options.request("GET", "/names/reserved")
     show(value, as_json, "\n".join(row["pattern"] for row in value) or "no names are reserved")
 
 
@@ -111,7 +113,7 @@ def list_packages(options: Options, repository: str | None, as_json: bool) -> No
     REPOSITORY is hexpm or an organization. For cached upstream packages, use `hexhub mirror list`.
     """
     query = {"repository": repository} if repository else {}
-    value = options.ask("GET", "/packages", query=query, timeout_s=600.0)
+    value = options.request("GET", "/packages", query=query, timeout_s=600.0)
     rows = [
         (
             f"{row['repository']}/{row['name']}",
@@ -121,7 +123,11 @@ def list_packages(options: Options, repository: str | None, as_json: bool) -> No
         )
         for row in value
     ]
-    text = table(rows, ("PACKAGE", "VERSIONS", "OWNERS", "DOWNLOADS")) if rows else "no packages"
+    text = (
+        format_table(rows, ("PACKAGE", "VERSIONS", "OWNERS", "DOWNLOADS"))
+        if rows
+        else "no packages"
+    )
     show(value, as_json, text)
 
 

@@ -6,10 +6,10 @@ from typing import BinaryIO
 
 import click
 
-from hexhub.cli import given_files
-from hexhub.cli.deleting import Consent, deletes
+from hexhub.cli import input_files
+from hexhub.cli.deleting import Consent, confirmation_options
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Failed, Options, as_json, segment, show, table
+from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 
 
 @click.group("policy", cls=CommandGroup)
@@ -29,9 +29,9 @@ def put(options: Options, organization: str, name: str, file: BinaryIO, as_json:
     Its fields: description, visibility (private or public) and repositories, a list of objects with
     repository, advisory_min_severity, retirement_reasons, cooldown and overrides.
     """
-    given = given_files.json_object(file)
-    path = f"/orgs/{segment(organization)}/policies/{segment(name)}"
-    value = options.ask("PUT", path, body=given)
+    given = input_files.read_json_object(file)
+    path = f"/orgs/{quote_segment(organization)}/policies/{quote_segment(name)}"
+    value = options.request("PUT", path, body=given)
     show(value, as_json, f"Saved policy {name} of {organization}")
 
 
@@ -41,9 +41,9 @@ def put(options: Options, organization: str, name: str, file: BinaryIO, as_json:
 @click.pass_obj
 def list_policies(options: Options, organization: str, as_json: bool) -> None:
     """List an organization's policies."""
-    value = options.ask("GET", f"/orgs/{segment(organization)}/policies")
+    value = options.request("GET", f"/orgs/{quote_segment(organization)}/policies")
     rows = [(row["name"], row["visibility"], row["description"] or "") for row in value]
-    show(value, as_json, table(rows, ("NAME", "VISIBILITY", "DESCRIPTION")))
+    show(value, as_json, format_table(rows, ("NAME", "VISIBILITY", "DESCRIPTION")))
 
 
 @policy.command("delete")
@@ -51,15 +51,17 @@ def list_policies(options: Options, organization: str, as_json: bool) -> None:
 @click.argument("name")
 @as_json
 @click.pass_obj
-@deletes
+@confirmation_options
 def delete(options: Options, organization: str, name: str, as_json: bool, consent: Consent) -> None:
     """Delete a policy."""
-    there = options.ask("GET", f"/orgs/{segment(organization)}/policies")
+    there = options.request("GET", f"/orgs/{quote_segment(organization)}/policies")
     if not any(row["name"] == name for row in there):
         raise Failed(f"{organization} has no policy {name}", 3)
-    if not consent.given(f"the policy {name} of {organization}", as_json):
+    if not consent.confirm(f"the policy {name} of {organization}", as_json):
         return
-    value = options.ask("DELETE", f"/orgs/{segment(organization)}/policies/{segment(name)}")
+    value = options.request(
+        "DELETE", f"/orgs/{quote_segment(organization)}/policies/{quote_segment(name)}"
+    )
     show(value, as_json, f"Deleted policy {name} of {organization}")
 
 

@@ -54,7 +54,7 @@ class Progress:
             self._shown = False
 
 
-def each(items: Sequence[T], what: str) -> Iterator[T]:
+def track(items: Sequence[T], what: str) -> Iterator[T]:
     """Yield the items while reporting progress."""
     bar = Progress(what)
     try:

@@ -13,7 +13,7 @@ from hexhub.cli.node import Options, as_json, show
 @click.pass_obj
 def public_key(options: Options, fingerprint: bool, as_json: bool) -> None:
     """Print the registry's public key in PEM format."""
-    value = options.ask("GET", "/public-key")
+    value = options.request("GET", "/public-key")
     show(value, as_json, value["fingerprint"] if fingerprint else value["pem"].rstrip())
 
 

@@ -7,13 +7,13 @@ from typing import Any
 
 import click
 
-from hexhub.cli.node import Failed, Options, as_json, segment, show, table
+from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.org import org
 from hexhub.cli.package import package
 from hexhub.cli.progress import Progress
 
-ASK_EVERY_S = 0.5
-USUAL = "default"
+POLL_INTERVAL_S = 0.5
+DEFAULT = "default"
 
 
 approvals_option = click.option(
@@ -34,14 +34,14 @@ ignore_option = click.option(
 @click.argument("organization")
 @click.option(
     "--secret-scan",
-    type=click.Choice(["warn", "block", "off", USUAL]),
+    type=click.Choice(["warn", "block", "off", DEFAULT]),
     help="Action for releases that contain secrets. `default` uses SECRET_SCAN.",
 )
 @approvals_option
 @ignore_option
 @as_json
 @click.pass_obj
-def of_organization(
+def organization_publishing(
     options: Options,
     organization: str,
     secret_scan: str | None,
@@ -52,11 +52,14 @@ def of_organization(
     """Show or change an organization's approval and secret scan settings."""
     given: dict[str, object] = {}
     if secret_scan is not None:
-        given["secret_scan"] = None if secret_scan == USUAL else secret_scan
+        given["secret_scan"] = None if secret_scan == DEFAULT else secret_scan
     if approvals is not None:
         given["approvals"] = approvals
     _rules(
-        options, f"/orgs/{segment(organization)}/publishing", given | _exemptions(ignore), as_json
+        options,
+        f"/orgs/{quote_segment(organization)}/publishing",
+        given | _exemptions(ignore),
+        as_json,
     )
 
 
@@ -66,7 +69,7 @@ def of_organization(
 @ignore_option
 @as_json
 @click.pass_obj
-def of_package(
+def package_publishing(
     options: Options, name: str, approvals: int | None, ignore: tuple[str, ...], as_json: bool
 ) -> None:
     """Show or change a package's approval and secret scan settings.
@@ -75,7 +78,7 @@ def of_package(
     """
     given: dict[str, object] = {} if approvals is None else {"approvals": approvals}
     repository, package_name = _split(name)
-    path = f"/repos/{segment(repository)}/packages/{segment(package_name)}/publishing"
+    path = f"/repos/{quote_segment(repository)}/packages/{quote_segment(package_name)}/publishing"
     _rules(options, path, given | _exemptions(ignore), as_json)
 
 
@@ -86,17 +89,17 @@ def _exemptions(ignore: tuple[str, ...]) -> dict[str, object]:
 def _setting(value: object) -> str:
     if isinstance(value, list):
         return " ".join(value) or "none"
-    return USUAL if value is None else str(value)
+    return DEFAULT if value is None else str(value)
 
 
 def _rules(options: Options, path: str, given: dict[str, object], as_json: bool) -> None:
-    value = options.ask("PATCH", path, body=given) if given else options.ask("GET", path)
+    value = options.request("PATCH", path, body=given) if given else options.request("GET", path)
     rows = [
         (name.replace("_", " "), _setting(said))
         for name, said in value.items()
         if name != "lowering"
     ]
-    show(value, as_json, table(rows, ("RULE", "VALUE")))
+    show(value, as_json, format_table(rows, ("RULE", "VALUE")))
 
 
 def _split(name: str) -> tuple[str, str]:
@@ -112,7 +115,9 @@ def _split(name: str) -> tuple[str, str]:
 @click.pass_obj
 def staged(options: Options, repository: str | None, as_json: bool) -> None:
     """List releases awaiting approval."""
-    value = options.ask("GET", "/staged", query={"repository": repository} if repository else {})
+    value = options.request(
+        "GET", "/staged", query={"repository": repository} if repository else {}
+    )
     rows = [
         (
             f"{row['repository']}/{row['package']}",
@@ -124,7 +129,9 @@ def staged(options: Options, repository: str | None, as_json: bool) -> None:
         for row in value
     ]
     titles = ("PACKAGE", "VERSION", "PUBLISHED BY", "APPROVALS", "SINCE")
-    show(value, as_json, table(rows, titles) if rows else "no releases are awaiting approval")
+    show(
+        value, as_json, format_table(rows, titles) if rows else "no releases are awaiting approval"
+    )
 
 
 @package.command("approve")
@@ -134,7 +141,7 @@ def staged(options: Options, repository: str | None, as_json: bool) -> None:
 @click.pass_obj
 def approve(options: Options, name: str, version: str, as_json: bool) -> None:
     """Publish a staged release, bypassing any remaining approvals."""
-    value = options.ask("POST", _decision(name, version, "approve"))
+    value = options.request("POST", _decision(name, version, "approve"))
     show(value, as_json, f"Published {name} {version}")
 
 
@@ -146,13 +153,13 @@ def approve(options: Options, name: str, version: str, as_json: bool) -> None:
 @click.pass_obj
 def reject(options: Options, name: str, version: str, reason: str, as_json: bool) -> None:
     """Reject a staged release. Its version can be reused."""
-    value = options.ask("POST", _decision(name, version, "reject"), body={"reason": reason})
+    value = options.request("POST", _decision(name, version, "reject"), body={"reason": reason})
     show(value, as_json, f"Rejected {name} {version}")
 
 
 def _decision(name: str, version: str, act: str) -> str:
     repository, package_name = _split(name)
-    return f"/staged/{segment(repository)}/{segment(package_name)}/{segment(version)}/{act}"
+    return f"/staged/{quote_segment(repository)}/{quote_segment(package_name)}/{quote_segment(version)}/{act}"
 
 
 @package.command("scan")
@@ -172,17 +179,17 @@ def scan(options: Options, name: str | None, every: bool, detach: bool, as_json:
     if name:
         repository, package_name = _split(name)
         body = {"repository": repository, "package": package_name}
-    job = options.ask("POST", "/secrets/scan", body=body)["job"]
+    job = options.request("POST", "/secrets/scan", body=body)["job"]
     if detach:
         show({"job": job}, as_json, f"Started the scan in the background: /admin/jobs/{job}")
         return
     value = _wait(options, job)
     if value["state"] != "done":
         raise Failed(f"{value['state']}: {value['result']}")
-    found = options.ask("GET", "/secrets")
+    found = options.request("GET", "/secrets")
     if name:
         found = [row for row in found if f"{row['repository']}/{row['package']}" == name]
-    show(found, as_json, f"{value['result']}\n{_listed(found)}".strip())
+    show(found, as_json, f"{value['result']}\n{_format_findings(found)}".strip())
     if value["failed"]:
         raise Failed(f"the scan is incomplete for {value['failed']} of the releases", 10)
 
@@ -191,16 +198,16 @@ def _wait(options: Options, job: str) -> dict[str, Any]:
     bar = Progress("releases")
     try:
         while True:
-            value: dict[str, Any] = options.ask("GET", f"/jobs/{segment(job)}")
+            value: dict[str, Any] = options.request("GET", f"/jobs/{quote_segment(job)}")
             if value["state"] != "running":
                 return value
             bar.show(value["done"], value["total"] or 0)
-            time.sleep(ASK_EVERY_S)
+            time.sleep(POLL_INTERVAL_S)
     finally:
         bar.end()
 
 
-def _listed(found: list[dict[str, Any]]) -> str:
+def _format_findings(found: list[dict[str, Any]]) -> str:
     rows = [
         (
             f"{row['repository']}/{row['package']}",
@@ -212,7 +219,7 @@ def _listed(found: list[dict[str, Any]]) -> str:
         for each in row["findings"]
         or [{"file": "", "line": None, "kind": f"not scanned: {row['reason']}"}]
     ]
-    return table(rows, ("PACKAGE", "VERSION", "LOCATION", "TYPE")) if rows else ""
+    return format_table(rows, ("PACKAGE", "VERSION", "LOCATION", "TYPE")) if rows else ""
 
 
 COMMANDS: tuple[click.Command, ...] = ()

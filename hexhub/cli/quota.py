@@ -7,7 +7,7 @@ import re
 import click
 
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Options, as_json, segment, show, table
+from hexhub.cli.node import Options, as_json, format_table, quote_segment, show
 
 UNITS = {"": 1, "K": 1 << 10, "M": 1 << 20, "G": 1 << 30, "T": 1 << 40}
 
@@ -34,7 +34,7 @@ def quota() -> None:
 @click.pass_obj
 def quota_list(options: Options, as_json: bool) -> None:
     """List quotas and current usage."""
-    value = options.ask("GET", "/quotas")
+    value = options.request("GET", "/quotas")
     rows = [
         (
             row["repository"],
@@ -43,7 +43,7 @@ def quota_list(options: Options, as_json: bool) -> None:
         )
         for row in value
     ]
-    text = table(rows, ("REPOSITORY", "BYTES", "PACKAGES")) if rows else "no quotas"
+    text = format_table(rows, ("REPOSITORY", "BYTES", "PACKAGES")) if rows else "no quotas"
     show(value, as_json, text)
 
 
@@ -73,7 +73,7 @@ def quota_set(
     if size is None and packages is None:
         raise click.UsageError("specify --bytes or --packages")
     body = {"bytes": _size(size), "packages": packages}
-    value = options.ask("PUT", f"/quotas/{segment(repository)}", body=body)
+    value = options.request("PUT", f"/quotas/{quote_segment(repository)}", body=body)
     text = (
         f"{repository}: {value['used_bytes']} of {_bound(value['bytes'])} bytes, "
         f"{value['used_packages']} of {_bound(value['packages'])} packages"
@@ -87,7 +87,7 @@ def quota_set(
 @click.pass_obj
 def quota_remove(options: Options, repository: str, as_json: bool) -> None:
     """Remove a repository's quota."""
-    value = options.ask("DELETE", f"/quotas/{segment(repository)}")
+    value = options.request("DELETE", f"/quotas/{quote_segment(repository)}")
     show(value, as_json, f"{repository} has no quota")
 
 

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 import click
 
-from hexhub.cli.deleting import Consent, deletes
-from hexhub.cli.node import Failed, Options, as_json, segment, show
+from hexhub.cli.deleting import Consent, confirmation_options
+from hexhub.cli.node import Failed, Options, as_json, quote_segment, show
 from hexhub.cli.org import org
 from hexhub.cli.package import package
 
 reason_option = click.option("--reason", help="The reason, for the owners and the audit log.")
 
 
-def _checked(reason: str | None) -> None:
+def _require_reason(reason: str | None) -> None:
     if not reason:
         raise click.UsageError("specify --reason, or preview with --dry-run")
 
@@ -23,7 +23,7 @@ def _checked(reason: str | None) -> None:
 @reason_option
 @as_json
 @click.pass_obj
-@deletes
+@confirmation_options
 def package_remove(
     options: Options,
     package_name: str,
@@ -35,17 +35,17 @@ def package_remove(
     """Remove a package, or one version of it. The name (or the version) stays reserved."""
     path = _path(package_name)
     if not consent.dry_run:
-        _checked(reason)
-    there = options.ask("GET", f"{path}/versions")
+        _require_reason(reason)
+    there = options.request("GET", f"{path}/versions")
     if version and version not in there:
         raise Failed(f"{package_name} has no version {version}", 3)
     what = f"version {version} of {package_name}" if version else package_name
     whole = what if version else f"{package_name} with all its versions ({' '.join(there)})"
-    if not consent.given(whole, as_json):
+    if not consent.confirm(whole, as_json):
         return
     if version:
-        path += f"/releases/{segment(version)}"
-    value = options.ask("POST", f"{path}/remove", body={"reason": reason})
+        path += f"/releases/{quote_segment(version)}"
+    value = options.request("POST", f"{path}/remove", body={"reason": reason})
     show(value, as_json, f"Removed {what}; it stays reserved")
 
 
@@ -56,7 +56,7 @@ def package_remove(
 @click.pass_obj
 def package_move(options: Options, package_name: str, target: str, as_json: bool) -> None:
     """Move a package to hexpm or an organization's repository."""
-    value = options.ask("POST", f"{_path(package_name)}/move", body={"to": target})
+    value = options.request("POST", f"{_path(package_name)}/move", body={"to": target})
     show(value, as_json, f"{package_name} is now {value['repository']}/{value['name']}")
 
 
@@ -64,7 +64,7 @@ def _path(package_name: str) -> str:
     repository, slash, name = package_name.partition("/")
     if not slash:
         raise click.BadParameter("expected REPOSITORY/NAME, such as hexpm/acorn")
-    return f"/repos/{segment(repository)}/packages/{segment(name)}"
+    return f"/repos/{quote_segment(repository)}/packages/{quote_segment(name)}"
 
 
 @org.command("delete")
@@ -72,13 +72,13 @@ def _path(package_name: str) -> str:
 @reason_option
 @as_json
 @click.pass_obj
-@deletes
+@confirmation_options
 def org_delete(
     options: Options, name: str, reason: str | None, as_json: bool, consent: Consent
 ) -> None:
     """Remove an organization with its packages, keys and policies. The name stays reserved."""
     if consent.dry_run:
-        value = options.ask("GET", f"/orgs/{segment(name)}/extent")
+        value = options.request("GET", f"/orgs/{quote_segment(name)}/extent")
         lines = [
             f"would remove the organization {name} with",
             f"  packages: {', '.join(value['packages']) or 'none'}",
@@ -90,10 +90,12 @@ def org_delete(
             lines.append(f"  transfer these public packages first: {listed}")
         show(value, as_json, "\n".join(lines))
         return
-    _checked(reason)
-    if not consent.given(f"the organization {name} with its packages, keys and policies", as_json):
+    _require_reason(reason)
+    if not consent.confirm(
+        f"the organization {name} with its packages, keys and policies", as_json
+    ):
         return
-    value = options.ask("POST", f"/orgs/{segment(name)}/remove", body={"reason": reason})
+    value = options.request("POST", f"/orgs/{quote_segment(name)}/remove", body={"reason": reason})
     show(value, as_json, f"Removed organization {name}; the name stays reserved")
 
 

@@ -7,9 +7,9 @@ from typing import Any
 import click
 
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Options, as_json, segment, show, table
+from hexhub.cli.node import Options, as_json, format_table, quote_segment, show
 
-MANY_S = 600.0
+RUN_TIMEOUT_S = 600.0
 
 
 @click.group("retention", cls=CommandGroup)
@@ -21,9 +21,9 @@ def retention() -> None:
     """
 
 
-def _place(where: str) -> tuple[str, dict[str, str]]:
+def _path_and_query(where: str) -> tuple[str, dict[str, str]]:
     repository, _, package = where.partition("/")
-    return f"/retention/{segment(repository)}", {"package": package} if package else {}
+    return f"/retention/{quote_segment(repository)}", {"package": package} if package else {}
 
 
 @retention.command("list")
@@ -31,7 +31,7 @@ def _place(where: str) -> tuple[str, dict[str, str]]:
 @click.pass_obj
 def list_all(options: Options, as_json: bool) -> None:
     """List retention policies and restorable releases."""
-    value = options.ask("GET", "/retention")
+    value = options.request("GET", "/retention")
     rows = [
         (_name(row), "all", "-", "none", "-")
         if row["only"] == "none"
@@ -39,7 +39,7 @@ def list_all(options: Options, as_json: bool) -> None:
         for row in value["rules"]
     ]
     text = (
-        table(rows, ("WHERE", "KEEP", "DAYS", "ONLY", "LAST RUN"))
+        format_table(rows, ("WHERE", "KEEP", "DAYS", "ONLY", "LAST RUN"))
         if rows
         else "no retention policies"
     )
@@ -48,7 +48,7 @@ def list_all(options: Options, as_json: bool) -> None:
         for row in value["restorable"]
     ]
     if back:
-        text += "\n\n" + table(back, ("PACKAGE", "VERSION", "RESTORABLE UNTIL"))
+        text += "\n\n" + format_table(back, ("PACKAGE", "VERSION", "RESTORABLE UNTIL"))
     show(value, as_json, text)
 
 
@@ -86,11 +86,11 @@ def set_rules(
     as_json: bool,
 ) -> None:
     """Set a retention policy."""
-    path, query = _place(where)
+    path, query = _path_and_query(where)
     body = {"keep": keep, "keep_days": keep_days, "only": only, "dry_run": dry_run}
-    value = options.ask("PUT", path, query=query, body=body, timeout_s=MANY_S)
+    value = options.request("PUT", path, query=query, body=body, timeout_s=RUN_TIMEOUT_S)
     said = "would be deleted" if dry_run else "will be deleted at the first run, in one day"
-    show(value, as_json, f"{_releases(value['going'])} {said}{_listed(value['going'])}")
+    show(value, as_json, f"{_releases(value['going'])} {said}{_format_versions(value['going'])}")
 
 
 def _releases(gone: dict[str, list[str]]) -> str:
@@ -98,9 +98,9 @@ def _releases(gone: dict[str, list[str]]) -> str:
     return "1 release" if count == 1 else f"{count} releases"
 
 
-def _listed(gone: dict[str, list[str]]) -> str:
+def _format_versions(gone: dict[str, list[str]]) -> str:
     rows = [(package, " ".join(versions)) for package, versions in gone.items()]
-    return f":\n{table(rows, ('PACKAGE', 'VERSIONS'))}" if rows else ""
+    return f":\n{format_table(rows, ('PACKAGE', 'VERSIONS'))}" if rows else ""
 
 
 @retention.command("show")
@@ -113,9 +113,9 @@ def show_policy(options: Options, where: str, as_json: bool) -> None:
 
 
 def _preview(options: Options, where: str, as_json: bool) -> None:
-    path, query = _place(where)
-    value = options.ask("GET", path, query=query, timeout_s=MANY_S)
-    going = f"{_releases(value['going'])} would be deleted{_listed(value['going'])}"
+    path, query = _path_and_query(where)
+    value = options.request("GET", path, query=query, timeout_s=RUN_TIMEOUT_S)
+    going = f"{_releases(value['going'])} would be deleted{_format_versions(value['going'])}"
     show(value, as_json, f"{value['effective']['summary']}\n{going}")
 
 
@@ -125,10 +125,10 @@ def _preview(options: Options, where: str, as_json: bool) -> None:
 @click.pass_obj
 def keep_all(options: Options, name: str, as_json: bool) -> None:
     """Keep all releases of a package, regardless of its organization's policy."""
-    path, query = _place(name)
+    path, query = _path_and_query(name)
     if not query:
         raise click.UsageError(f"Name a package, or run: hexhub retention remove {name}")
-    value = options.ask("PUT", path, query=query, body={"only": "none"})
+    value = options.request("PUT", path, query=query, body={"only": "none"})
     show(value, as_json, f"All releases of {name} are kept.")
 
 
@@ -138,8 +138,8 @@ def keep_all(options: Options, name: str, as_json: bool) -> None:
 @click.pass_obj
 def remove(options: Options, where: str, as_json: bool) -> None:
     """Remove a policy. A package then uses its organization's policy."""
-    path, query = _place(where)
-    value = options.ask("DELETE", path, query=query)
+    path, query = _path_and_query(where)
+    value = options.request("DELETE", path, query=query)
     now = "Package policies still apply."
     if query:  # A node that was not restarted since an upgrade returns no effective policy.
         now = value.get("effective", {}).get("summary", "The organization's policy applies.")
@@ -156,10 +156,10 @@ def run(options: Options, where: str, dry_run: bool, as_json: bool) -> None:
     if dry_run:
         _preview(options, where, as_json)
         return
-    path, query = _place(where)
-    value = options.ask("POST", f"{path}/run", query=query, timeout_s=MANY_S)
+    path, query = _path_and_query(where)
+    value = options.request("POST", f"{path}/run", query=query, timeout_s=RUN_TIMEOUT_S)
     text = f"{_releases(value['gone'])} deleted, restorable for one week"
-    show(value, as_json, text + _listed(value["gone"]))
+    show(value, as_json, text + _format_versions(value["gone"]))
 
 
 @retention.command("restore")
@@ -169,8 +169,8 @@ def run(options: Options, where: str, dry_run: bool, as_json: bool) -> None:
 @click.pass_obj
 def restore(options: Options, name: str, version: str, as_json: bool) -> None:
     """Restore a release that retention deleted within the last week."""
-    path, query = _place(name)
-    value = options.ask("POST", f"{path}/restore", query=query, body={"version": version})
+    path, query = _path_and_query(name)
+    value = options.request("POST", f"{path}/restore", query=query, body={"version": version})
     show(value, as_json, f"Restored {name} {version}")
 
 

@@ -10,19 +10,19 @@ from pathlib import Path
 import click
 
 import hexhub
-from hexhub.cli.node import as_json, show, table
+from hexhub.cli.node import as_json, format_table, show
 
 
 @click.command()
 @as_json
 def routes(as_json: bool) -> None:
     """List HTTP routes and their required permissions."""
-    value = _kept() or _found()
+    value = _cached_routes() or _discover_routes()
     rows = [(row["method"], row["path"], row["permission"]) for row in value]
-    show(value, as_json, table(rows, ("METHOD", "PATH", "PERMISSION")))
+    show(value, as_json, format_table(rows, ("METHOD", "PATH", "PERMISSION")))
 
 
-def _found() -> list[dict[str, str]]:
+def _discover_routes() -> list[dict[str, str]]:
     from hexhub.metrics.page import Metrics
     from hexhub.node import app
 
@@ -34,18 +34,18 @@ def _found() -> list[dict[str, str]]:
     try:
         file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
         new = file.with_name(f"{file.name}.{os.getpid()}")
-        new.write_text(json.dumps({"source": _source(), "routes": value}))
+        new.write_text(json.dumps({"source": _source_fingerprint(), "routes": value}))
         new.replace(file)
     except OSError:
         pass  # the cache is optional
     return value
 
 
-def _kept() -> list[dict[str, str]] | None:
+def _cached_routes() -> list[dict[str, str]] | None:
     """Return the cached routes, unless the source code has changed."""
     try:
         kept = json.loads(_file().read_text())
-        return list(kept["routes"]) if kept["source"] == _source() else None
+        return list(kept["routes"]) if kept["source"] == _source_fingerprint() else None
     except (OSError, ValueError, KeyError, TypeError):
         return None
 
@@ -56,7 +56,7 @@ def _file() -> Path:
     return (given if given.is_absolute() else home / ".cache") / "hexhub" / "routes.json"
 
 
-def _source() -> str:
+def _source_fingerprint() -> str:
     """Return a fingerprint of the installed source files."""
     root = Path(hexhub.__file__).parent
     digest = hashlib.sha256(str(root).encode())

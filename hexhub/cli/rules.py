@@ -8,7 +8,7 @@ from typing import Any
 import click
 
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Failed, Options, as_json, show, table
+from hexhub.cli.node import Failed, Options, as_json, format_table, show
 from hexhub.errors import Malformed
 from hexhub.formats import lockfile
 
@@ -26,16 +26,16 @@ def rules() -> None:
 @click.pass_obj
 def rules_list(options: Options, as_json: bool) -> None:
     """List the rules of every repository."""
-    value = options.ask("GET", "/rules")
+    value = options.request("GET", "/rules")
     rows = [
         (row["repository"], row["id"], row["value"] or "", row["created_at"][:16]) for row in value
     ]
-    text = table(rows, ("REPOSITORY", "RULE", "VALUE", "SINCE")) if rows else "no rules"
+    text = format_table(rows, ("REPOSITORY", "RULE", "VALUE", "SINCE")) if rows else "no rules"
     show(value, as_json, text)
 
 
 def _add(options: Options, as_json: bool, **values: object) -> None:
-    value = options.ask("POST", "/rules", body=values)
+    value = options.request("POST", "/rules", body=values)
     show(value, as_json, f"Added rule '{value['id']}'{_of(value['repository'])}")
 
 
@@ -188,7 +188,7 @@ def _add_licence(
 @click.pass_obj
 def rules_remove(options: Options, rule: str, repository: str, as_json: bool) -> None:
     """Remove a rule; RULE is its name in `rules list`."""
-    value = options.ask("POST", "/rules/remove", body={"id": rule, "repository": repository})
+    value = options.request("POST", "/rules/remove", body={"id": rule, "repository": repository})
     show(value, as_json, f"Removed rule '{rule}'{_of(repository)}")
 
 
@@ -207,7 +207,7 @@ def rules_explain(options: Options, package: str, version: str, as_json: bool) -
     """Show whether a release is allowed, and which rule decides."""
     repository, _, name = package.rpartition("/")
     body = {"repository": repository or "hexpm", "name": name, "version": version}
-    value = options.ask("POST", "/rules/judge", body=body)
+    value = options.request("POST", "/rules/judge", body=body)
     decided = f" ({value['why']})" if not value["refused"] else ""
     show(value, as_json, f"{package} {version} {_verdict(value)}{decided}")
 
@@ -262,7 +262,7 @@ def rules_test(
         body = {"repository": each.organization, "name": each.name}
         try:
             value.append(
-                options.ask(
+                options.request(
                     "POST", "/rules/judge", body=body | {"version": each.version, "extra": extra}
                 )
             )
@@ -271,7 +271,7 @@ def rules_test(
                 raise
             other.append((each.repository, each.name, each.version, "not from this hub"))
     rows = [(row["repository"], row["name"], row["version"], _verdict(row)) for row in value]
-    text = table(rows + other, ("REPOSITORY", "PACKAGE", "VERSION", "VERDICT"))
+    text = format_table(rows + other, ("REPOSITORY", "PACKAGE", "VERSION", "VERDICT"))
     show(value, as_json, text)
     refused = sum(row["refused"] for row in value)
     if refused:

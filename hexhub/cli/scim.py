@@ -17,7 +17,7 @@ def scim_token(options: Options, remove: bool, as_json: bool) -> None:
 
     Revokes the previous token. The new token is shown only once.
     """
-    value = options.ask("POST", "/sso/scim-token", body={"remove": remove})
+    value = options.request("POST", "/sso/scim-token", body={"remove": remove})
     text = "Revoked the SCIM token" if remove else f"URL    {value['url']}\ntoken  {value['token']}"
     show(value, as_json, text)
 

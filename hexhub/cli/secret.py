@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from hexhub.cli import given_files
+from hexhub.cli import input_files
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.local import private_files
@@ -36,14 +36,14 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
     they refuse SSO sign-ins, backups and new encrypted values.
     If the command is interrupted, run it again with the same file.
     """
-    new = given_files.text(to_file).strip()
+    new = input_files.read_text(to_file).strip()
     if len(new) < 32:
         raise Failed(f"{to_file}: a SECRET_KEY_BASE must have at least 32 characters", 2)
     if not yes:
         click.confirm(
             "Every node must be restarted with the new secret afterwards. Continue?", abort=True
         )
-    value = options.ask("POST", "/secret/rotate", body={"secret": new})
+    value = options.request("POST", "/secret/rotate", body={"secret": new})
     config = options.config
     file = options.node_dir / "secret"
     if config.sources["data_dir"] == "default":
@@ -70,8 +70,8 @@ def repair(options: Options, from_file: Path | None, as_json: bool) -> None:
 
     Without --from-file, only list them. Exits 1 if any remain.
     """
-    body = {"secret": given_files.text(from_file).strip()} if from_file else {}
-    value = options.ask("POST", "/secret/repair", body=body)
+    body = {"secret": input_files.read_text(from_file).strip()} if from_file else {}
+    value = options.request("POST", "/secret/repair", body=body)
     show(value, as_json, f"Re-encrypted {value['rewrapped']} value(s).{_unreadable(value)}")
     if value["unreadable"]:
         raise Failed("some values cannot be decrypted", 1)

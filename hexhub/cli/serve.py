@@ -37,7 +37,7 @@ def serve(
     given = {"port": port, "host": host, "url": url, "data_dir": data_dir}
     options.flags |= {name: text for name, text in given.items() if text is not None}
     if dry_run:
-        _foresee(options, as_json)
+        _show_migration_plan(options, as_json)
         return
     # At the default of 700, the requests in flight alone trigger one collection after another.
     gc.set_threshold(10_000)
@@ -62,7 +62,7 @@ def serve(
         sys.exit(1)
 
 
-def _foresee(options: Options, as_json: bool) -> None:
+def _show_migration_plan(options: Options, as_json: bool) -> None:
     """Print the migrations that this version would apply to a stopped node's DATA_DIR."""
     from cluster import ClusterError, plan
     from hexhub.schema import schema

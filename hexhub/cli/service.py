@@ -36,7 +36,9 @@ def systemd(options: Options, command: str | None) -> None:
     /etc/hexhub/hexhub.env. Regenerate it when they change. Create the service user with
     `gen-config sysusers`.
     """
-    writable = sorted({*_written(options.config), *_written(_of_service())})
+    writable = sorted(
+        {*_writable_directories(options.config), *_writable_directories(_load_service_config())}
+    )
     text = (files("hexhub.cli") / "generated" / "systemd.txt").read_text("utf-8")
     paths = "".join(f"ReadWritePaths=-{_quoted(path)}\n" for path in writable)
     click.echo(
@@ -85,7 +87,7 @@ def _program() -> str:
     return found
 
 
-def _of_service() -> Config:
+def _load_service_config() -> Config:
     """Load the settings from the service's environment file."""
     environ = {"DATA_DIR": str(SERVICE_DATA)}
     try:
@@ -106,7 +108,7 @@ def _of_service() -> Config:
         raise Failed(f"{ENVIRONMENT_FILE}: {error}") from None
 
 
-def _written(config: Config) -> Iterator[str]:
+def _writable_directories(config: Config) -> Iterator[str]:
     """Directories outside the service's own that a node with these settings writes to."""
     for name in ("storage_path", "backup_dir"):
         path = getattr(config, name)

@@ -8,7 +8,7 @@ import click
 
 from hexhub.cli.checks_sso import GAPS
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Options, as_json, show, table
+from hexhub.cli.node import Options, as_json, format_table, show
 from hexhub.formats.control_characters import for_terminal
 
 
@@ -40,7 +40,7 @@ def map_group(options: Options, group: str, right: str | None, admin: bool, as_j
     wanted = _right(right, admin)
     if wanted is None:
         raise click.UsageError("specify a role such as acme:write, or --admin")
-    value = options.ask("POST", "/sso/groups", body={"group": group, "right": wanted})
+    value = options.request("POST", "/sso/groups", body={"group": group, "right": wanted})
     show(value, as_json, f"{for_terminal(group)} grants {value['right']}{_people(value)}")
 
 
@@ -54,9 +54,9 @@ def _people(value: Any) -> str:
 @click.pass_obj
 def list_groups(options: Options, as_json: bool) -> None:
     """List group mappings."""
-    value = options.ask("GET", "/sso/groups")
+    value = options.request("GET", "/sso/groups")
     rows = [(row["group"], row["right"]) for row in value]
-    show(value, as_json, table(rows, ("GROUP", "ROLE")))
+    show(value, as_json, format_table(rows, ("GROUP", "ROLE")))
 
 
 @sso.command("remove")
@@ -70,7 +70,7 @@ def remove_group(
 ) -> None:
     """Remove one or all role mappings of a group."""
     body = {"group": group, "right": _right(right, admin)}
-    value = options.ask("POST", "/sso/groups/remove", body=body)
+    value = options.request("POST", "/sso/groups/remove", body=body)
     rights = ", ".join(row["right"] for row in value["removed"])
     show(value, as_json, f"{for_terminal(group)} no longer grants {rights}{_people(value)}")
 
@@ -80,10 +80,10 @@ def remove_group(
 @click.pass_obj
 def status(options: Options, as_json: bool) -> None:
     """List users whom re-checks or SCIM cannot deprovision."""
-    value = options.ask("GET", "/sso/status")
+    value = options.request("GET", "/sso/status")
     sections = [
         f"{title}:\n"
-        + table([(row["name"], row["reason"]) for row in value[key]], ("USER", "REASON"))
+        + format_table([(row["name"], row["reason"]) for row in value[key]], ("USER", "REASON"))
         for key, (title, _) in GAPS.items()
         if value[key]
     ]

@@ -17,7 +17,7 @@ from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.cli.progress import Progress
 from hexhub.errors import HubError
-from hexhub.local.ownership import give_to_owner
+from hexhub.local.ownership import restore_ownership
 
 UNAVAILABLE, DAMAGED, PARTIAL = 6, 7, 10
 
@@ -32,7 +32,7 @@ def storage() -> None:
 @click.pass_obj
 def stats(options: Options, as_json: bool) -> None:
     """Show total and unused storage."""
-    value = options.ask("GET", "/storage", timeout_s=600)
+    value = options.request("GET", "/storage", timeout_s=600)
     text = "\n".join(f"{name.replace('_', ' ')}: {each}" for name, each in value.items())
     show(value, as_json, text)
 
@@ -51,7 +51,7 @@ def sweep(options: Options, dry_run: bool, hours: int, as_json: bool) -> None:
     Exit code 5: this cluster is not the owner and only writer of the storage.
     """
     body = {"dry_run": dry_run, "older_than_s": hours * 3600}
-    value = options.ask("POST", "/storage/sweep", body=body, timeout_s=600)
+    value = options.request("POST", "/storage/sweep", body=body, timeout_s=600)
     if skipped := value.get("skipped"):
         click.echo(f"hexhub: sweep skipped: {skipped}", err=True)
     if dry_run:
@@ -72,7 +72,7 @@ def claim(options: Options, dry_run: bool, yes: bool, as_json: bool) -> None:
     This enables garbage collection, which deletes every object that this cluster does not
     reference. Stop all other clusters that use the storage first.
     """
-    value = options.ask("POST", "/storage/claim", body={"dry_run": True})
+    value = options.request("POST", "/storage/claim", body={"dry_run": True})
     others = ", ".join(f"cluster {m['cluster']} (node {m['node']})" for m in value["displaced"])
     used = f"Other clusters registered in this storage: {others or 'none'}."
     if dry_run:
@@ -81,7 +81,7 @@ def claim(options: Options, dry_run: bool, yes: bool, as_json: bool) -> None:
     if value["problem"] and not yes and sys.stdin.isatty():
         question = "Objects that this cluster does not reference will be deleted. Claim it?"
         click.confirm(f"{used}\n{question}", abort=True, err=True)
-    value = options.ask("POST", "/storage/claim", body={"dry_run": False})
+    value = options.request("POST", "/storage/claim", body={"dry_run": False})
     if value["problem"]:
         raise Failed(f"{value['problem']}. Stop that cluster and run this command again.", 5)
     text = f"Cluster {value['cluster']} owns the storage. Garbage collection is enabled."
@@ -118,7 +118,7 @@ def _run_verification(options: Options, body: dict[str, bool]) -> Any:
     bar = Progress("objects")
     last: dict[str, Any] = {}
     try:
-        with options.streamed("/storage/verify", body) as pieces:
+        with options.request_stream("/storage/verify", body) as pieces:
             for last in _json_lines(pieces):
                 if "checked" in last:
                     bar.show(last["checked"], last["total"], f", {last['repaired']} repaired")
@@ -192,7 +192,7 @@ async def _migrate(options: Options, to: str, read_back: bool) -> dict[str, Any]
         bar.end()
         await bucket.close()
         await local.close()
-        give_to_owner(config.storage_path)
+        restore_ownership(config.storage_path)
     return asdict(report)
 
 

@@ -8,9 +8,9 @@ from typing import Any
 import click
 
 from hexhub.cli.access_review import format_report
-from hexhub.cli.deleting import Consent, deletes
+from hexhub.cli.deleting import Consent, confirmation_options
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Options, as_json, segment, show, table
+from hexhub.cli.node import Options, as_json, format_table, quote_segment, show
 
 
 def _password(from_stdin: bool) -> dict[str, object]:
@@ -45,7 +45,7 @@ def user_create(
     Without --password-stdin, prints a one-time link for setting a password.
     """
     body = {"name": name, "email": email, "admin": admin} | _password(password_stdin)
-    value = options.ask("POST", "/users", body=body)
+    value = options.request("POST", "/users", body=body)
     text = f"Created user {value['user']['username']}"
     if value["link"]:
         does = "sign in once" if value.get("link_signs_in") else "set a password"
@@ -58,7 +58,7 @@ def user_create(
 @click.pass_obj
 def user_list(options: Options, as_json: bool) -> None:
     """List every account."""
-    value = options.ask("GET", "/users")
+    value = options.request("GET", "/users")
     rows = [
         (
             row["username"],
@@ -68,7 +68,7 @@ def user_list(options: Options, as_json: bool) -> None:
         )
         for row in value
     ]
-    show(value, as_json, table(rows, ("NAME", "EMAIL", "ROLE", "STATE")))
+    show(value, as_json, format_table(rows, ("NAME", "EMAIL", "ROLE", "STATE")))
 
 
 @user.command("verify-email")
@@ -81,7 +81,9 @@ def verify_email(options: Options, name: str, email: str | None, as_json: bool) 
 
     Users cannot publish until their primary email address is verified.
     """
-    value = options.ask("POST", f"/users/{segment(name)}/verify-email", body={"email": email})
+    value = options.request(
+        "POST", f"/users/{quote_segment(name)}/verify-email", body={"email": email}
+    )
     show(value, as_json, f"Verified {value['email']} for {name}")
 
 
@@ -91,7 +93,7 @@ def verify_email(options: Options, name: str, email: str | None, as_json: bool) 
 @click.pass_obj
 def user_access(options: Options, name: str, as_json: bool) -> None:
     """Review a user's access and grants. Also works for a deleted user."""
-    value = options.ask("GET", f"/users/{segment(name)}/access")
+    value = options.request("GET", f"/users/{quote_segment(name)}/access")
     show(value, as_json, format_report(value))
 
 
@@ -101,7 +103,7 @@ def user_access(options: Options, name: str, as_json: bool) -> None:
 @click.pass_obj
 def user_disable(options: Options, name: str, as_json: bool) -> None:
     """Disable an account and revoke all its keys."""
-    value = options.ask("POST", f"/users/{segment(name)}/disable")
+    value = options.request("POST", f"/users/{quote_segment(name)}/disable")
     show(value, as_json, f"Disabled {name} and revoked all of the account's keys")
 
 
@@ -111,7 +113,7 @@ def user_disable(options: Options, name: str, as_json: bool) -> None:
 @click.pass_obj
 def user_enable(options: Options, name: str, as_json: bool) -> None:
     """Enable an account again; its keys stay revoked."""
-    value = options.ask("POST", f"/users/{segment(name)}/enable")
+    value = options.request("POST", f"/users/{quote_segment(name)}/enable")
     show(value, as_json, _still_suspended(value["user"]) or f"{name} is enabled")
 
 
@@ -126,7 +128,7 @@ def user_password(options: Options, name: str, password_stdin: bool, as_json: bo
     With PASSWORD_SIGN_IN=false the link signs in once instead.
     """
     body = _password(password_stdin)
-    value = options.ask("POST", f"/users/{segment(name)}/password", body=body)
+    value = options.request("POST", f"/users/{quote_segment(name)}/password", body=body)
     show(value, as_json, value["link"] or f"Set the password of {name}")
 
 
@@ -137,7 +139,9 @@ def user_password(options: Options, name: str, password_stdin: bool, as_json: bo
 @click.pass_obj
 def user_admin(options: Options, name: str, remove: bool, as_json: bool) -> None:
     """Grant or revoke the hub administrator role."""
-    value = options.ask("POST", f"/users/{segment(name)}/admin", body={"admin": not remove})
+    value = options.request(
+        "POST", f"/users/{quote_segment(name)}/admin", body={"admin": not remove}
+    )
     show(value, as_json, f"{name} is {'no longer ' if remove else ''}an administrator")
 
 
@@ -147,7 +151,7 @@ def user_admin(options: Options, name: str, remove: bool, as_json: bool) -> None
 @click.pass_obj
 def two_factor_off(options: Options, name: str, as_json: bool) -> None:
     """Disable two-factor authentication, for example after a lost device."""
-    value = options.ask("POST", f"/users/{segment(name)}/two-factor/off")
+    value = options.request("POST", f"/users/{quote_segment(name)}/two-factor/off")
     show(value, as_json, f"Disabled two-factor authentication for {name}")
 
 
@@ -157,7 +161,7 @@ def two_factor_off(options: Options, name: str, as_json: bool) -> None:
 @click.pass_obj
 def sign_out(options: Options, name: str, as_json: bool) -> None:
     """Revoke all browser and client sessions. API keys stay valid."""
-    value = options.ask("POST", f"/users/{segment(name)}/sessions/end")
+    value = options.request("POST", f"/users/{quote_segment(name)}/sessions/end")
     show(value, as_json, f"{name} is signed out everywhere")
 
 
@@ -167,7 +171,7 @@ def sign_out(options: Options, name: str, as_json: bool) -> None:
 @click.pass_obj
 def suspend(options: Options, name: str, as_json: bool) -> None:
     """Suspend an account and its keys until `hexhub user resume`."""
-    value = options.ask("POST", f"/users/{segment(name)}/suspend")
+    value = options.request("POST", f"/users/{quote_segment(name)}/suspend")
     show(value, as_json, f"Suspended {name} and the account's keys")
 
 
@@ -180,7 +184,7 @@ def resume(options: Options, name: str, as_json: bool) -> None:
 
     Lifts an administrator's suspension. If there is none, overrides SCIM and the SSO provider.
     """
-    value = options.ask("POST", f"/users/{segment(name)}/resume")
+    value = options.request("POST", f"/users/{quote_segment(name)}/resume")
     show(
         value,
         as_json,
@@ -203,7 +207,7 @@ def _still_suspended(account: dict[str, Any]) -> str | None:
 @click.pass_obj
 def unlink(options: Options, name: str, as_json: bool) -> None:
     """Unlink an account from its SSO identity."""
-    value = options.ask("POST", f"/users/{segment(name)}/unlink")
+    value = options.request("POST", f"/users/{quote_segment(name)}/unlink")
     show(value, as_json, f"{name} is no longer linked to {value['issuer']}")
 
 
@@ -211,16 +215,16 @@ def unlink(options: Options, name: str, as_json: bool) -> None:
 @click.argument("name")
 @as_json
 @click.pass_obj
-@deletes
+@confirmation_options
 def delete(options: Options, name: str, as_json: bool, consent: Consent) -> None:
     """Permanently delete an account, its keys and sessions. Packages are kept."""
-    options.ask(
+    options.request(
         "GET", "/keys", query={"user": name}
     )  # fail before prompting if the user is unknown
     what = f"the account {name} (the username cannot be reused)"
-    if not consent.given(what, as_json, asks_always=True):
+    if not consent.confirm(what, as_json, asks_always=True):
         return
-    value = options.ask("POST", f"/users/{segment(name)}/delete")
+    value = options.request("POST", f"/users/{quote_segment(name)}/delete")
     show(value, as_json, f"Deleted user {name}")
 
 

@@ -11,7 +11,7 @@ from aiohttp import ClientError
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 
 from hexhub import __version__
-from hexhub.cli.node import Failed, as_json, segment, show
+from hexhub.cli.node import Failed, as_json, quote_segment, show
 from hexhub.errors import Malformed
 from hexhub.formats import attestation, envelope, registry, signing_key, tarball
 from hexhub.outbound import Client, NotAllowed, TooLarge
@@ -19,7 +19,7 @@ from hexhub.schema import PUBLIC
 
 FILE_MAX = 64 * 1024 * 1024
 RESOURCE_MAX = 32 * 1024 * 1024
-ASK_S = 30.0
+REQUEST_TIMEOUT_S = 30.0
 
 
 @click.command("verify")
@@ -43,7 +43,7 @@ def verify(
         read = tarball.read_metadata(data)
         name, version = str(read.metadata.get("name")), str(read.metadata.get("version"))
         found = asyncio.run(
-            _checked(data, name, version, hub.rstrip("/"), organization, fingerprint)
+            _verify_release(data, name, version, hub.rstrip("/"), organization, fingerprint)
         )
     except Malformed as error:
         raise Failed(str(error)) from None
@@ -59,7 +59,7 @@ def verify(
     show(found, as_json, "\n".join(lines))
 
 
-async def _checked(
+async def _verify_release(
     data: bytes,
     name: str,
     version: str,
@@ -68,10 +68,10 @@ async def _checked(
     fingerprint: str | None,
 ) -> dict[str, str | None]:
     """Verify the release and return its details. Raises Malformed on any mismatch."""
-    client = Client(user_agent=f"HexHub/{__version__} (verify)", time_s=ASK_S)
+    client = Client(user_agent=f"HexHub/{__version__} (verify)", time_s=REQUEST_TIMEOUT_S)
     secret = os.environ.get("HEX_API_KEY")
     headers = {"Authorization": secret} if secret else {}
-    where = f"/repos/{segment(organization)}" if organization else ""
+    where = f"/repos/{quote_segment(organization)}" if organization else ""
 
     async def ask(path: str) -> tuple[int, bytes]:
         return await client.get(f"{hub}{path}", RESOURCE_MAX, headers=headers)
@@ -84,7 +84,7 @@ async def _checked(
         shown = signing_key.fingerprint(key)
         if fingerprint and fingerprint != shown:
             raise Malformed(f"fingerprint mismatch: {hub} has the key {shown}")
-        status, body = await ask(f"{where or '/repo'}/packages/{segment(name)}")
+        status, body = await ask(f"{where or '/repo'}/packages/{quote_segment(name)}")
         if status != 200:
             raise Malformed(f"cannot fetch {name} from {hub} (HTTP {status})")
         known = registry.decode_package(envelope.unseal(body, key, size_max=RESOURCE_MAX))
@@ -95,7 +95,7 @@ async def _checked(
             each.version == version and each.outer_checksum == checksum for each in known.releases
         ):
             raise Malformed(f"the registry has no {name} {version} with this file's checksum")
-        path = f"/api{where}/packages/{segment(name)}/releases/{segment(version)}/provenance"
+        path = f"/api{where}/packages/{quote_segment(name)}/releases/{quote_segment(version)}/provenance"
         status, body = await ask(path)
         built = _built_from(body, key, checksum) if status == 200 else None
         return {"name": name, "version": version, "fingerprint": shown, "built_from": built}
@@ -104,8 +104,8 @@ async def _checked(
 
 
 def _built_from(body: bytes, key: RSAPublicKey, checksum: bytes) -> str:
-    found = attestation.unseal(body, key)
-    if not attestation.speaks_of(found, checksum):
+    found = attestation.verify(body, key)
+    if not attestation.has_subject(found, checksum):
         raise Malformed("provenance: the statement is for a different file")
     sources = found["predicate"]["buildDefinition"]["resolvedDependencies"][0]
     commit = sources.get("digest", {}).get("gitCommit")

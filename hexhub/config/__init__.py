@@ -1,14 +1,14 @@
 """The settings of a node: their sources, valid values and defaults."""
 
-from hexhub.config.example import example
-from hexhub.config.loading import DEFAULT, Setting, check_listening, describe, load
-from hexhub.config.places import (
+from hexhub.config.data_directories import (
     SERVICE_DATA,
     check_data_dir,
     find_checkout,
     find_home,
     make_data_dir,
 )
+from hexhub.config.example import example
+from hexhub.config.loading import DEFAULT, Setting, check_listening, describe, load
 from hexhub.config.reference import reference
 from hexhub.config.settings import SETTINGS_FILE, Config, declared
 from hexhub.config.values import STARS, Network, Secret

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from hexhub.config.loading import load
 from hexhub.config.reference import GROUPS
-from hexhub.config.settings import Declared, declared, show
+from hexhub.config.settings import Declaration, declared, format_value
 
 _HEAD = """\
 # HexHub settings. To change a setting, uncomment it and edit its value.
@@ -27,9 +27,9 @@ def example() -> str:
     return "\n".join(lines)
 
 
-def _lines(name: str, about: Declared, value: object) -> str:
+def _lines(name: str, about: Declaration, value: object) -> str:
     unit = f", in {about.unit}" if about.unit else ""
-    computed = about.default_text if about.default_text != show(value) else ""
+    computed = about.default_text if about.default_text != format_value(value) else ""
     if computed:
         # A computed default has no literal value.
         value = None
@@ -41,5 +41,5 @@ def _lines(name: str, about: Declared, value: object) -> str:
 
 def _value(value: object) -> str:
     if isinstance(value, bool | int):
-        return show(value)
-    return json.dumps(show(value))
+        return format_value(value)
+    return json.dumps(format_value(value))

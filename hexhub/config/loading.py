@@ -11,8 +11,8 @@ from pathlib import Path
 from types import MappingProxyType
 from typing import Any
 
-from hexhub.config.settings import SETTINGS_FILE, Config, Declared, declared, show
-from hexhub.config.sources import PREFIX, Found, Source, find, gather
+from hexhub.config.settings import SETTINGS_FILE, Config, Declaration, declared, format_value
+from hexhub.config.sources import PREFIX, RawValue, Source, find, read_sources
 from hexhub.config.values import STARS
 from hexhub.errors import CannotStart
 
@@ -51,7 +51,7 @@ def load(
     checkout = checkout.absolute()
     home = checkout / "data" if home is None else home
     file = settings_file(environ, home, file)
-    sources = gather(environ, None if file is None else checkout / file, flags)
+    sources = read_sources(environ, None if file is None else checkout / file, flags)
     known: dict[str, Any] = {"checkout": checkout, "home": home}
     origins: dict[str, str] = {}
     for name, about in declared().items():
@@ -72,7 +72,7 @@ def settings_file(environ: Mapping[str, str], home: Path, file: Path | None) -> 
 
 
 def _value(
-    name: str, about: Declared, sources: tuple[Source, ...], known: Mapping[str, Any]
+    name: str, about: Declaration, sources: tuple[Source, ...], known: Mapping[str, Any]
 ) -> tuple[object, str]:
     found = find(name, about, sources, known["checkout"])
     if found is None:
@@ -81,7 +81,7 @@ def _value(
     return (known["checkout"] / value if isinstance(value, Path) else value), found.kind
 
 
-def _parse(found: Found, about: Declared) -> object:
+def _parse(found: RawValue, about: Declaration) -> object:
     seen = "" if about.secret else f", not {found.text[:_LONGEST_SHOWN]!r}"
     if re.search(r"[\x00-\x1f\x7f]", found.text):
         raise CannotStart(f"{found.label} must be one line without control characters{seen}")
@@ -164,9 +164,9 @@ def describe(config: Config) -> list[Setting]:
     return [_described(name, about, config) for name, about in declared().items()]
 
 
-def _described(name: str, about: Declared, config: Config) -> Setting:
+def _described(name: str, about: Declaration, config: Config) -> Setting:
     value = getattr(config, name)
-    shown = STARS if about.secret and value is not None else show(value)
-    written = about.written(name)
+    shown = STARS if about.secret and value is not None else format_value(value)
+    written = about.variable_name(name)
     source = config.sources[name]
     return Setting(written, shown, source, about.default_text, about.unit, about.meaning)

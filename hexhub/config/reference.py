@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hexhub.config.settings import Declared, declared
+from hexhub.config.settings import Declaration, declared
 
 BEGIN = "<!-- settings: printed by `hexhub config reference` -->"
 
@@ -34,8 +34,8 @@ def reference() -> str:
     return "\n".join(lines) + "\n"
 
 
-def _row(name: str, about: Declared) -> str:
-    written = about.written(name)
+def _row(name: str, about: Declaration) -> str:
+    written = about.variable_name(name)
     names = [f"`{written}`", *(f"`{older}` (legacy name)" for older in about.older)]
     if about.secret:
         names.append(f"`{written}_FILE`")

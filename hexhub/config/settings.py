@@ -24,7 +24,7 @@ Known = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
-class Declared:
+class Declaration:
     """A setting's parser, default and documentation.
 
     `default` receives the earlier settings and `checkout`. `default_text` describes a computed
@@ -43,7 +43,7 @@ class Declared:
     live: bool
     """Whether the setting can be reloaded (`hexhub config reload`, SIGHUP)."""
 
-    def written(self, field: str) -> str:
+    def variable_name(self, field: str) -> str:
         """Return the setting's environment variable name."""
         return field.upper() if self.bare else f"HEXHUB_{field.upper()}"
 
@@ -62,14 +62,14 @@ def _setting(
 ) -> Any:
     """Declare a Config field. A callable `default` is computed, and `shown` describes it."""
     computed = default if callable(default) else lambda known: default
-    words = show(default) if shown is None else shown
+    words = format_value(default) if shown is None else shown
     if isinstance(parse, v.Choice):
         meaning += f" ({', '.join(parse.words)})"
-    declared = Declared(parse, meaning, computed, words, unit, bare, older, secret, live)
+    declared = Declaration(parse, meaning, computed, words, unit, bare, older, secret, live)
     return field(metadata={"declared": declared})
 
 
-def show(value: object) -> str:
+def format_value(value: object) -> str:
     """Format a value in settings syntax, masking secrets."""
     if value is None:
         return ""
@@ -711,13 +711,15 @@ class Config:
         return self.data_dir / "secret"
 
 
-def declared() -> dict[str, Declared]:
+def declared() -> dict[str, Declaration]:
     """Return each setting's declaration by field name, in declaration order."""
-    return {item.name: of(item) for item in fields(Config) if "declared" in item.metadata}
+    return {
+        item.name: declaration_of(item) for item in fields(Config) if "declared" in item.metadata
+    }
 
 
-def of(item: Field[Any]) -> Declared:
+def declaration_of(item: Field[Any]) -> Declaration:
     """Return the declaration attached to a Config field."""
     found = item.metadata["declared"]
-    assert isinstance(found, Declared)
+    assert isinstance(found, Declaration)
     return found

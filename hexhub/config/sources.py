@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-from hexhub.config.settings import Declared, declared
+from hexhub.config.settings import Declaration, declared
 from hexhub.errors import CannotStart, Malformed
 from hexhub.formats import text_file
 from hexhub.formats.spelling import nearest
@@ -40,7 +40,7 @@ class Source:
 
 
 @dataclass(frozen=True, slots=True)
-class Found:
+class RawValue:
     """A raw value, its name for errors, and its source for `config show`."""
 
     text: str
@@ -48,14 +48,14 @@ class Found:
     kind: str
 
 
-def keys(name: str, about: Declared) -> tuple[str, ...]:
+def keys(name: str, about: Declaration) -> tuple[str, ...]:
     """The names of a setting, its current one first."""
     return (name, *(older.lower() for older in about.older))
 
 
-def _known() -> dict[str, Declared]:
+def _known() -> dict[str, Declaration]:
     """Every valid key in a source."""
-    known: dict[str, Declared] = {}
+    known: dict[str, Declaration] = {}
     for name, about in declared().items():
         for key in keys(name, about):
             known[key] = about
@@ -98,7 +98,7 @@ def _is_from_kubernetes(key: str, text: str) -> bool:
     return key.split("_")[-1] == "port" and _PORT_FROM_KUBERNETES.match(text) is not None
 
 
-def _bare(environ: Mapping[str, str], known: Mapping[str, Declared]) -> dict[str, str]:
+def _bare(environ: Mapping[str, str], known: Mapping[str, Declaration]) -> dict[str, str]:
     return {
         key: environ[key.upper()]
         for key, about in known.items()
@@ -122,11 +122,11 @@ def _of_file(path: Path) -> Source:
         if key in names:
             raise CannotStart(f"{names[key]} and {name} in {path} are the same setting: remove one")
         names[key] = name
-        texts[key] = _written(name, value, path)
+        texts[key] = _toml_to_text(name, value, path)
     return Source(texts, lambda key: f"{names.get(key, key)} in {path}", lambda key: f"file {path}")
 
 
-def _written(key: str, value: object, path: Path) -> str:
+def _toml_to_text(key: str, value: object, path: Path) -> str:
     """Convert a TOML value to environment variable syntax."""
     if isinstance(value, bool):
         return "true" if value else "false"
@@ -157,7 +157,7 @@ def read(path: Path, what: str) -> str:
         raise CannotStart(f"the {what} {path}: {error}") from error
 
 
-def gather(
+def read_sources(
     environ: Mapping[str, str], file: Path | None, flags: Mapping[str, str]
 ) -> tuple[Source, ...]:
     """Read all sources, highest precedence first. Raises CannotStart for unknown settings."""
@@ -174,13 +174,15 @@ def gather(
     return (*strict[:2], bare, *strict[2:])
 
 
-def _refuse_unknown(source: Source, key: str, known: Mapping[str, Declared]) -> None:
+def _refuse_unknown(source: Source, key: str, known: Mapping[str, Declaration]) -> None:
     near = nearest(key, known)  # without the prefix, which would make all names alike
     hint = f" (did you mean {source.label(near)}?)" if near else ""
     raise CannotStart(f"{source.label(key)} is not a setting{hint}")
 
 
-def find(name: str, about: Declared, sources: tuple[Source, ...], checkout: Path) -> Found | None:
+def find(
+    name: str, about: Declaration, sources: tuple[Source, ...], checkout: Path
+) -> RawValue | None:
     """Return a setting's raw value from the first source that has it. Raises CannotStart."""
     for source in sources:
         for key in keys(name, about):
@@ -189,14 +191,14 @@ def find(name: str, about: Declared, sources: tuple[Source, ...], checkout: Path
             if text and file:
                 raise CannotStart(f"set one of {source.label(key)} and {source.label(key + _FILE)}")
             if text:
-                return Found(text, source.label(key), source.kind(key))
+                return RawValue(text, source.label(key), source.kind(key))
             if file:
                 return _from_secret_file(checkout / file, source, key + _FILE)
     return None
 
 
-def _from_secret_file(path: Path, source: Source, key: str) -> Found:
+def _from_secret_file(path: Path, source: Source, key: str) -> RawValue:
     text = read(path, f"file of {source.label(key)},").strip()
     if not text:
         raise CannotStart(f"{source.label(key)}: {path} is empty")
-    return Found(text, source.label(key), source.kind(key))
+    return RawValue(text, source.label(key), source.kind(key))

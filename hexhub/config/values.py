@@ -172,7 +172,7 @@ def host_and_port(value: str) -> str:
     return host_name(host) + (f":{port(digits)}" if colon else "")
 
 
-def ipv6_and_port(value: str) -> bool:
+def is_ipv6_endpoint(value: str) -> bool:
     """Whether the value is an IPv6 address: bare, or in brackets with an optional port."""
     match = re.fullmatch(r"\[([^]]+)\](?::([0-9]+))?", value)
     if match is not None and match[2] is not None:
@@ -280,7 +280,7 @@ def members(value: str) -> tuple[str, ...]:
         if not at:
             raise ValueError("must be a list of name@host or name@host:port")
         node_name(name)
-        ipv6_and_port(host) or host_and_port(host)
+        is_ipv6_endpoint(host) or host_and_port(host)
     names = [item.partition("@")[0] for item in found]
     if len(set(names)) != len(names):
         raise ValueError("must name each node once")

@@ -33,7 +33,7 @@ class ChangeCounters:
         self.words = memoryview(self._map).cast("Q")
         self._lock = threading.Lock()
 
-    def move(self, places: Iterable[int]) -> None:
+    def increment(self, places: Iterable[int]) -> None:
         """Increment counters. Safe on any thread of the main process."""
         with self._lock:
             for place in places:
@@ -46,7 +46,7 @@ class ChangeCounters:
         """Snapshot counters. Call this before reading the rows that they cover."""
         return tuple([(place, self.words[place]) for place in places])
 
-    def holds(self, stamp: Stamp) -> bool:
+    def is_current(self, stamp: Stamp) -> bool:
         """Whether every counter in the stamp is unchanged."""
         words = self.words
         for place, number in stamp:  # noqa: SIM110 - a generator would cost more than the rest
@@ -69,7 +69,7 @@ class ChangeCounters:
         os.close(self.fd)
 
 
-def place(*parts: str) -> int:
+def slot_for(*parts: str) -> int:
     """Return the counter slot for a key. A collision only causes extra invalidations."""
     return FIRST + hash(parts) % SLOTS
 

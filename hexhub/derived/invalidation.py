@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Generic, TypeAlias, TypeVar
 from cachetools import LRUCache
 
 from cluster import Change, Record
-from hexhub.derived.change_counters import EVERYTHING, NETWORKS, ChangeCounters, Stamp, place
+from hexhub.derived.change_counters import EVERYTHING, NETWORKS, ChangeCounters, Stamp, slot_for
 from hexhub.schema import (
     PUBLIC,
     Advisory,
@@ -40,12 +40,12 @@ if TYPE_CHECKING:
 Topic: TypeAlias = tuple[str, str]
 """Repository and package. An empty package stands for the whole repository."""
 
-OF_A_PACKAGE: frozenset[type[Record]] = frozenset({Package, Release, Owner, Publisher})
-OF_EVERYTHING: frozenset[type[Record]] = frozenset(
+PACKAGE_TABLES: frozenset[type[Record]] = frozenset({Package, Release, Owner, Publisher})
+GLOBAL_TABLES: frozenset[type[Record]] = frozenset(
     {Advisory, AllowedName, Organization, ReservedName, Rule, Setting, User}
 )
 """Tables that rarely change but can affect any response. Unlisted tables invalidate nothing."""
-ROWS_APART: frozenset[type[Record]] = frozenset({Key, Membership, Session, Token})
+PER_ROW_TABLES: frozenset[type[Record]] = frozenset({Key, Membership, Session, Token})
 """Tables whose rows authorize a single caller. Each row has its own counter."""
 
 T = TypeVar("T")
@@ -63,49 +63,49 @@ class TopicCounters:
 
     def stamp(self, topic: Topic, *more: int) -> Stamp:
         """Snapshot the counters of a topic and the slots in `more`. Call before reading rows."""
-        return self.counters.stamp((EVERYTHING, place(*topic), *more))
+        return self.counters.stamp((EVERYTHING, slot_for(*topic), *more))
 
-    def holds(self, stamp: Stamp) -> bool:
+    def is_current(self, stamp: Stamp) -> bool:
         """Whether nothing covered by the stamp has changed."""
-        return self.counters.holds(stamp)
+        return self.counters.is_current(stamp)
 
     def file_changed(self, path: str) -> None:
         """Invalidate the values derived from a mirrored file."""
-        self.counters.move((of_file(path),))
+        self.counters.increment((file_slot(path),))
 
-    def forget_all(self) -> None:
+    def invalidate_all(self) -> None:
         """Invalidate every cached value."""
-        self.counters.move((EVERYTHING, NETWORKS))
+        self.counters.increment((EVERYTHING, NETWORKS))
 
     def _changed(self, change: Change) -> None:
-        self.counters.move(_places(change))
+        self.counters.increment(_affected_slots(change))
 
 
-def of_row(record: type[Record], *key: str) -> int:
+def row_slot(record: type[Record], *key: str) -> int:
     """Return the counter slot of a row in one of the `PER_ROW_TABLES`."""
-    return place(record.__name__, *key)
+    return slot_for(record.__name__, *key)
 
 
-def of_file(path: str) -> int:
+def file_slot(path: str) -> int:
     """Return the counter slot incremented when a mirrored file is replaced or evicted."""
-    return place(path)
+    return slot_for(path)
 
 
-def _places(change: Change) -> Iterator[int]:
+def _affected_slots(change: Change) -> Iterator[int]:
     if change.keys is None:
         yield from (EVERYTHING, NETWORKS)
         return
     for record, key in change.keys:
-        if record in OF_A_PACKAGE:
-            yield place(key[0], key[1])
-            yield place(key[0], "")
+        if record in PACKAGE_TABLES:
+            yield slot_for(key[0], key[1])
+            yield slot_for(key[0], "")
             if key[0] != PUBLIC:
                 # A private package hides the upstream package of the same name.
-                yield place(PUBLIC, key[1])
-        elif record in OF_EVERYTHING:
+                yield slot_for(PUBLIC, key[1])
+        elif record in GLOBAL_TABLES:
             yield EVERYTHING
-        elif record in ROWS_APART:
-            yield of_row(record, *key)
+        elif record in PER_ROW_TABLES:
+            yield row_slot(record, *key)
         elif record is KnownNetwork:
             yield NETWORKS
 
@@ -120,7 +120,7 @@ class Memo(Generic[T]):
     def get(self, topic: Topic, variant: str, make: Callable[[], T]) -> T:
         """Return the cached value, or compute it synchronously with `make`."""
         kept = self._kept.get((topic, variant))
-        if kept is not None and self._topics.holds(kept[0]):
+        if kept is not None and self._topics.is_current(kept[0]):
             return kept[1]
         stamp = self._topics.stamp(topic)
         value = make()

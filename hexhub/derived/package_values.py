@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Generic, TypeVar
 
 from hexhub.derived.saved_values import Basis, Name as Name, SavedValues
-from hexhub.derived.table_scans import TURN_S
+from hexhub.derived.table_scans import TIME_SLICE_S
 from hexhub.schema import Package
 
 if TYPE_CHECKING:
@@ -53,7 +53,7 @@ class PerPackage(Generic[T]):
         self._bases: dict[Name, Basis] = {}
         self._unsaved = False
 
-    def keep_in(self, saved: SavedValues[T], basis: Callable[[View, Name], Basis]) -> None:
+    def persist_to(self, saved: SavedValues[T], basis: Callable[[View, Name], Basis]) -> None:
         """Persist values in `saved`, and reuse saved values whose basis is unchanged."""
         self._saved, self._basis = saved, basis
 
@@ -65,16 +65,16 @@ class PerPackage(Generic[T]):
             self._unsaved = False
             await self._saved.save(self._store, self.values, self._bases)
 
-    def stale(self, key: Name) -> None:
+    def invalidate(self, key: Name) -> None:
         """Mark a package for recomputation by the next `refresh`."""
         self._stale.add(key)
 
-    def forget(self) -> None:
+    def invalidate_all(self) -> None:
         """Mark every package for recomputation. Deleted packages are dropped after the rescan."""
         self._scanned, self._read_to = False, None
         self._stale = set(self.values)
 
-    async def fresh(self) -> None:
+    async def refresh(self) -> None:
         """Return once every value is up to date."""
         if self._scanned and not self._stale:
             return
@@ -82,13 +82,13 @@ class PerPackage(Generic[T]):
             if self._saved is not None and not self.values:
                 await self._saved.load(self._store)
             while True:
-                if self._take_turn():
+                if self._run_slice():
                     return
                 await asyncio.sleep(0)
 
-    def _take_turn(self) -> bool:
+    def _run_slice(self) -> bool:
         """Work for one time slice. Returns whether all values are up to date."""
-        until = time.monotonic() + TURN_S
+        until = time.monotonic() + TIME_SLICE_S
         with self._store.view() as view:
             if not self._scanned:
                 for package in view.scan(Package, *self._prefix, after=self._read_to):

@@ -8,14 +8,14 @@ from collections.abc import AsyncIterator
 from typing import TYPE_CHECKING, TypeVar
 
 from cluster import Change, Record
-from hexhub.domain import objects
+from hexhub.domain.core import objects
 
 if TYPE_CHECKING:
     from cluster import Store
 
 R = TypeVar("R", bound=Record)
 
-TURN_S = 0.002
+TIME_SLICE_S = 0.002
 """Length of a time slice."""
 PAUSE_S = 0.03
 """Pause between the slices of a background scan. Several scans may run concurrently."""
@@ -34,7 +34,7 @@ async def rows(
     after: tuple[str, ...] | None = None
     while True:
         found: list[R] = []
-        until = time.monotonic() + TURN_S
+        until = time.monotonic() + TIME_SLICE_S
         with store.view() as view:
             for row in view.scan(record, after=after):
                 found.append(row)
@@ -47,14 +47,16 @@ async def rows(
         await asyncio.sleep(PAUSE_S if pause_s is None else pause_s)
 
 
-async def listed(store: Store, record: type[R], *prefix: str, index: str | None = None) -> list[R]:
+async def collect_rows(
+    store: Store, record: type[R], *prefix: str, index: str | None = None
+) -> list[R]:
     """Collect `View.scan`, or `View.find` for an `index`, in time slices without pauses."""
     table = store.schema.of(record)
     fields = (*(table.indexes[index].attributes if index else ()), *table.key)
     found: list[R] = []
     after: tuple[str, ...] | None = None
     while True:
-        until = time.monotonic() + TURN_S
+        until = time.monotonic() + TIME_SLICE_S
         with store.view() as view:
             rows = (
                 view.find(record, index, *prefix, after=after)
@@ -71,7 +73,7 @@ async def listed(store: Store, record: type[R], *prefix: str, index: str | None 
         await asyncio.sleep(0)
 
 
-async def pointed_to(store: Store, *, settle_s: float | None = None) -> set[bytes]:
+async def referenced_objects(store: Store, *, settle_s: float | None = None) -> set[bytes]:
     """Return a superset of the checksums of all objects referenced when this returns.
 
     A reference may move from a row that was not read yet to one that was: rows that changed during
@@ -87,20 +89,20 @@ async def pointed_to(store: Store, *, settle_s: float | None = None) -> set[byte
         if change.keys is None:
             everything = True
         else:
-            changed.update(each for each in change.keys if each[0] in objects.CARRIERS)
+            changed.update(each for each in change.keys if each[0] in objects.REFERENCING_TABLES)
 
     end = store.subscribe(note)
     try:
-        for carrier in objects.CARRIERS:
+        for carrier in objects.REFERENCING_TABLES:
             async for found in rows(store, carrier):
                 for row in found:
-                    keep.update(objects.of(row))
+                    keep.update(objects.checksums_of(row))
         await asyncio.sleep(SETTLE_S if settle_s is None else settle_s)
     finally:
         end()
     with store.view() as view:
         if everything:
-            return set(objects.pointed_to(view))
+            return set(objects.referenced_checksums(view))
         for record, key in changed:
-            keep.update(objects.of(view.get(record, *key)))
+            keep.update(objects.checksums_of(view.get(record, *key)))
     return keep

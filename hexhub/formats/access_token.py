@@ -19,7 +19,7 @@ ISSUER = "hexpm"
 AUDIENCE = "hexpm:api"
 ALGORITHM = "ES256"
 PURPOSE = "access tokens"
-EARLIER = timedelta(seconds=30)
+CLOCK_SKEW = timedelta(seconds=30)
 """How far `nbf` is backdated, to allow for clock skew."""
 LENGTH_MAX = 4096
 """In characters. `scope_claim` keeps issued tokens below this limit."""
@@ -45,7 +45,7 @@ class TokenKey:
 
     def __init__(self, root: bytes) -> None:
         # 256 derived bits and 64 more make the bias of the remainder negligible.
-        wide = sealed.derive(root, PURPOSE) + sealed.derive(root, f"{PURPOSE}, more")[:8]
+        wide = sealed.derive_key(root, PURPOSE) + sealed.derive_key(root, f"{PURPOSE}, more")[:8]
         number = int.from_bytes(wide) % (_ORDER - 1) + 1
         pem = ec.derive_private_key(number, ec.SECP256R1()).private_bytes(
             Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()
@@ -62,9 +62,9 @@ class TokenKey:
                 "sub": claims.subject,
                 "jti": claims.jti,
                 "iat": int(now.timestamp()),
-                "nbf": int((now - EARLIER).timestamp()),
+                "nbf": int((now - CLOCK_SKEW).timestamp()),
                 "exp": math.ceil(claims.expires_at.timestamp()),
-                "scope": scopes_said(claims.scopes),
+                "scope": scope_claim(claims.scopes),
             },
             self._key,
         )
@@ -80,16 +80,16 @@ class TokenKey:
             claims = jwt.decode(token, self._key, algorithms=[ALGORITHM]).claims
         except (JoseError, ValueError, TypeError, RecursionError) as error:
             raise Malformed("access token: not signed by this hub") from error
-        return _checked(claims, now)
+        return _validate_claims(claims, now)
 
 
-def scopes_said(scopes: tuple[str, ...]) -> str:
+def scope_claim(scopes: tuple[str, ...]) -> str:
     """Return the `scope` claim, or "" if too long, as for a member of many organizations."""
     text = " ".join(scopes)
     return text if len(text) <= SCOPES_LENGTH_MAX else ""
 
 
-def _checked(claims: dict[str, object], now: datetime | None) -> Claims:
+def _validate_claims(claims: dict[str, object], now: datetime | None) -> Claims:
     subject, jti, scope = claims.get("sub"), claims.get("jti"), claims.get("scope")
     expires, begins = claims.get("exp"), claims.get("nbf")
     if claims.get("iss") != ISSUER or claims.get("aud") != AUDIENCE:

@@ -38,7 +38,7 @@ class Envelope(msgspec.Struct, frozen=True, rename="camel"):
     signatures: tuple[Signature, ...]
 
 
-def statement(name: str, checksum: bytes, predicate: dict[str, Any]) -> bytes:
+def encode_statement(name: str, checksum: bytes, predicate: dict[str, Any]) -> bytes:
     """Deterministically encode an in-toto statement about the file with this name and SHA-256."""
     document = {
         "_type": STATEMENT,
@@ -49,9 +49,9 @@ def statement(name: str, checksum: bytes, predicate: dict[str, Any]) -> bytes:
     return msgspec.json.encode(document, order="sorted")
 
 
-def seal(payload: bytes, key: RSAPrivateKey) -> Envelope:
+def sign(payload: bytes, key: RSAPrivateKey) -> Envelope:
     """Sign a statement and wrap it in a DSSE envelope."""
-    signature = key.sign(_covered(payload), PKCS1v15(), SHA256())
+    signature = key.sign(_pre_auth_encoding(payload), PKCS1v15(), SHA256())
     return Envelope(
         PAYLOAD_TYPE,
         base64.b64encode(payload).decode(),
@@ -59,7 +59,7 @@ def seal(payload: bytes, key: RSAPrivateKey) -> Envelope:
     )
 
 
-def unseal(body: bytes, key: RSAPublicKey) -> dict[str, Any]:
+def verify(body: bytes, key: RSAPublicKey) -> dict[str, Any]:
     """Verify a DSSE envelope and return its provenance statement. Raises Malformed."""
     try:
         envelope = msgspec.json.decode(body, type=Envelope)
@@ -77,7 +77,7 @@ def unseal(body: bytes, key: RSAPublicKey) -> dict[str, Any]:
     return found
 
 
-def speaks_of(found: dict[str, Any], checksum: bytes) -> bool:
+def has_subject(found: dict[str, Any], checksum: bytes) -> bool:
     """Whether a subject of the statement has this SHA-256 digest."""
     subjects = found.get("subject")
     return isinstance(subjects, list) and any(
@@ -92,13 +92,13 @@ def file_checksum(data: bytes) -> bytes:
 
 def _is_signed(payload: bytes, signature: bytes, key: RSAPublicKey) -> bool:
     try:
-        key.verify(signature, _covered(payload), PKCS1v15(), SHA256())
+        key.verify(signature, _pre_auth_encoding(payload), PKCS1v15(), SHA256())
     except InvalidSignature:
         return False
     return True
 
 
-def _covered(payload: bytes) -> bytes:
+def _pre_auth_encoding(payload: bytes) -> bytes:
     """DSSE's pre-authentication encoding."""
     kind = PAYLOAD_TYPE.encode()
     return b"DSSEv1 %d %s %d %s" % (len(kind), kind, len(payload), payload)

@@ -37,7 +37,7 @@ class Atom(str):
     __slots__ = ()
 
 
-class Located(str):
+class LocatedString(str):
     """A string or key near the top level, with its line number."""
 
     __slots__ = ("line",)
@@ -84,7 +84,7 @@ def read_terms(text: str, tokens: re.Pattern[str], blanks: re.Pattern[str]) -> l
             return value
         line += text.count("\n", counted_to, position)
         counted_to = position
-        result = Located(value)
+        result = LocatedString(value)
         result.line = line
         return result
 
@@ -97,43 +97,43 @@ def read_terms(text: str, tokens: re.Pattern[str], blanks: re.Pattern[str]) -> l
         top = stack[-1]
         if kind == "open":
             if len(stack) > DEPTH_MAX:
-                raise Malformed(f"{_at(text, position)}: nested deeper than {DEPTH_MAX}")
+                raise Malformed(f"{_line_label(text, position)}: nested deeper than {DEPTH_MAX}")
             stack.append(_Container(token))
         elif kind == "close":
             if len(stack) == 1 or _CLOSES[top.opening] != token or top.keys:
-                raise Malformed(f"{_at(text, position)}: {token} is unexpected")
+                raise Malformed(f"{_line_label(text, position)}: {token} is unexpected")
             stack.pop()
             stack[-1].add(top.value())
         elif kind == "key":
             if top.keys:
-                raise Malformed(f"{_at(text, position)}: a key without a value")
-            top.keys.append(located(_plain(token[:-1])))
+                raise Malformed(f"{_line_label(text, position)}: a key without a value")
+            top.keys.append(located(_unquote(token[:-1])))
         elif kind == "arrow":
             if top.keys or not top.items:
-                raise Malformed(f"{_at(text, position)}: => without a key")
+                raise Malformed(f"{_line_label(text, position)}: => without a key")
             top.keys.append(top.items.pop())
         elif kind == "conflict":
-            raise Malformed(f"{_at(text, position)}: an unresolved merge conflict")
+            raise Malformed(f"{_line_label(text, position)}: an unresolved merge conflict")
         elif kind == "atom":
-            top.add(Atom(_plain(token.removeprefix(":"))))
+            top.add(Atom(_unquote(token.removeprefix(":"))))
         else:
-            top.add(located(_plain(token)))
+            top.add(located(_unquote(token)))
     rest = blanks.match(text, position)
     position = rest.end() if rest else position
     if position < len(text):
         seen = text[position : position + _SHOWN].partition("\n")[0]
         what = "unterminated string" if seen.startswith('"') else "not a term"
-        raise Malformed(f"{_at(text, position)}: {what}: {seen}")
+        raise Malformed(f"{_line_label(text, position)}: {what}: {seen}")
     if len(stack) > 1 or outer.keys:
-        raise Malformed(f"{_at(text, position)}: unexpected end of file")
+        raise Malformed(f"{_line_label(text, position)}: unexpected end of file")
     return outer.items
 
 
-def _plain(token: str) -> str:
+def _unquote(token: str) -> str:
     if not token.startswith('"'):
         return token
     return _ESCAPE.sub(lambda match: match[1], token[1:-1]) if "\\" in token else token[1:-1]
 
 
-def _at(text: str, position: int) -> str:
+def _line_label(text: str, position: int) -> str:
     return f"line {text.count(chr(10), 0, position) + 1}"

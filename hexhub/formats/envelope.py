@@ -34,7 +34,7 @@ def seal(payload: bytes, key: RSAPrivateKey) -> bytes:
     return deflate.compress(signed) + deflate.flush()
 
 
-def deflated(part: bytes, before: bytes) -> bytes:
+def deflate_part(part: bytes, before: bytes) -> bytes:
     """Compress a part for `seal_parts`. The result is valid wherever the part follows `before`.
 
     Only the last WINDOW bytes of `before` matter.
@@ -65,7 +65,7 @@ def seal_parts(parts: Sequence[tuple[bytes, bytes]], tail: bytes, key: RSAPrivat
     return b"".join(
         (
             GZIP_HEAD,
-            deflated(head, b""),
+            deflate_part(head, b""),
             *(compressed for _, compressed in parts),
             last.compress(end) + last.flush(),
             check.to_bytes(4, "little"),

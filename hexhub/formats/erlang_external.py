@@ -72,7 +72,7 @@ def join(encoded: Sequence[bytes]) -> bytes:
     return bytes(out)
 
 
-def around(value: Sequence[object] | Mapping[str, object]) -> tuple[bytes, bytes]:
+def container_framing(value: Sequence[object] | Mapping[str, object]) -> tuple[bytes, bytes]:
     """Return the bytes that precede and follow the encoded items of a list or map."""
     if isinstance(value, Mapping):
         return struct.pack(">BI", Tag.MAP, len(value)), b""
@@ -209,7 +209,7 @@ class _Reader:
         return items
 
     def _tuple(self, count: int, depth: int) -> tuple[object, ...]:
-        self._fits(count)
+        self._require_bytes(count)
         return tuple([self._term(depth + 1) for _ in range(count)])
 
     def _map(self, depth: int) -> dict[str, object]:
@@ -257,10 +257,10 @@ class _Reader:
 
     def _count(self, width: int, item_size: int) -> int:
         count = self._number(width)
-        self._fits(count * item_size)
+        self._require_bytes(count * item_size)
         return count
 
-    def _fits(self, size: int) -> None:
+    def _require_bytes(self, size: int) -> None:
         # Check before allocating: the count comes from the sender.
         if size > len(self._data) - self._position:
             raise Malformed("erlang term: truncated input")
@@ -274,12 +274,12 @@ class _Reader:
         return int.from_bytes(self._take(width), "big")
 
     def _byte(self) -> int:
-        self._fits(1)
+        self._require_bytes(1)
         self._position += 1
         return self._data[self._position - 1]
 
     def _take(self, size: int) -> memoryview:
-        self._fits(size)
+        self._require_bytes(size)
         self._position += size
         return self._data[self._position - size : self._position]
 

@@ -59,7 +59,7 @@ _LETTERS = dict(zip("nrtvbfesd", "\n\r\t\v\b\f\x1b\x20\x7f", strict=True))
 _ENDS_IN_BACKSLASH = re.compile(r'(?<!\\)(?:\\\\)++"')
 
 
-IDENTITY = frozenset({"name", "version", "requirements"})
+UNIQUE_KEYS = frozenset({"name", "version", "requirements"})
 """Keys that must be unique, because two parsers could pick different values.
 
 Other keys may repeat: Hex's test suite sends `description` and `app` as both atom and string keys.
@@ -77,7 +77,7 @@ def parse_config(data: bytes, *, unique: bool = False) -> dict[str, object]:
     for key, value in parse_pairs(data):
         if not isinstance(key, str):
             raise Malformed("metadata keys must be strings")
-        if unique and key in metadata and key in IDENTITY:
+        if unique and key in metadata and key in UNIQUE_KEYS:
             raise Malformed(f"the key {quoted(key)} appears twice")
         metadata[key] = value
     return normalize(metadata)
@@ -110,7 +110,7 @@ def _decode(data: bytes) -> str:
         return data.decode("latin-1")
 
 
-class _Syntax(Exception):
+class _UnexpectedToken(Exception):
     """An unexpected token. Reported as `invalid terms`, unless the form has an illegal token."""
 
 
@@ -135,8 +135,8 @@ class _Parser:
             try:
                 forms.append(self._term(0))
                 if self._kind != "." or self._swallowed:
-                    raise _Syntax
-            except _Syntax:
+                    raise _UnexpectedToken
+            except _UnexpectedToken:
                 # The client tokenizes a whole form first, so a later illegal token has priority.
                 while self._kind not in (".", ""):
                     self._advance()
@@ -190,7 +190,7 @@ class _Parser:
 
     def _take(self, kind: str) -> str:
         if self._kind != kind:
-            raise _Syntax
+            raise _UnexpectedToken
         value = self._value
         self._advance()
         return value
@@ -217,7 +217,7 @@ class _Parser:
                 self._advance()
                 return dict(self._sequence("{", "}", lambda: self._association(depth + 1)))
             case _:
-                raise _Syntax
+                raise _UnexpectedToken
 
     def _sequence(self, opening: str, closing: str, item: Callable[[], T]) -> list[T]:
         self._take(opening)
@@ -273,7 +273,7 @@ class _Parser:
                 nested = self._binary(depth)
                 kind, _ = self._specifiers()
                 if kind not in _BINARIES:
-                    raise _Syntax
+                    raise _UnexpectedToken
                 return nested
             case "string":
                 text = self._string()
@@ -284,7 +284,7 @@ class _Parser:
                 kind, endian = self._specifiers()
                 return _encode_integer(number, kind, endian)
             case _:
-                raise _Syntax
+                raise _UnexpectedToken
 
     def _specifiers(self) -> tuple[str, str]:
         """Parse the type and endianness after a slash. Specifiers may repeat but not conflict."""
@@ -297,7 +297,7 @@ class _Parser:
                 given.add(self._take("atom"))
         kinds, endians = given & _TYPES, given & _ENDIANS
         if given - _SPECIFIERS or max(map(len, (kinds, endians, given & _SIGNS))) > 1:
-            raise _Syntax
+            raise _UnexpectedToken
         little = endians & {"little", "native"}  # assumes a little-endian client
         return (kinds.pop() if kinds else "", "little" if little else "big")
 
@@ -328,7 +328,7 @@ def _encode_integer(number: int, kind: str, endian: str) -> bytes:
         return struct.pack("<d" if endian == "little" else ">d", number)
     if kind in _ENCODINGS and 0 <= number <= 0x10FFFF:
         return _encode_characters(chr(number), kind, endian)
-    raise _Syntax
+    raise _UnexpectedToken
 
 
 def _encode_characters(text: str, kind: str, endian: str) -> bytes:
@@ -336,7 +336,7 @@ def _encode_characters(text: str, kind: str, endian: str) -> bytes:
     try:
         return text.encode(codec)
     except UnicodeEncodeError:
-        raise _Syntax from None
+        raise _UnexpectedToken from None
 
 
 def _text_or_bytes(data: bytes) -> str | bytes:

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from hexhub.errors import Malformed
 from hexhub.formats import bounded_toml, elixir_terms, text_file
-from hexhub.formats.elixir_terms import Atom, Located
+from hexhub.formats.elixir_terms import Atom, LocatedString
 
 ENTRIES_MAX = 20_000
 SIZE_MAX = 4 * 1024 * 1024
@@ -31,7 +31,7 @@ _CHECKSUM = re.compile("[0-9A-Fa-f]{64}")
 
 
 @dataclass(frozen=True, slots=True)
-class Locked:
+class LockedRelease:
     """A locked Hex release. `checksum` is the outer checksum in lowercase hex, if recorded.
 
     `requires` names its dependencies, or is None if the file does not record them (Mix and Gleam
@@ -53,7 +53,7 @@ class Locked:
 
 
 @dataclass(frozen=True, slots=True)
-class External:
+class ExternalDependency:
     """A dependency that is not a Hex package. `source` is `git`, `local` and so on."""
 
     name: str
@@ -73,8 +73,8 @@ class Lock:
     """A parsed lock file. `kind` is `mix.lock`, `rebar.lock` or `manifest.toml`."""
 
     kind: str
-    releases: tuple[Locked, ...] = ()
-    external: tuple[External, ...] = ()
+    releases: tuple[LockedRelease, ...] = ()
+    external: tuple[ExternalDependency, ...] = ()
 
     @property
     def other(self) -> tuple[str, ...]:
@@ -95,7 +95,7 @@ def _detect_kind(text: str) -> str:
         if (at := f"\n{text}".find(marker)) >= 0:
             line = text.count("\n", 0, at) + 1
             raise Malformed(f"line {line}: an unresolved merge conflict")
-    begin = text[_beginning(text) :]
+    begin = text[_first_term_offset(text) :]
     if begin.startswith("%{"):
         return "mix.lock"
     if _REBAR_HEAD.match(begin) and _ends_with_period(begin):
@@ -117,7 +117,7 @@ def _ends_with_period(text: str) -> bool:
     return False
 
 
-def _beginning(text: str) -> int:
+def _first_term_offset(text: str) -> int:
     """Return the offset of the first term, after whitespace and comments."""
     begin = re.match(r"(?:\s++|[#%](?!\{)[^\n]*+){0,20000}+", text)
     return begin.end() if begin else 0
@@ -130,7 +130,7 @@ def parse(name: str, text: str) -> Lock:
     """
     if len(text) > SIZE_MAX:
         raise Malformed("lock file: too big")
-    if name.endswith(".lock") and _beginning(text) == len(text):
+    if name.endswith(".lock") and _first_term_offset(text) == len(text):
         return Lock("rebar.lock" if name == "rebar.lock" else "mix.lock")
     kind = "manifest.toml" if name.endswith(".toml") else _detect_kind(text)
     releases, external = [], []
@@ -138,7 +138,7 @@ def parse(name: str, text: str) -> Lock:
     for count, entry in enumerate(entries, 1):
         if count > ENTRIES_MAX:
             raise Malformed(f"{kind}: too big: more than {ENTRIES_MAX:,} dependencies")
-        if isinstance(entry, Locked):
+        if isinstance(entry, LockedRelease):
             releases.append(entry)
         else:
             external.append(entry)
@@ -146,7 +146,7 @@ def parse(name: str, text: str) -> Lock:
 
 
 def _line(term: object) -> int:
-    return term.line if isinstance(term, Located) else 1
+    return term.line if isinstance(term, LocatedString) else 1
 
 
 def _string(term: object) -> str | None:
@@ -168,7 +168,7 @@ def _invalid_entry(kind: str, entry: object) -> Malformed:
     return Malformed(f"{kind}: invalid entry: {name[:60] if isinstance(name, str) else 'no name'}")
 
 
-def _mix(text: str) -> Iterator[Locked | External]:
+def _mix(text: str) -> Iterator[LockedRelease | ExternalDependency]:
     entries = elixir_terms.parse(text)
     if not isinstance(entries, list):
         raise Malformed("mix.lock: not a map")
@@ -178,18 +178,18 @@ def _mix(text: str) -> Iterator[Locked | External]:
                 # inner checksum, build tools, dependencies, repository, outer checksum;
                 # older versions of Hex write fewer elements
                 needs, repository, checksum = [*rest, *[None] * 5][2:5]
-                yield Locked(
+                yield LockedRelease(
                     str(name),
                     str(version),
                     _string(repository) or "hexpm",
                     _checksum(checksum, name),
                     _mix_requirements(needs),
-                    line=_line(app if isinstance(app, Located) else version),
+                    line=_line(app if isinstance(app, LocatedString) else version),
                 )
             case (str(app), ("git", url, commit, *_)):
-                yield External(str(app), "git", _string(url), _string(commit))
+                yield ExternalDependency(str(app), "git", _string(url), _string(commit))
             case (str(app), (str(source), *_)) if source != "hex":
-                yield External(str(app), str(source))
+                yield ExternalDependency(str(app), str(source))
             case _:
                 raise _invalid_entry("mix.lock", entry)
 
@@ -215,7 +215,7 @@ def _pairs(term: object) -> dict[str, object]:
     }
 
 
-def _rebar(text: str) -> Iterator[Locked | External]:
+def _rebar(text: str) -> Iterator[LockedRelease | ExternalDependency]:
     head, *rest = elixir_terms.read_terms(text, _ERLANG_TOKEN, _ERLANG_BLANKS)
     entries = head[1] if isinstance(head, tuple) and len(head) == 2 else head
     if not isinstance(entries, list) or len(rest) > 1:
@@ -228,20 +228,20 @@ def _rebar(text: str) -> Iterator[Locked | External]:
         match entry:
             case (str(app), ("pkg" | "'pkg'", str(name), str(version), *_), level):
                 checksum = _checksum(checksums.get(app), name)
-                yield Locked(
+                yield LockedRelease(
                     str(name), str(version), checksum=checksum, line=_line(app), direct=level == "0"
                 )
             case (str(app), ("git" | "git_subdir" as source, url, ("ref", commit), *_), level):
-                yield External(
+                yield ExternalDependency(
                     str(app), str(source), _string(url), _string(commit), direct=level == "0"
                 )
             case (str(app), (str(source), *_), level) if source.strip("'") != "pkg":
-                yield External(str(app), str(source), direct=level == "0")
+                yield ExternalDependency(str(app), str(source), direct=level == "0")
             case _:
                 raise _invalid_entry("rebar.lock", entry)
 
 
-def _gleam(text: str) -> Iterator[Locked | External]:
+def _gleam(text: str) -> Iterator[LockedRelease | ExternalDependency]:
     try:
         manifest, lines = bounded_toml.parse(text, locate="name")
     except Malformed as error:
@@ -262,7 +262,9 @@ def _gleam(text: str) -> Iterator[Locked | External]:
         direct = name in required if isinstance(required, dict) else None
         if source.lower() == "hex":
             checksum = _checksum(package.get("outer_checksum"), name)
-            yield Locked(name, version, "hexpm", checksum, requires, lines.get(name, 1), direct)
+            yield LockedRelease(
+                name, version, "hexpm", checksum, requires, lines.get(name, 1), direct
+            )
         else:
             url, commit = _string(package.get("repo")), _string(package.get("commit"))
-            yield External(name, source, url, commit, version, requires, direct)
+            yield ExternalDependency(name, source, url, commit, version, requires, direct)

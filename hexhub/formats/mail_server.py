@@ -11,7 +11,7 @@ from urllib.parse import unquote, urlsplit
 from hexhub.errors import Malformed
 
 OPTIONS = ("tls", "verify", "ca")
-WORDS = {
+BOOLEANS = {
     **dict.fromkeys(("true", "yes", "on", "1"), True),
     **dict.fromkeys(("false", "no", "off", "0"), False),
 }
@@ -49,15 +49,15 @@ def parse(url: str) -> MailServer:
     given = [each.partition("=") for each in parts.query.split("&") if each]
     options = {name.lower(): unquote(value) for name, _, value in given}
     secure = parts.scheme == "smtps"
-    start_tls = _word(options, "tls")
+    start_tls = _boolean_option(options, "tls")
     if secure and start_tls is False:
         raise Malformed("must not combine tls=no with smtps://: use smtp://")
-    verify, ca_file = _word(options, "verify"), options.get("ca") or None
+    verify, ca_file = _boolean_option(options, "verify"), options.get("ca") or None
     if ca_file is not None and not ca_file.startswith("/"):
         raise Malformed("must use an absolute path for ca=")
     if verify is None:
         # A mail server on this machine usually has a self-signed certificate.
-        verify = ca_file is not None or not _is_this_machine(parts.hostname)
+        verify = ca_file is not None or not _is_loopback(parts.hostname)
     return MailServer(
         host=parts.hostname,
         port=port or (465 if secure else 25),
@@ -71,16 +71,16 @@ def parse(url: str) -> MailServer:
     )
 
 
-def _word(options: dict[str, str], name: str) -> bool | None:
+def _boolean_option(options: dict[str, str], name: str) -> bool | None:
     if name not in options:
         return None
-    found = WORDS.get(options[name].lower())
+    found = BOOLEANS.get(options[name].lower())
     if found is None:
         raise Malformed(f"must use {name}=yes or {name}=no")
     return found
 
 
-def _is_this_machine(host: str) -> bool:
+def _is_loopback(host: str) -> bool:
     try:
         return ipaddress.ip_address(host).is_loopback
     except ValueError:
@@ -103,7 +103,7 @@ def parse_sender(text: str) -> Address:
     return found
 
 
-def domain_of(host: str) -> str:
+def email_domain(host: str) -> str:
     """Format a host as an email domain. IP addresses are bracketed (RFC 5321 §4.1.3)."""
     try:
         address = ipaddress.ip_address(host)

@@ -17,7 +17,7 @@ STATELESS = ("2026-07-28",)
 PREFIX = "io.modelcontextprotocol/"
 VERSION_KEY, CAPABILITIES_KEY = f"{PREFIX}protocolVersion", f"{PREFIX}clientCapabilities"
 CLIENT_KEY, SERVER_KEY = f"{PREFIX}clientInfo", f"{PREFIX}serverInfo"
-NAMED = {"tools/call": "name", "prompts/get": "name", "resources/read": "uri"}
+NAME_PARAMETERS = {"tools/call": "name", "prompts/get": "name", "resources/read": "uri"}
 """The parameter that the `Mcp-Name` header must match, by method."""
 
 INVALID_REQUEST, UNKNOWN_METHOD, INVALID_PARAMS = -32600, -32601, -32602
@@ -34,7 +34,7 @@ STATUSES = {
 _ENCODED = re.compile(r"=\?base64\?(.*)\?=")
 
 
-class Refused(Exception):
+class ProtocolError(Exception):
     """A JSON-RPC error with its code and optional data."""
 
     def __init__(self, code: int, message: str, data: object = None) -> None:
@@ -42,7 +42,7 @@ class Refused(Exception):
         self.code, self.data = code, data
 
 
-def stateless(message: Mapping[str, Any], headers: Mapping[str, str]) -> bool:
+def is_stateless(message: Mapping[str, Any], headers: Mapping[str, str]) -> bool:
     """Whether a request uses a stateless protocol version. Raises ProtocolError if it is invalid.
 
     Header names must be lowercase. Without headers, as over stdio, only the message is checked.
@@ -58,27 +58,29 @@ def stateless(message: Mapping[str, Any], headers: Mapping[str, str]) -> bool:
     if "id" not in message:
         return True
     if not isinstance(meta, dict) or version is None or CAPABILITIES_KEY not in meta:
-        raise Refused(INVALID_PARAMS, f"params._meta needs {VERSION_KEY} and {CAPABILITIES_KEY}")
+        raise ProtocolError(
+            INVALID_PARAMS, f"params._meta needs {VERSION_KEY} and {CAPABILITIES_KEY}"
+        )
     if headers:
-        _compare(message, version, headers)
+        _check_headers(message, version, headers)
     if version not in STATELESS:
         raise _unsupported(str(version))
     return True
 
 
-def _compare(message: Mapping[str, Any], version: object, headers: Mapping[str, str]) -> None:
+def _check_headers(message: Mapping[str, Any], version: object, headers: Mapping[str, str]) -> None:
     """Check that the headers, which proxies use for routing, match the message."""
     method = message.get("method")
     if headers.get("mcp-protocol-version") != version:
-        raise Refused(HEADER_MISMATCH, "MCP-Protocol-Version differs from the message")
+        raise ProtocolError(HEADER_MISMATCH, "MCP-Protocol-Version differs from the message")
     if headers.get("mcp-method") != method:
-        raise Refused(HEADER_MISMATCH, "Mcp-Method differs from the message")
-    named = message["params"].get(NAMED.get(str(method), ""))
-    if named is not None and _decoded(headers.get("mcp-name")) != named:
-        raise Refused(HEADER_MISMATCH, "Mcp-Name differs from the message")
+        raise ProtocolError(HEADER_MISMATCH, "Mcp-Method differs from the message")
+    named = message["params"].get(NAME_PARAMETERS.get(str(method), ""))
+    if named is not None and _decode_header(headers.get("mcp-name")) != named:
+        raise ProtocolError(HEADER_MISMATCH, "Mcp-Name differs from the message")
 
 
-def encoded(value: str) -> str:
+def encode_header(value: str) -> str:
     """Encode a header value, using Base64 unless it is plain printable ASCII."""
     plain = value.isascii() and value.isprintable() and value == value.strip()
     if plain and not _ENCODED.fullmatch(value):
@@ -86,7 +88,7 @@ def encoded(value: str) -> str:
     return f"=?base64?{base64.b64encode(value.encode()).decode()}?="
 
 
-def _decoded(value: str | None) -> str | None:
+def _decode_header(value: str | None) -> str | None:
     found = _ENCODED.fullmatch(value or "")
     if found is None:
         return value
@@ -96,12 +98,12 @@ def _decoded(value: str | None) -> str | None:
         return None
 
 
-def _unsupported(version: str) -> Refused:
+def _unsupported(version: str) -> ProtocolError:
     data = {"supported": list(STATELESS), "requested": version[:40]}
-    return Refused(UNSUPPORTED_VERSION, "unsupported protocol version", data)
+    return ProtocolError(UNSUPPORTED_VERSION, "unsupported protocol version", data)
 
 
-def agreed(wanted: object) -> str:
+def negotiate_version(wanted: object) -> str:
     """Choose the version for an `initialize` response: the requested one, or the latest."""
     return wanted if isinstance(wanted, str) and wanted in HANDSHAKE else HANDSHAKE[-1]
 

@@ -16,7 +16,7 @@ A code is reusable in this window, because Hex sends one code with the release, 
 CODE = re.compile(r"[0-9]{6}")
 
 
-def step_of(secret: str, code: str, now: datetime) -> int | None:
+def matching_step(secret: str, code: str, now: datetime) -> int | None:
     """Return the time step that a code is valid for, or None if it is wrong or expired.
 
     `secret` is Base32. Every step is compared, to avoid a timing side channel.
@@ -32,6 +32,6 @@ def step_of(secret: str, code: str, now: datetime) -> int | None:
     return found[0] if found else None
 
 
-def address(secret: str, account: str, issuer: str) -> str:
+def provisioning_uri(secret: str, account: str, issuer: str) -> str:
     """Return the `otpauth://` URI that an authenticator app reads from a QR code."""
     return pyotp.TOTP(secret).provisioning_uri(name=account, issuer_name=issuer)

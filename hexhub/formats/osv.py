@@ -119,14 +119,14 @@ def _documents(data: bytes, problems: list[str]) -> Iterator[tuple[str, object]]
     """The decoded JSON values, each with its position for error messages."""
     try:
         if zipfile.is_zipfile(io.BytesIO(data)):
-            yield from _zipped(data, problems)
+            yield from _read_zip(data, problems)
         else:
-            yield from _decoded(data, "", problems)
+            yield from _decode_records(data, "", problems)
     except _READ_ERRORS as error:
         raise Malformed(f"invalid OSV export: {error}") from None
 
 
-def _zipped(data: bytes, problems: list[str]) -> Iterator[tuple[str, object]]:
+def _read_zip(data: bytes, problems: list[str]) -> Iterator[tuple[str, object]]:
     with zipfile.ZipFile(io.BytesIO(data)) as archive:
         members = [
             each
@@ -145,12 +145,12 @@ def _zipped(data: bytes, problems: list[str]) -> Iterator[tuple[str, object]]:
                     raise ValueError("unsupported compression; use deflate")
                 with archive.open(member) as file:
                     content = file.read(MEMBER_SIZE_MAX + 1)
-                yield from _decoded(content, f"{name}, ", problems)
+                yield from _decode_records(content, f"{name}, ", problems)
             except (Malformed, *_READ_ERRORS) as error:
                 _skip(problems, name, error)
 
 
-def _decoded(data: bytes, prefix: str, problems: list[str]) -> Iterator[tuple[str, object]]:
+def _decode_records(data: bytes, prefix: str, problems: list[str]) -> Iterator[tuple[str, object]]:
     text = text_file.decode(data)
     if not text.strip():  # typically a failed download
         raise ValueError("the file is empty")

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field, replace
 
 from hexhub.errors import Malformed
 
-MOST = 1_000_000
+LIMIT_MAX = 1_000_000
 _WORDS = {"true": True, "on": True, "1": True, "yes": True}
 _NO = frozenset({"false", "off", "0", "no"})
 
@@ -38,7 +38,7 @@ class RateLimits:
     enabled: bool = True
     of_groups: Mapping[str, int] = field(default_factory=dict, hash=False)
 
-    def of_group(self, group: str, kind: str) -> int | None:
+    def group_limit(self, group: str, kind: str) -> int | None:
         """Return a route group's limit for a kind of caller, or None if it has no separate one."""
         return self.of_groups.get(f"{group}.{kind}")
 
@@ -63,18 +63,18 @@ def parse(text: str) -> RateLimits:
     pairs = [item for item in re.split(r"[,\s]+", word) if item]
     for pair in pairs:
         match = _PAIR.fullmatch(pair)
-        if match is None or not 1 <= int(match[3]) <= MOST:
+        if match is None or not 1 <= int(match[3]) <= LIMIT_MAX:
             raise Malformed(
                 "must be true, false, or requests per minute, such as"
                 " ip=100 user=500 organization=500 auth.ip=20"
             )
-        limits = _with(limits, match[1], match[2], int(match[3]))
+        limits = _with_limit(limits, match[1], match[2], int(match[3]))
     if not pairs:
         raise Malformed("must not be empty")
     return limits
 
 
-def _with(limits: RateLimits, group: str | None, kind: str, number: int) -> RateLimits:
+def _with_limit(limits: RateLimits, group: str | None, kind: str, number: int) -> RateLimits:
     if group is not None:
         return replace(limits, of_groups={**limits.of_groups, f"{group}.{kind}": number})
     if kind == "ip":

@@ -14,7 +14,7 @@ from google.protobuf.message import DecodeError, Message
 
 from hexhub.errors import Malformed
 from hexhub.formats import registry_pb2 as pb
-from hexhub.formats.envelope import deflated, seal, seal_parts, sign, unseal
+from hexhub.formats.envelope import deflate_part, seal, seal_parts, sign, unseal
 from hexhub.formats.registry_values import (
     Advisory,
     Dependency,
@@ -57,7 +57,7 @@ __all__ = [
     "decode_package",
     "decode_policy",
     "decode_versions",
-    "deflated",
+    "deflate_part",
     "encode_names",
     "encode_package",
     "encode_policy",
@@ -238,7 +238,7 @@ def _decode_names(names: pb.Names) -> Names:
 
 def _decode_names_entry(package: pb.Names.Package) -> NamesEntry:
     _require(package, "name")
-    return NamesEntry(package.name, _moment(package, "updated_at"))
+    return NamesEntry(package.name, _decode_timestamp(package, "updated_at"))
 
 
 def _decode_versions(versions: pb.Versions) -> Versions:
@@ -271,7 +271,7 @@ def _decode_package(package: pb.Package) -> RegistryPackage:
 
 def _decode_release(release: pb.Release) -> RegistryRelease:
     _require(release, "version", "inner_checksum")
-    outer = _given(release, "outer_checksum", release.outer_checksum)
+    outer = _optional(release, "outer_checksum", release.outer_checksum)
     if len(release.inner_checksum) != CHECKSUM_SIZE or len(outer or bytes(32)) != CHECKSUM_SIZE:
         raise Malformed("registry resource: a checksum must have 32 bytes")
     return RegistryRelease(
@@ -281,7 +281,7 @@ def _decode_release(release: pb.Release) -> RegistryRelease:
         tuple(map(_decode_dependency, release.dependencies)),
         _decode_retired(release.retired) if release.HasField("retired") else None,
         tuple(release.advisory_indexes),
-        _moment(release, "published_at"),
+        _decode_timestamp(release, "published_at"),
     )
 
 
@@ -290,15 +290,15 @@ def _decode_dependency(dependency: pb.Dependency) -> Dependency:
     return Dependency(
         dependency.package,
         dependency.requirement,
-        _given(dependency, "optional", dependency.optional),
-        _given(dependency, "app", dependency.app),
-        _given(dependency, "repository", dependency.repository),
+        _optional(dependency, "optional", dependency.optional),
+        _optional(dependency, "app", dependency.app),
+        _optional(dependency, "repository", dependency.repository),
     )
 
 
 def _decode_retired(retired: pb.Retired) -> Retired:
     _require(retired, "reason")
-    return Retired(retired.reason, _given(retired, "message", retired.message))
+    return Retired(retired.reason, _optional(retired, "message", retired.message))
 
 
 def _decode_advisory(advisory: pb.Advisory) -> Advisory:
@@ -308,8 +308,8 @@ def _decode_advisory(advisory: pb.Advisory) -> Advisory:
         advisory.summary,
         advisory.html_url,
         advisory.api_url,
-        _given(advisory, "severity", advisory.severity),
-        _given(advisory, "cvss_score", advisory.cvss_score),
+        _optional(advisory, "severity", advisory.severity),
+        _optional(advisory, "cvss_score", advisory.cvss_score),
         tuple(advisory.aliases),
     )
 
@@ -320,7 +320,7 @@ def _decode_policy(policy: pb.Policy) -> Policy:
         policy.repository,
         policy.name,
         policy.visibility,
-        _given(policy, "description", policy.description),
+        _optional(policy, "description", policy.description),
         tuple(map(_decode_rules, policy.repositories)),
     )
 
@@ -331,9 +331,9 @@ def _decode_rules(rules: pb.RepositoryPolicy) -> RepositoryPolicy:
     return RepositoryPolicy(
         rules.repository,
         Restriction(
-            _given(restriction, "advisory_min_severity", restriction.advisory_min_severity),
+            _optional(restriction, "advisory_min_severity", restriction.advisory_min_severity),
             tuple(restriction.retirement_reasons),
-            _given(restriction, "cooldown", restriction.cooldown),
+            _optional(restriction, "cooldown", restriction.cooldown),
         )
         if rules.HasField("restriction")
         else None,
@@ -348,14 +348,14 @@ def _decode_override(override: pb.Override) -> Override:
     return Override(
         override.action,
         ref.package,
-        _given(ref, "requirement", ref.requirement),
-        _given(override, "advisory_id", override.advisory_id),
-        _given(override, "retirement_reason", override.retirement_reason),
-        _given(override, "comment", override.comment),
+        _optional(ref, "requirement", ref.requirement),
+        _optional(override, "advisory_id", override.advisory_id),
+        _optional(override, "retirement_reason", override.retirement_reason),
+        _optional(override, "comment", override.comment),
     )
 
 
-def _given(message: Message, field: str, value: T) -> T | None:
+def _optional(message: Message, field: str, value: T) -> T | None:
     return value if message.HasField(field) else None
 
 
@@ -370,7 +370,7 @@ def _check_positions(positions: tuple[int, ...], count: int) -> None:
         raise Malformed("registry resource: version index out of range")
 
 
-def _moment(message: pb.Names.Package | pb.Release, field: str) -> datetime | None:
+def _decode_timestamp(message: pb.Names.Package | pb.Release, field: str) -> datetime | None:
     if not message.HasField(field):
         return None
     stamp: pb.Timestamp = getattr(message, field)

@@ -24,7 +24,7 @@ SINCE = {1: 1}
 NONCE_SIZE = 12
 
 
-def derive(root: bytes, purpose: str) -> bytes:
+def derive_key(root: bytes, purpose: str) -> bytes:
     """Derive a 32-byte key for one purpose from the root secret (HKDF-SHA256, RFC 5869)."""
     return HKDF(SHA256(), 32, salt=b"hexhub", info=purpose.encode()).derive(root)
 
@@ -35,7 +35,7 @@ def wrap(root: bytes, purpose: str, value: bytes, nonce: bytes, schema: int = 1)
     `schema` is the schema number of the store that will hold the value.
     """
     version = max(one for one, since in SINCE.items() if since <= max(schema, 1))
-    sealed = AESGCM(derive(root, purpose)).encrypt(nonce, value, purpose.encode())
+    sealed = AESGCM(derive_key(root, purpose)).encrypt(nonce, value, purpose.encode())
     return bytes((version,)) + nonce + sealed
 
 
@@ -45,7 +45,7 @@ def unwrap(root: bytes, purpose: str, wrapped: bytes) -> bytes:
         raise Malformed(f"{purpose}: encrypted by a newer version of HexHub")
     nonce, sealed = wrapped[1 : 1 + NONCE_SIZE], wrapped[1 + NONCE_SIZE :]
     try:
-        return AESGCM(derive(root, purpose)).decrypt(nonce, sealed, purpose.encode())
+        return AESGCM(derive_key(root, purpose)).decrypt(nonce, sealed, purpose.encode())
     except (InvalidTag, ValueError):
         raise Malformed(f"{purpose}: cannot be decrypted with this secret") from None
 

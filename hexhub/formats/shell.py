@@ -6,7 +6,7 @@ import re
 import shlex
 
 
-def word(text: str) -> str:
+def quote_argument(text: str) -> str:
     """Quote text as one shell argument. Control characters are escaped, as in `\\x1b`."""
     if text.isprintable():
         return shlex.quote(text)

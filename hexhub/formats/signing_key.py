@@ -32,7 +32,9 @@ def load_private_key(pem: bytes, *, known: bool = False) -> RSAPrivateKey:
     Set `known` for a previously validated key to skip validation, which takes 30 ms.
     """
     try:
-        key = load_pem_private_key(_plain(pem), password=None, unsafe_skip_rsa_key_validation=known)
+        key = load_pem_private_key(
+            _normalize_pem(pem), password=None, unsafe_skip_rsa_key_validation=known
+        )
     except TypeError:
         raise Malformed("signing key: the PEM is encrypted; remove the password first") from None
     except (ValueError, UnsupportedAlgorithm):
@@ -47,7 +49,7 @@ def load_private_key(pem: bytes, *, known: bool = False) -> RSAPrivateKey:
 def load_public_key(pem: bytes) -> RSAPublicKey:
     """Load an RSA public key from an SPKI or PKCS#1 PEM. Raises Malformed."""
     try:
-        key = load_pem_public_key(_plain(pem))
+        key = load_pem_public_key(_normalize_pem(pem))
     except (ValueError, UnsupportedAlgorithm):
         raise Malformed("public key: not a PEM public key") from None
     if not isinstance(key, RSAPublicKey):
@@ -79,7 +81,7 @@ def fingerprint(key: RSAPrivateKey | RSAPublicKey) -> str:
     return "SHA256:" + digest.decode("ascii")
 
 
-def _plain(pem: bytes) -> bytes:
+def _normalize_pem(pem: bytes) -> bytes:
     """Normalize a PEM's encoding and line endings. Raises Malformed if it is too large."""
     if len(pem) > PEM_SIZE_MAX:
         raise Malformed("key: the PEM is too big")

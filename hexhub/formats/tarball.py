@@ -26,12 +26,12 @@ __all__ = [
     "METADATA_SIZE_MAX",
     "TARBALL_SIZE_MAX",
     "Buffer",
-    "TakesLonger",
+    "NotSmall",
     "Tarball",
-    "description",
     "read",
+    "read_description",
     "read_metadata",
-    "read_quickly",
+    "read_small",
 ]
 
 T = TypeVar("T")
@@ -76,7 +76,7 @@ class Tarball:
     warnings: tuple[str, ...] = ()
 
 
-class TakesLonger(Exception):
+class NotSmall(Exception):
     """The tarball is too large to read on the event loop. It may still be valid."""
 
 
@@ -88,7 +88,7 @@ def read(data: Buffer) -> Tarball:
     return _read(data, contents=True)
 
 
-def read_quickly(data: Buffer) -> Tarball:
+def read_small(data: Buffer) -> Tarball:
     """Like `read`, but raise NotSmall unless the tarball is small enough for the event loop.
 
     A thread does not help with small tarballs: it holds the GIL, so the loop waits just as long.
@@ -101,7 +101,7 @@ def read_metadata(data: Buffer) -> Tarball:
     return _read(data, contents=False)
 
 
-def description(head: bytes) -> str | None:
+def read_description(head: bytes) -> str | None:
     """Return the package description from the first bytes of a verified tarball, or None."""
     try:
         for header, data in read_tar([head]):
@@ -132,7 +132,7 @@ def _read_view(view: memoryview, *, contents: bool, quick: bool) -> Tarball:
         raise Malformed(f"unsupported version: <<{quoted(bytes(version).decode('latin-1'))}>>")
     inner_checksum = _check_inner(bytes(checksum), (version, config, archive))
     if quick and len(config) > QUICK_METADATA_MAX:
-        raise TakesLonger
+        raise NotSmall
     metadata = _metadata(bytes(config))
     tree = FileTree()
     if contents:
@@ -186,13 +186,13 @@ def _check_inner(declared: bytes, parts: tuple[memoryview, ...]) -> bytes:
 def _metadata(config: bytes) -> dict[str, object]:
     try:
         metadata = parse_config(config, unique=True)
-        _check_texts(metadata)
+        _check_strings(metadata)
     except Malformed as error:
         raise Malformed(f"error reading package metadata: {error}") from None
     return metadata
 
 
-def _check_texts(value: object) -> None:
+def _check_strings(value: object) -> None:
     """Require UTF-8 without NUL in all strings, so that any format can represent them."""
     match value:
         case bytes():
@@ -202,13 +202,13 @@ def _check_texts(value: object) -> None:
                 raise Malformed("a string contains a NUL")
         case list() | tuple():
             for each in value:
-                _check_texts(each)
+                _check_strings(each)
         case dict():
             for key, each in value.items():
                 if not isinstance(key, str):
                     raise Malformed("map keys must be strings")
-                _check_texts(key)
-                _check_texts(each)
+                _check_strings(key)
+                _check_strings(each)
 
 
 def _contents(
@@ -227,7 +227,7 @@ def _at_most(size: int, chunks: Iterator[bytes]) -> Iterator[bytes]:
     for chunk in chunks:
         size -= len(chunk)
         if size < 0:
-            raise TakesLonger
+            raise NotSmall
         yield chunk
 
 
@@ -241,7 +241,7 @@ def _prefixed(prefix: str, items: Iterator[T]) -> Iterator[T]:
 def _warnings(metadata: dict[str, object], tree: FileTree) -> Iterator[str]:
     """Return up to WARNINGS_MAX problems that do not prevent publishing."""
     return islice(
-        chain(_case_clashes(tree), _unlike_list(metadata.get("files"), tree)), WARNINGS_MAX
+        chain(_case_clashes(tree), _file_list_mismatches(metadata.get("files"), tree)), WARNINGS_MAX
     )
 
 
@@ -253,7 +253,7 @@ def _case_clashes(tree: FileTree) -> Iterator[str]:
             yield f"{quoted(entry.path)} and {quoted(other)} differ only in case"
 
 
-def _unlike_list(listed: object, tree: FileTree) -> Iterator[str]:
+def _file_list_mismatches(listed: object, tree: FileTree) -> Iterator[str]:
     if not isinstance(listed, list):
         return
     names = {name.removesuffix("/") for name in listed if isinstance(name, str)}

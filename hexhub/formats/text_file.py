@@ -25,17 +25,17 @@ def decode(data: bytes) -> str:
 
     Legacy code pages are never guessed, because they cannot be told apart.
     """
-    encoding, mark = _encoding(data)
+    encoding, mark = _detect_encoding(data)
     try:
         return data[mark:].decode(encoding).replace("\r\n", "\n").replace("\r", "\n")
     except UnicodeDecodeError as error:
-        raise _broken(encoding, data.count(b"\n", 0, mark + error.start) + 1) from None
+        raise _decode_error(encoding, data.count(b"\n", 0, mark + error.start) + 1) from None
 
 
-def lines(file: BinaryIO) -> Iterator[str]:
+def read_lines(file: BinaryIO) -> Iterator[str]:
     """Stream the lines of a large file, decoded as in `decode`. Raises Malformed."""
     piece = file.read(4)
-    encoding, mark = _encoding(piece)
+    encoding, mark = _detect_encoding(piece)
     decoder = IncrementalNewlineDecoder(codecs.getincrementaldecoder(encoding)(), translate=True)
     piece, pending, count = piece[mark:] or file.read(_PIECE), "", 0
     try:
@@ -46,12 +46,14 @@ def lines(file: BinaryIO) -> Iterator[str]:
             piece = file.read(_PIECE)
         pending += decoder.decode(b"", final=True)
     except UnicodeDecodeError as error:
-        raise _broken(encoding, count + error.object.count(b"\n", 0, error.start) + 1) from None
+        raise _decode_error(
+            encoding, count + error.object.count(b"\n", 0, error.start) + 1
+        ) from None
     if pending:
         yield pending
 
 
-def _encoding(data: bytes) -> tuple[str, int]:
+def _detect_encoding(data: bytes) -> tuple[str, int]:
     """Detect the encoding from the first bytes. Return it and the length of the BOM."""
     for mark, encoding in _MARKS:
         if data.startswith(mark):
@@ -62,7 +64,7 @@ def _encoding(data: bytes) -> tuple[str, int]:
     return ("utf-16-be" if data[:1] == b"\0" else "utf-8"), 0
 
 
-def _broken(encoding: str, line: int) -> Malformed:
+def _decode_error(encoding: str, line: int) -> Malformed:
     if encoding != "utf-8":
         return Malformed(f"is not valid {encoding.upper()}: save the file as UTF-8")
     return Malformed(f"line {line} is not UTF-8: save the file as UTF-8 (or UTF-16 with a BOM)")

@@ -9,9 +9,10 @@ from datetime import datetime
 
 from cluster import NoLeader, View
 from hexhub.derived import invalidation
-from hexhub.derived.change_counters import EVERYTHING, place
-from hexhub.domain import job_keys, permissions, principals, tokens, users
-from hexhub.domain.actors import NOBODY, Actor
+from hexhub.derived.change_counters import EVERYTHING, slot_for
+from hexhub.domain.accounts import permissions, users
+from hexhub.domain.auth import job_keys, principals, tokens
+from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.errors import (
     BadRequest,
     Forbidden,
@@ -20,14 +21,14 @@ from hexhub.errors import (
     TooManyRequests,
     Unauthenticated,
 )
-from hexhub.http import cut_off, otp
+from hexhub.http import otp, stale_permissions
 from hexhub.http.call import Call
 from hexhub.http.response_cache.cache import Grant
 from hexhub.hub import Hub
 from hexhub.limits.failed_attempts import SIGN_IN
 from hexhub.schema import Key, Membership, Session, Token, User
 
-RIGHT_S = 60.0
+GRANT_TTL_S = 60.0
 """How long a permission may be cached while the rows that grant it are unchanged."""
 
 INVALID_KEY = "invalid API key"
@@ -45,7 +46,7 @@ def header(call: Call) -> str | None:
     return values[0] if len(values) == 1 else None
 
 
-async def current(call: Call) -> None:
+async def sync_permissions(call: Call) -> None:
     """Catch up with the leader before checking a credential or making a change.
 
     Every earlier revocation on any member then applies. Reads skip the round trip while this
@@ -56,13 +57,13 @@ async def current(call: Call) -> None:
     if call.route.method == "GET":
         if node.lease_valid():
             return
-        if node.allows_stale_reads() and cut_off.may_read(call.route.pattern):
+        if node.allows_stale_reads() and stale_permissions.may_read(call.route.pattern):
             call.unconfirmed = True
             return
     await call.hub.store.barrier()
 
 
-def unknown(call: Call, refusal: Unauthenticated) -> Exception:
+def unknown_credential_error(call: Call, refusal: Unauthenticated) -> Exception:
     """Return the error for a credential that this node does not know.
 
     Without a leader the credential may be new, and clients discard a rejected one.
@@ -78,23 +79,23 @@ def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant
     a minute, so that the credential's last use is recorded. Returns None for a password.
     """
     hub, rows = call.hub, []
-    ends: list[float | None] = [call.now.timestamp() + RIGHT_S]
+    ends: list[float | None] = [call.now.timestamp() + GRANT_TTL_S]
     with hub.store.view() as view:
-        for row in _shown(view, actor):
+        for row in _credential_rows(view, actor):
             rows.append(
-                invalidation.of_row(type(row), row.jti if isinstance(row, Token) else _id(row))
+                invalidation.row_slot(type(row), row.jti if isinstance(row, Token) else _id(row))
             )
             end = row.revoke_at if isinstance(row, Key) else row.expires_at
             ends.append(end.timestamp() if end else None)
     if not rows:
         return None
     if actor.user is not None:
-        rows.append(invalidation.of_row(Membership, repository, actor.user.username))
+        rows.append(invalidation.row_slot(Membership, repository, actor.user.username))
     for grant in actor.job:
         rows += (
-            place(grant.repository, grant.package),  # the publisher and the package's owners
-            invalidation.of_row(Key, grant.owner.key_lookup or ""),
-            invalidation.of_row(Membership, repository, grant.creator.partition(":")[2]),
+            slot_for(grant.repository, grant.package),  # the publisher and the package's owners
+            invalidation.row_slot(Key, grant.owner.key_lookup or ""),
+            invalidation.row_slot(Membership, repository, grant.creator.partition(":")[2]),
         )
     return Grant(
         scope=f"{action} {repository}",
@@ -104,7 +105,7 @@ def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant
     )
 
 
-def _shown(view: View, actor: Actor) -> Iterator[Key | Token | Session]:
+def _credential_rows(view: View, actor: Actor) -> Iterator[Key | Token | Session]:
     """Yield the presented credential, and the key or session that it was issued for."""
     if actor.key is not None:
         yield actor.key
@@ -157,7 +158,7 @@ def token_actor(call: Call, token: str) -> Actor:
     """Authenticate an access token. Raises Unauthenticated, with one message for every cause."""
     hub = call.hub
     try:
-        claims = hub.token_key.read(token, call.now)
+        claims = hub.keys.token_key.read(token, call.now)
     except Malformed:
         raise Unauthenticated(INVALID_KEY) from None
     with hub.store.view() as view:
@@ -165,13 +166,13 @@ def token_actor(call: Call, token: str) -> Actor:
         known = view.get(Token, claims.jti) is not None
     if actor is None or actor.token is None:
         refusal = Unauthenticated(INVALID_KEY)
-        raise refusal if known else unknown(call, refusal)
+        raise refusal if known else unknown_credential_error(call, refusal)
     if actor.token.session is not None:
         hub.counters.session_use(actor.token.session, call.now, call.ip, call.user_agent)
     return actor
 
 
-def live_key(call: Call, secret: str) -> Key | None:
+def find_active_key(call: Call, secret: str) -> Key | None:
     """Return the key with this secret for a token exchange, or None if it is invalid."""
     try:
         return key_actor(call, secret).key
@@ -185,18 +186,18 @@ def key_actor(call: Call, secret: str) -> Actor:
     Feed and badge keys are rejected, because anyone who sees their URL has them.
     """
     actor = _key_owner(call, secret)
-    if actor.key is not None and permissions.in_address(actor.key):
+    if actor.key is not None and permissions.is_url_key(actor.key):
         raise Unauthenticated(INVALID_KEY)
     return actor
 
 
-def address_actor(call: Call, secret: str, kind: str, package: str) -> Actor:
+def url_key_actor(call: Call, secret: str, kind: str, package: str) -> Actor:
     """Authenticate a key embedded in the feed or badge URL of `repository/name`.
 
     Raises Unauthenticated for every other key.
     """
     actor = _key_owner(call, secret)
-    if actor.key is None or not permissions.in_address(actor.key):
+    if actor.key is None or not permissions.is_url_key(actor.key):
         raise Unauthenticated(INVALID_KEY)
     if not permissions.allows(actor, kind, package):
         raise Unauthenticated(INVALID_KEY)
@@ -208,16 +209,16 @@ def _key_owner(call: Call, secret: str) -> Actor:
     with hub.store.view() as view:
         rows = _key_rows(view, hub, secret)
         if not rows:
-            raise unknown(call, Unauthenticated(INVALID_KEY))
+            raise unknown_credential_error(call, Unauthenticated(INVALID_KEY))
         actor = principals.of_key(view, rows, call.now)
     if actor is None or actor.key is None:
-        raise RevokedKey(_ended(rows[0], call.now))
+        raise RevokedKey(_inactive_key_message(rows[0], call.now))
     if len(rows) == 1:  # a job's IP address is not disclosed to every owner that names the job
         hub.counters.key_use(actor.key, call.now, call.ip, call.user_agent)
     return actor
 
 
-def _ended(key: Key, now: datetime) -> str:
+def _inactive_key_message(key: Key, now: datetime) -> str:
     """Return the error message for a revoked or expired key."""
     end = key.revoke_at
     if end is None or not key.updated_at < end <= now:
@@ -237,9 +238,11 @@ async def _basic(call: Call, encoded: str) -> Actor:
     name, password = _credentials(encoded)
     if not call.hub.password_sign_in:
         return _key_by_basic(call, password)
-    user = await password_user(call, name, password)
+    user = await verify_password(call, name, password)
     if user is None:
-        raise unknown(call, Unauthenticated("invalid username and password combination"))
+        raise unknown_credential_error(
+            call, Unauthenticated("invalid username and password combination")
+        )
     if user.disabled:
         raise BadRequest("account is disabled")
     otp.check_basic(call, user)
@@ -257,7 +260,7 @@ def _key_by_basic(call: Call, secret: str) -> Actor:
         raise Unauthenticated(message, 'Bearer realm="hex"') from None
 
 
-async def password_user(call: Call, name: str, password: str) -> User | None:
+async def verify_password(call: Call, name: str, password: str) -> User | None:
     """Return the user with this name (or verified email) and password, even if disabled.
 
     Takes the same time for an unknown name. Raises TooManyRequests after ten failures, and
@@ -265,14 +268,14 @@ async def password_user(call: Call, name: str, password: str) -> User | None:
     """
     if not call.hub.password_sign_in:
         raise Forbidden(PASSWORDS_OFF)
-    attempts = call.hub.attempts
-    if attempts.exhausted(SIGN_IN, call.ip, call.now):
+    attempts = call.hub.auth.attempts
+    if attempts.is_exhausted(SIGN_IN, call.ip, call.now):
         raise TooManyRequests("Too many failed sign-ins. Please try again later.")
     user = _user(call.hub, name)
     stored = user.password_hash if user else None
-    if await call.hub.passwords.matches(stored, password) and user is not None:
+    if await call.hub.auth.passwords.matches(stored, password) and user is not None:
         return user
-    attempts.failed(SIGN_IN, call.ip, call.now)
+    attempts.record_failure(SIGN_IN, call.ip, call.now)
     return None
 
 

@@ -49,7 +49,7 @@ class StreamedPart(Streamed):
         self.part = part
 
     async def send(self, request: BaseRequest) -> None:
-        if not sendfile.possible(request):
+        if not sendfile.is_supported(request):
             await super().send(request)
             return
         start = await sendfile.send(request, self, self.path, self.part.start, self.part.stop)
@@ -58,7 +58,7 @@ class StreamedPart(Streamed):
             await super().send(request)
 
 
-async def answer(
+async def serve(
     request: BaseRequest,
     storage: Storage,
     small: SmallBlobs,
@@ -107,7 +107,7 @@ async def _bucket_serves(storage: Storage, checksum: bytes) -> bool:
 def _from_memory(
     request: BaseRequest, body: bytes, etag: str, headers: dict[str, str]
 ) -> StreamResponse:
-    part = _part(request, etag, len(body))
+    part = _byte_range(request, etag, len(body))
     if part is None:
         return Response(body=body, headers=headers)
     if not part:
@@ -119,7 +119,7 @@ def _from_memory(
 def _from_disk(
     request: BaseRequest, blob: Blob, etag: str, headers: dict[str, str]
 ) -> StreamResponse:
-    part = _part(request, etag, blob.size)
+    part = _byte_range(request, etag, blob.size)
     if part is not None and not part:
         return _unsatisfiable(blob.size, headers)
     status = 200 if part is None else 206
@@ -136,7 +136,7 @@ def _unsatisfiable(size: int, headers: dict[str, str]) -> Response:
     return Response(status=416, headers=headers | {"Content-Range": f"bytes */{size}"})
 
 
-def _part(request: BaseRequest, etag: str, size: int) -> range | None:
+def _byte_range(request: BaseRequest, etag: str, size: int) -> range | None:
     """The requested bytes; None for all, empty for a range outside of the object (RFC 9110 §14).
 
     More than one range, or one for another version (`If-Range`), gets everything.

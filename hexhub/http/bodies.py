@@ -49,7 +49,7 @@ HELD_MAX = 192 * 1024 * 1024
 
 Bodies are read before their sender is authenticated.
 """
-NO_FORM = (
+INVALID_FORM = (
     "The request body is not valid form data. Upload packages and documentation with "
     "Content-Type: application/octet-stream."
 )
@@ -64,7 +64,7 @@ _decoder = ThreadPoolExecutor(1, thread_name_prefix="body-decoder")
 def kind(request: BaseRequest) -> str | None:
     """`json`, `erlang`, `form`, `multipart`, or None for a body that is not parsed."""
     media = request.headers.get("Content-Type", "").partition(";")[0].strip().lower()
-    if takes_any_file(request):
+    if ignores_content_type(request):
         return None
     if media == "application/vnd.hex+erlang":
         return "erlang"
@@ -77,7 +77,7 @@ def kind(request: BaseRequest) -> str | None:
     return "form" if media == "application/x-www-form-urlencoded" else None
 
 
-def takes_any_file(request: BaseRequest) -> bool:
+def ignores_content_type(request: BaseRequest) -> bool:
     """Whether the path accepts a lock file or hub configuration with any content type.
 
     curl defaults to the form content type.
@@ -88,7 +88,7 @@ def takes_any_file(request: BaseRequest) -> bool:
     )
 
 
-async def whole(call: Call, size_max: int) -> bytes:
+async def read_file(call: Call, size_max: int) -> bytes:
     """Read an uploaded file into memory. Raises TooLarge, BadRequest, TimedOut."""
     await send_continue(call.request)
     return await _read(call.request, size_max)
@@ -107,7 +107,7 @@ async def parse(request: BaseRequest, json_values_max: int) -> Mapping[str, obje
         try:
             return await _decoded(_form, await _read(request, FORM_SIZE_MAX))
         except (BadRequest, TooLarge) as error:
-            raise (type(error)(NO_FORM) if _takes_archives(request) else error) from None
+            raise (type(error)(INVALID_FORM) if _takes_archives(request) else error) from None
     data = await _read(request, PARSED_SIZE_MAX)
     if not data:
         return {}
@@ -125,7 +125,7 @@ def _is_scim(request: BaseRequest) -> bool:
     return request.raw_path.lstrip("/").startswith("scim/")
 
 
-async def raw(request: BaseRequest) -> bytes:
+async def read_raw(request: BaseRequest) -> bytes:
     """Read a body that `parse` skipped. Raises BadRequest, TooLarge, TimedOut."""
     if not request.body_exists:
         return b""
@@ -165,7 +165,7 @@ def _form(data: bytes) -> dict[str, object]:
     return dict(pairs)
 
 
-class Held:
+class MemoryBudget:
     """Memory used by bodies that are being received."""
 
     def __init__(self) -> None:
@@ -193,7 +193,7 @@ class Held:
             self.bytes -= mine
 
 
-held = Held()
+held = MemoryBudget()
 
 
 async def _read(request: BaseRequest, size_max: int) -> bytes:
@@ -239,13 +239,13 @@ async def send_continue(request: BaseRequest) -> None:
         request.transport.write(b"HTTP/1.1 100 Continue\r\n\r\n")
 
 
-def never_comes(request: BaseRequest) -> bool:
+def is_withheld(request: BaseRequest) -> bool:
     """Whether the client holds its body back because it got no `100 Continue`."""
     return expects_continue(request) and request.body_exists and CONTINUED not in request
 
 
 @asynccontextmanager
-async def upload(call: Call) -> AsyncIterator[Spooled]:
+async def spool_upload(call: Call) -> AsyncIterator[Spooled]:
     """Spool and hash an upload, in memory or on disk.
 
     Authorize the caller first, because this sends `100 Continue`. An oversized body is a
@@ -265,7 +265,7 @@ async def upload(call: Call) -> AsyncIterator[Spooled]:
     await send_continue(request)
     try:
         sender = call.actor.name or call.ip
-        async with call.hub.spool.take(
+        async with call.hub.files.spool.take(
             _chunks(request), size_max + UPLOAD_SIZE_MORE, in_memory=IN_MEMORY_MAX, sender=sender
         ) as spooled:
             if spooled.size > size_max:

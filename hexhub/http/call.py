@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 
 from aiohttp.web import BaseRequest, StreamResponse
 
-from hexhub.domain.actors import NOBODY, Actor
-from hexhub.domain.audit import Origin
-from hexhub.formats import addresses
+from hexhub.domain.core.actors import NOBODY, Actor
+from hexhub.domain.core.audit import Origin
+from hexhub.formats import ip_addresses
 from hexhub.schema import Session
 
 if TYPE_CHECKING:
@@ -91,5 +91,5 @@ class Call:
             self._ip = self.request.remote or ""
             if proxies := self.hub.limits.proxies:
                 forwarded = self.request.headers.getall("X-Forwarded-For", [])
-                self._ip = addresses.client_memoized(self._ip, ",".join(forwarded), proxies)
+                self._ip = ip_addresses.client_ip_memoized(self._ip, ",".join(forwarded), proxies)
         return self._ip

@@ -7,14 +7,14 @@ from email.utils import parsedate_to_datetime
 
 from aiohttp.web import BaseRequest
 
-from hexhub.http.response_cache.cache import listed
+from hexhub.http.response_cache.cache import etag_matches
 
 
 def is_fresh(request: BaseRequest, etag: str, modified: datetime | None = None) -> bool:
     """Whether the client's copy is current; an empty `If-None-Match` counts as absent."""
     tags = request.headers.get("If-None-Match", "").strip()
     since = _date(request.headers.get("If-Modified-Since")) if modified else None
-    if tags and not listed(tags, etag):
+    if tags and not etag_matches(tags, etag):
         return False
     if since and modified and modified.replace(microsecond=0) > since:
         return False

@@ -16,12 +16,12 @@ from aiohttp.web import BaseRequest, StreamResponse
 from hexhub import errors
 from hexhub.http import (
     bodies,
-    client_faults,
-    cut_off,
+    client_workarounds,
     former_member,
     negotiation,
     responses,
     routes,
+    stale_permissions,
 )
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
@@ -94,7 +94,7 @@ class Dispatcher:
     async def _handle(self, request: BaseRequest, request_id: str) -> StreamResponse:
         began = time.monotonic()
         self._hub.store.notify_subscribers()
-        cut_off.begin()
+        stale_permissions.reset()
         call = Call(
             request=request,
             hub=self._hub,
@@ -105,15 +105,15 @@ class Dispatcher:
             body={},
         )
         try:
-            response = await self._answer(call)
+            response = await self._dispatch(call)
         except (asyncio.CancelledError, ConnectionError):
             self._record(call, CLIENT_GONE, began, request_id)
             raise
         except Exception as error:
-            response = self._refuse(call, error, request_id)
+            response = self._error_response(call, error, request_id)
         return await self._finish(call, response, began, request_id)
 
-    async def _answer(self, call: Call) -> StreamResponse:
+    async def _dispatch(self, call: Call) -> StreamResponse:
         request = call.request
         parts = routes.segments(request.raw_path)
         if "?" in request.raw_path:
@@ -130,14 +130,14 @@ class Dispatcher:
             raise errors.Forbidden("Blocked")
         return await call.route.pipeline(call, _bad if call.holds_nul else call.route.handler)
 
-    def _refuse(self, call: Call, error: Exception, request_id: str) -> StreamResponse:
+    def _error_response(self, call: Call, error: Exception, request_id: str) -> StreamResponse:
         """Render an error that was raised before the site's pipeline, or that it did not catch."""
         if responses.status_of(error)[0] == 500:
             self._log.exception("request failed", request_id=request_id, route=call.route.pattern)
         request = call.request
         response: StreamResponse
         if _is_api(request):
-            format = negotiation.for_error(request)
+            format = negotiation.error_format(request)
             response = responses.error_object(
                 call, error, format, publishing=_writes_packages(request)
             )
@@ -151,20 +151,20 @@ class Dispatcher:
         self, call: Call, response: StreamResponse, began: float, request_id: str
     ) -> StreamResponse:
         if not response.prepared:
-            if (late := cut_off.tell(call)) is not None:
+            if (late := stale_permissions.issue_warning(call)) is not None:
                 call.message = responses.quoted_message(late)
             if self.closing:
                 response.force_close()
             response.headers["X-Request-Id"] = request_id
             response.headers.update(call.headers)
-            if call.message and not client_faults.crashes_on_message(call.user_agent):
+            if call.message and not client_workarounds.crashes_on_message(call.user_agent):
                 response.headers["X-Hex-Message"] = call.message
             await response.prepare(call.request)
         try:
             if isinstance(response, Streamed) and call.request.method != "HEAD":
                 await response.send(call.request)
             await response.write_eof()
-            if bodies.never_comes(call.request) and call.request.protocol is not None:
+            if bodies.is_withheld(call.request) and call.request.protocol is not None:
                 # aiohttp would wait ten seconds for it.
                 call.request.protocol.force_close()
         except (ConnectionError, TimeoutError) as error:
@@ -195,7 +195,7 @@ class Dispatcher:
                 "http.route": call.route.pattern,
                 "http.response.status_code": status,
             }
-            tracing.note(f"{method} {call.route.pattern or '/'}", attributes)
+            tracing.update_span(f"{method} {call.route.pattern or '/'}", attributes)
         self._request_log.record(
             request_id,
             method,

@@ -16,6 +16,6 @@ _PROGRAMS = re.compile(
 
 
 @lru_cache(1024)
-def makes_previews(agent: bytes) -> bool:
+def is_preview_bot(agent: bytes) -> bool:
     """Whether this User-Agent belongs to a link preview bot."""
     return _PROGRAMS.search(agent) is not None

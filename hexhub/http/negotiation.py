@@ -30,7 +30,7 @@ FEW = 30
 """`encode_chunks` does not split nested lists and maps of up to this many items."""
 
 
-def choose(accept: str | None, override: object = None) -> str:
+def choose_format(accept: str | None, override: object = None) -> str:
     """The format for a request: `_format` first, then the Accept header. Raises Unacceptable."""
     if override is not None:
         if isinstance(override, str) and override in CONTENT_TYPES:
@@ -64,10 +64,10 @@ def _entry(text: str) -> tuple[str, float]:
     return media.strip().lower(), 1.0
 
 
-def for_error(request: BaseRequest) -> str:
+def error_format(request: BaseRequest) -> str:
     """The format of an error before negotiation, or when negotiation failed."""
     try:
-        return choose(request.headers.get("Accept"), request.query.get("_format"))
+        return choose_format(request.headers.get("Accept"), request.query.get("_format"))
     except Unacceptable:
         return JSON
 
@@ -84,20 +84,20 @@ def encode(value: object, format: str) -> bytes:
     return erlang_external.encode(plain) if format == ERLANG else msgspec.json.encode(plain)
 
 
-def pieces(value: object, format: str) -> Iterator[bytes]:
+def encode_chunks(value: object, format: str) -> Iterator[bytes]:
     """Yield the output of `encode` in small chunks, so the caller can yield to the event loop."""
     if format == ERLANG:
         yield bytes((erlang_external.VERSION,))
-    yield from _pieces(value, format, outermost=True)
+    yield from _chunks(value, format, outermost=True)
 
 
-def _pieces(value: object, format: str, *, outermost: bool = False) -> Iterator[bytes]:
+def _chunks(value: object, format: str, *, outermost: bool = False) -> Iterator[bytes]:
     if not isinstance(value, Mapping | list | tuple) or not (outermost or len(value) > FEW):
-        yield _inside(value, format)
+        yield _encode_nested(value, format)
         return
     between, colon = (b"", b"") if format == ERLANG else (b",", b":")
     if format == ERLANG:
-        before, behind = erlang_external.around(value)
+        before, behind = erlang_external.container_framing(value)
     else:
         before, behind = (b"{", b"}") if isinstance(value, Mapping) else (b"[", b"]")
     yield before
@@ -105,14 +105,14 @@ def _pieces(value: object, format: str, *, outermost: bool = False) -> Iterator[
         if number:
             yield between
         if isinstance(value, Mapping):
-            yield _inside(item, format) + colon
-            yield from _pieces(value[item], format)
+            yield _encode_nested(item, format) + colon
+            yield from _chunks(value[item], format)
         else:
-            yield from _pieces(item, format)
+            yield from _chunks(item, format)
     yield behind
 
 
-def _inside(value: object, format: str) -> bytes:
+def _encode_nested(value: object, format: str) -> bytes:
     """Encode a nested value, which has no Erlang version byte."""
     return encode(value, format)[1:] if format == ERLANG else encode(value, format)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hexhub.domain import two_factor
+from hexhub.domain.accounts import two_factor
 from hexhub.errors import Forbidden, Malformed, TooManyRequests, Unauthenticated, Unavailable
 from hexhub.formats import one_time_password, sealed
 from hexhub.http.call import Call
@@ -79,19 +79,19 @@ def check_basic(call: Call, user: User) -> None:
 
 def matches(call: Call, factor: TwoFactor, code: str) -> bool:
     """Whether the code is currently valid. Raises TooManyRequests after repeated failures."""
-    return step_of(call, factor, code) is not None
+    return verify_code(call, factor, code) is not None
 
 
-def step_of(call: Call, factor: TwoFactor, code: str) -> int | None:
+def verify_code(call: Call, factor: TwoFactor, code: str) -> int | None:
     """Return the TOTP time step of a valid code, or None. Raises TooManyRequests."""
-    attempts, now = call.hub.attempts, call.now
+    attempts, now = call.hub.auth.attempts, call.now
     guessers = ((OTP_OF_USER, factor.username), (OTP_OF_IP, call.ip))
-    if any(attempts.exhausted(limit, who, now) for limit, who in guessers):
+    if any(attempts.is_exhausted(limit, who, now) for limit, who in guessers):
         raise TooManyRequests(two_factor.TOO_MANY)
-    step = one_time_password.step_of(secret_of(call.hub, factor), code.strip(), now)
+    step = one_time_password.matching_step(decrypt_secret(call.hub, factor), code.strip(), now)
     if step is None:
         for limit, who in guessers:
-            attempts.failed(limit, who, now)
+            attempts.record_failure(limit, who, now)
     return step
 
 
@@ -101,9 +101,9 @@ def recovery_hash(hub: Hub, typed: str) -> str:
     return hub.secret_hash(f"recovery {plain}")
 
 
-def secret_of(hub: Hub, factor: TwoFactor) -> str:
+def decrypt_secret(hub: Hub, factor: TwoFactor) -> str:
     """Decrypt the base32 TOTP secret. Raises Unavailable during root secret rotation."""
     try:
-        return sealed.unwrap(hub.sealing_key, PURPOSE, factor.secret).decode()
+        return sealed.unwrap(hub.keys.sealing_key, PURPOSE, factor.secret).decode()
     except Malformed:
         raise Unavailable("this node has to be restarted with the new secret", 30) from None

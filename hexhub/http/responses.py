@@ -24,15 +24,15 @@ from cluster import (
     Overloaded,
 )
 from hexhub import errors
-from hexhub.derived import turns
-from hexhub.http import client_faults, missing, negotiation
+from hexhub.derived import time_slices
+from hexhub.http import client_workarounds, negotiation, not_found_messages
 from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 
 VARY = "accept, accept-encoding"
 NO_STORE = "max-age=0, private, must-revalidate"
 RETRY_AFTER_S = 2
-HASHED_AT_ONCE_MAX = 256 * 1024
+INLINE_HASH_SIZE_MAX = 256 * 1024
 """Longer bodies are hashed on a thread."""
 
 _STATUSES: tuple[tuple[type[Exception], int, str | None], ...] = (
@@ -71,9 +71,9 @@ def status_of(error: Exception) -> tuple[int, str | None]:
     return 500, "Internal server error"
 
 
-def _told(call: Call, message: str | None) -> str | None:
+def _with_client_message(call: Call, message: str | None) -> str | None:
     """Append the `x-hex-message` text to the message for clients that crash on that header."""
-    if call.message is None or not client_faults.crashes_on_message(call.user_agent):
+    if call.message is None or not client_workarounds.crashes_on_message(call.user_agent):
         return message
     advice = call.message.split('"')[1]
     return message if advice in (message or "") else f"{message}\n{advice}"
@@ -99,12 +99,12 @@ def error_object(
     """An error in the shape that Hex clients print: `status`, `message`, perhaps `errors`."""
     status, message = status_of(error)
     if isinstance(error, errors.NotFound) and message == errors.NO_PAGE:
-        message = missing.words(call) or message
-    value: dict[str, object] = {"status": status, "message": _told(call, message)}
+        message = not_found_messages.describe(call) or message
+    value: dict[str, object] = {"status": status, "message": _with_client_message(call, message)}
     if isinstance(error, errors.Invalid):
         value["errors"] = error.text if isinstance(error, errors.InvalidAsText) else error.errors
-    misread = publishing and status in client_faults.READS_AS_SUCCESS
-    if misread and client_faults.misreads_errors(call.user_agent):
+    misread = publishing and status in client_workarounds.READS_AS_SUCCESS
+    if misread and client_workarounds.misreads_errors(call.user_agent):
         status = 500
     return Response(
         status=status,
@@ -117,7 +117,7 @@ def error_object(
 def error_text(call: Call, error: Exception) -> Response:
     """An error as plain text, for repository paths and everything outside the API."""
     status, message = status_of(error)
-    text = f"{_told(call, message)}\n"
+    text = f"{_with_client_message(call, message)}\n"
     return Response(status=status, text=text, headers=error_headers(call, error))
 
 
@@ -138,7 +138,7 @@ def resource(
     return _resource(call, body, status=status, cache=cache, location=location)
 
 
-async def long_resource(
+async def large_resource(
     call: Call,
     value: object,
     *,
@@ -148,12 +148,12 @@ async def long_resource(
     modified: datetime | None = None,
 ) -> Response:
     """Like `resource`, but yields to the event loop while encoding a large value."""
-    body = b"".join(await turns.gather(negotiation.pieces(value, call.format)))
+    body = b"".join(await time_slices.gather(negotiation.encode_chunks(value, call.format)))
     if not conditional:
         return _resource(call, body, status=status, cache=cache)
-    if len(body) < HASHED_AT_ONCE_MAX:
-        return encoded(call, _dated(body, modified), cache=cache)
-    return encoded(call, await asyncio.to_thread(_dated, body, modified), cache=cache)
+    if len(body) < INLINE_HASH_SIZE_MAX:
+        return encoded(call, _with_validators(body, modified), cache=cache)
+    return encoded(call, await asyncio.to_thread(_with_validators, body, modified), cache=cache)
 
 
 def _resource(
@@ -178,10 +178,10 @@ class Encoded:
 
 def encode(value: object, format: str, modified: datetime | None) -> Encoded:
     """Encode a resource."""
-    return _dated(negotiation.encode(value, format), modified)
+    return _with_validators(negotiation.encode(value, format), modified)
 
 
-def _dated(body: bytes, modified: datetime | None) -> Encoded:
+def _with_validators(body: bytes, modified: datetime | None) -> Encoded:
     last_modified = format_datetime(modified.astimezone(UTC), usegmt=True) if modified else None
     etag = f'"{hashlib.sha256(body).hexdigest()[:32]}"'
     return Encoded(body, etag, modified, last_modified)

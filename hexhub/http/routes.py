@@ -155,7 +155,7 @@ class Router:
         return _find(self._root, request, method, segments, 0, [])
 
 
-class ByHost(Router):
+class HostRouter(Router):
     """A router that delegates to other routers by `Host` header."""
 
     def __init__(self, router: Router, others: Mapping[str, Router]) -> None:

@@ -16,7 +16,7 @@ TURN = 1 << 20
 """Bytes sent before yielding to the event loop."""
 
 
-def possible(request: BaseRequest) -> bool:
+def is_supported(request: BaseRequest) -> bool:
     """Whether sendfile can write to this connection. It cannot with TLS."""
     transport = request.transport
     return (
@@ -68,7 +68,7 @@ async def _send(sock: int, file: int, start: int, end: int) -> int:
         try:
             sent = os.sendfile(sock, file, start, min(TURN, end - start))
         except BlockingIOError:
-            await writable(sock)
+            await wait_writable(sock)
             continue
         if sent == 0:
             return start
@@ -77,7 +77,7 @@ async def _send(sock: int, file: int, start: int, end: int) -> int:
     return start
 
 
-async def writable(sock: int) -> None:
+async def wait_writable(sock: int) -> None:
     """Wait until the socket accepts bytes again. Raises TimeoutError when it does not."""
     loop = asyncio.get_running_loop()
     ready = asyncio.Event()

@@ -13,7 +13,7 @@ from aiohttp.streams import EMPTY_PAYLOAD, StreamReader
 from aiohttp.web import BaseRequest, RequestPayloadError, Server, StreamResponse
 from aiohttp.web_protocol import RequestHandler, _ErrInfo
 
-from hexhub.http import client_faults, sendfile
+from hexhub.http import client_workarounds, sendfile
 from hexhub.http.dispatch import Dispatcher
 from hexhub.http.response_cache import socket_io
 from hexhub.http.response_cache.cache_admission import OnCached
@@ -29,7 +29,7 @@ QUIET.addHandler(logging.NullHandler())
 QUIET.propagate = False
 
 
-class Others(Protocol):
+class ReaderStatistics(Protocol):
     """Other processes that accept connections on the same port."""
 
     @property
@@ -38,7 +38,7 @@ class Others(Protocol):
     def answered(self) -> int: ...
 
 
-class Lender(Protocol):
+class ConnectionSource(Protocol):
     """The reader process that transferred a connection, and can take it back."""
 
     def give_back(self, fd: int, peer: str, hit: Hit) -> bool:
@@ -47,13 +47,13 @@ class Lender(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class Handed:
+class TransferredConnection:
     """A connection that another process accepted, with the bytes already read."""
 
     data: bytes
     waited_s: float
     """Time already spent waiting for the request headers."""
-    lender: Lender
+    lender: ConnectionSource
 
 
 class Connection(RequestHandler):
@@ -80,7 +80,11 @@ class Connection(RequestHandler):
     )
 
     def __init__(
-        self, server: HttpServer, cache: CacheLookup | None, handed: Handed | None, **settings: Any
+        self,
+        server: HttpServer,
+        cache: CacheLookup | None,
+        handed: TransferredConnection | None,
+        **settings: Any,
     ) -> None:
         super().__init__(server, **settings)
         self._response_cache = cache
@@ -128,7 +132,7 @@ class Connection(RequestHandler):
             self.cache_consulted = idle
             self._framing.feed(data)
         if data.startswith(b"POST ") and self._current_request is None and not self._messages:
-            data = client_faults.typed_once(data)
+            data = client_workarounds.mask_duplicate_content_type(data)
         super().data_received(data)
         if self._messages:
             self._body = self._messages[-1][1]
@@ -227,9 +231,9 @@ class Connection(RequestHandler):
         file = socket_io.open_file(response.path, response.size)
         if file is None:
             return False
-        sending = socket_io.Sending(head, file, response.size)
+        sending = socket_io.FileTransfer(head, file, response.size)
         try:
-            done = sending.go(self._fd)
+            done = sending.send(self._fd)
         except OSError:
             sending.close()
             assert self.transport is not None
@@ -248,13 +252,15 @@ class Connection(RequestHandler):
             self._rest.add_done_callback(lambda _: sending.close())
         return True
 
-    async def _send_rest(self, cache: CacheLookup, hit: Hit, sending: socket_io.Sending) -> None:
+    async def _send_rest(
+        self, cache: CacheLookup, hit: Hit, sending: socket_io.FileTransfer
+    ) -> None:
         # The event loop allows no writer callback on a transport's own descriptor.
         sock = os.dup(self._fd)
         try:
-            while not sending.go(sock):
+            while not sending.send(sock):
                 self._next_keepalive_close_time = self._loop.time() + STALL_S + KEEPALIVE_S
-                await sendfile.writable(sock)
+                await sendfile.wait_writable(sock)
             cache.record(hit)
         except (OSError, TimeoutError):
             if self.transport is not None:
@@ -272,7 +278,7 @@ class Connection(RequestHandler):
                 if deferred:
                     self.data_received(deferred)
 
-    def _give_back(self, lender: Lender, hit: Hit) -> None:
+    def _give_back(self, lender: ConnectionSource, hit: Hit) -> None:
         transport = self.transport
         if transport is None or transport.is_closing() or transport.get_write_buffer_size():
             return
@@ -309,7 +315,7 @@ class HttpServer(Server):
     def __init__(self, dispatcher: Dispatcher, cache: CacheLookup | None = None) -> None:
         self._response_cache = cache
         self._dispatcher = dispatcher
-        self.readers: Others | None = None
+        self.readers: ReaderStatistics | None = None
         super().__init__(
             dispatcher,
             auto_decompress=False,
@@ -325,7 +331,7 @@ class HttpServer(Server):
         return len(self.connections) + (self.readers.connections if self.readers else 0)
 
     @property
-    def answered_hot(self) -> int:
+    def cache_hits(self) -> int:
         """The number of response cache hits, including those in reader processes."""
         ours = 0 if self._response_cache is None else self._response_cache.hits
         return ours + (self.readers.answered if self.readers else 0)
@@ -342,7 +348,7 @@ class HttpServer(Server):
             for connection in self.connections
         )
 
-    def say_goodbye(self) -> None:
+    def disable_keepalive(self) -> None:
         """Close each connection after its next response.
 
         This stops a load balancer from reusing a connection that shutdown is about to close.
@@ -354,6 +360,6 @@ class HttpServer(Server):
     def __call__(self) -> RequestHandler:
         return Connection(self, self._response_cache, None, loop=self._loop, **self._kwargs)
 
-    def handed(self, handed: Handed) -> RequestHandler:
+    def adopt_connection(self, handed: TransferredConnection) -> RequestHandler:
         """Create the protocol for a connection that another process accepted."""
         return Connection(self, self._response_cache, handed, loop=self._loop, **self._kwargs)

@@ -11,7 +11,7 @@ import structlog
 from hexhub.errors import CannotStart
 from hexhub.task_runner import Task
 
-LOOK_EVERY_S = 10.0
+RELOAD_INTERVAL_S = 10.0
 
 
 class Certificates:
@@ -24,9 +24,9 @@ class Certificates:
         self.look_now = asyncio.Event()
         """Set it to check the files now."""
         try:
-            self.context = self._newest = self._fresh()
+            self.context = self._newest = self._load_context()
         except (OSError, ssl.SSLError) as error:
-            raise CannotStart(f"TLS_CERT and TLS_KEY: {_words(error)}") from None
+            raise CannotStart(f"TLS_CERT and TLS_KEY: {_error_message(error)}") from None
         self.context.sni_callback = self._use_newest
 
     def _use_newest(
@@ -38,7 +38,7 @@ class Certificates:
         """
         connection.context = self._newest
 
-    def _fresh(self) -> ssl.SSLContext:
+    def _load_context(self) -> ssl.SSLContext:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         context.set_alpn_protocols(["http/1.1"])
@@ -56,7 +56,7 @@ class Certificates:
                 found.append(None)
         return tuple(found)
 
-    def look(self) -> bool:
+    def reload_if_changed(self) -> bool:
         """Reload the certificate and key if they changed, and return whether they did.
 
         An invalid pair raises CannotStart, once per change, and the previous pair stays in use.
@@ -66,19 +66,19 @@ class Certificates:
             return False
         self._seen = state
         try:
-            self._newest = self._fresh()
+            self._newest = self._load_context()
         except (OSError, ssl.SSLError) as error:
-            raise CannotStart(f"the new TLS_CERT and TLS_KEY: {_words(error)}") from None
+            raise CannotStart(f"the new TLS_CERT and TLS_KEY: {_error_message(error)}") from None
         return True
 
     def task(self) -> Task:
         """Load a renewed certificate. The current one stays in use if the new one is invalid."""
-        return Task("tls_certificate", self._reload, LOOK_EVERY_S, wake=self.look_now)
+        return Task("tls_certificate", self._reload, RELOAD_INTERVAL_S, wake=self.look_now)
 
     async def _reload(self) -> None:
         log = structlog.get_logger()
         try:
-            if await asyncio.to_thread(self.look):
+            if await asyncio.to_thread(self.reload_if_changed):
                 log.info("TLS certificate reloaded", path=str(self._files[0]))
         except CannotStart as error:
             log.error("TLS certificate reload failed; using the previous one", reason=str(error))
@@ -89,5 +89,5 @@ def _no_password() -> str:
     raise ssl.SSLError("the key has a password; provide an unencrypted key")
 
 
-def _words(error: OSError) -> str:
+def _error_message(error: OSError) -> str:
     return str(error.strerror or error)

@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 
 from cachetools import LRUCache
 
-from hexhub.formats import addresses
+from hexhub.formats import ip_addresses
 
 GUESSERS_MAX = 50_000
 
@@ -41,17 +41,17 @@ class FailedAttempts:
         self._enabled = enabled
         self._failures: LRUCache[tuple[Limit, str], deque[datetime]] = LRUCache(GUESSERS_MAX)
 
-    def exhausted(self, limit: Limit, who: str, now: datetime) -> bool:
+    def is_exhausted(self, limit: Limit, who: str, now: datetime) -> bool:
         """Whether this user or IP address has reached the limit."""
-        failures = self._failures.get((limit, addresses.subscriber(who)))
+        failures = self._failures.get((limit, ip_addresses.subscriber_network(who)))
         if not self._enabled or failures is None:
             return False
         while failures and now - failures[0] >= limit.within:
             failures.popleft()
         return len(failures) >= limit.failures
 
-    def failed(self, limit: Limit, who: str, now: datetime) -> None:
+    def record_failure(self, limit: Limit, who: str, now: datetime) -> None:
         """Record a failure. A full cache evicts the least recently active caller."""
-        guesser = (limit, addresses.subscriber(who))
+        guesser = (limit, ip_addresses.subscriber_network(who))
         failures = self._failures.setdefault(guesser, deque(maxlen=limit.failures))
         failures.append(now)

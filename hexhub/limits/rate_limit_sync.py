@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from cluster.streams import FrameReader, FrameWriter, StreamPeer, Streams
 
 SERVICE = "limits"
-TELL_EVERY_S = 1.0
+SYNC_INTERVAL_S = 1.0
 SILENT_S = 30.0
 """A stream on which a member sends nothing for this long is closed."""
 
@@ -45,7 +45,7 @@ class LimitExchange:
         return Task(
             "rate_limit_sync",
             self._connect,
-            TELL_EVERY_S,
+            SYNC_INTERVAL_S,
             initial_delay_s=0,
             resources=self._closing_streams,
         )
@@ -57,7 +57,7 @@ class LimitExchange:
         for name in others:
             task = self._senders.get(name)
             if task is None or task.done():
-                self._senders[name] = asyncio.create_task(self._tell(name))
+                self._senders[name] = asyncio.create_task(self._send_counts(name))
 
     @asynccontextmanager
     async def _closing_streams(self) -> AsyncIterator[None]:
@@ -69,12 +69,12 @@ class LimitExchange:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _tell(self, member: str) -> None:
+    async def _send_counts(self, member: str) -> None:
         with suppress(OSError, TimeoutError, ClusterError):
             async with self._streams.open(member, SERVICE) as (_, writer):
                 while True:
                     await writer.write(msgspec.msgpack.encode(self._limits.own_counts()))
-                    await asyncio.sleep(TELL_EVERY_S)
+                    await asyncio.sleep(SYNC_INTERVAL_S)
 
     async def _listen(self, peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:
         try:
@@ -83,6 +83,6 @@ class LimitExchange:
                     frame = await reader.read()
                 if frame is None:
                     return
-                self._limits.take_counts(peer.name, _counts.decode(frame))
+                self._limits.update_peer_counts(peer.name, _counts.decode(frame))
         except (TimeoutError, msgspec.DecodeError):
             return

@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from cluster import Change
-from hexhub.domain import networks
-from hexhub.formats import addresses
-from hexhub.formats.addresses import Address, Network
+from hexhub.domain.operations import networks
+from hexhub.formats import ip_addresses
+from hexhub.formats.ip_addresses import Address, Network
 from hexhub.formats.rate_limits import READ, RateLimits
 from hexhub.schema import KnownNetwork
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 WINDOW_S = 60
 COUNTED_MAX = 200_000
 """Callers counted in one minute; later ones share one count."""
-TOLD_MAX = 5_000
+SYNCED_MAX = 5_000
 
 
 class MemberCounts(msgspec.Struct, frozen=True):
@@ -38,7 +38,7 @@ class MemberCounts(msgspec.Struct, frozen=True):
 
 
 @dataclass(frozen=True, slots=True)
-class Counted:
+class RateLimitStatus:
     """A caller's rate limit status. `remaining` is never negative; `reset` is in Unix seconds."""
 
     limit: int
@@ -76,8 +76,8 @@ class Limits:
         blocked = self.networks(networks.BLOCKED)
         if not blocked:
             return False
-        address = addresses.parse(ip)
-        return address is not None and addresses.within(address, blocked)
+        address = ip_addresses.parse(ip)
+        return address is not None and ip_addresses.in_networks(address, blocked)
 
     @property
     def counts(self) -> bool:
@@ -88,7 +88,7 @@ class Limits:
         """Return the networks whose rule is `blocked` or `unlimited`, as given."""
         if self._known is None:
             with self._store.view() as view:
-                rows = networks.known(view)
+                rows = networks.list_all(view)
             self._known = {
                 wanted: tuple(ip_network(row.network) for row in rows if row.rule == wanted)
                 for wanted in (networks.BLOCKED, networks.UNLIMITED)
@@ -103,12 +103,12 @@ class Limits:
         now: datetime,
         *,
         group: str = READ,
-    ) -> Counted | None:
+    ) -> RateLimitStatus | None:
         """Count a request to a group of routes. Returns None for a caller without a limit.
 
         A group with its own limit has its own count; all others share one.
         """
-        address = addresses.parse(ip)
+        address = ip_addresses.parse(ip)
         if not self._limits or self._exempt(address):
             return None
         if organization is not None:
@@ -116,11 +116,11 @@ class Limits:
         elif user is not None:
             kind, who, limit = "user", user, self._limits.user
         else:
-            kind, who, limit = "IP", addresses.subscriber(ip, address), self._limits.ip
+            kind, who, limit = "IP", ip_addresses.subscriber_network(ip, address), self._limits.ip
         second = int(now.timestamp())
         window = second // WINDOW_S
         self._begin(window)
-        of_group = self._limits.of_group(group, kind.lower())
+        of_group = self._limits.group_limit(group, kind.lower())
         apart = "" if of_group is None else f" {group}"
         limit = limit if of_group is None else of_group
         caller = f"{kind} {who}{apart}"
@@ -131,7 +131,7 @@ class Limits:
             peer.counts.get(caller, 0) for peer in self._of_peers.values() if peer.window == window
         )
         shown = ip if kind == "IP" else who
-        return Counted(
+        return RateLimitStatus(
             limit=limit,
             remaining=max(0, limit - used),
             reset=(window + 1) * WINDOW_S,
@@ -146,9 +146,9 @@ class Limits:
 
     def own_counts(self) -> MemberCounts:
         """The counts to send to the other members."""
-        return MemberCounts(self._window, dict(self._counts.most_common(TOLD_MAX)))
+        return MemberCounts(self._window, dict(self._counts.most_common(SYNCED_MAX)))
 
-    def take_counts(self, member: str, counts: MemberCounts) -> None:
+    def update_peer_counts(self, member: str, counts: MemberCounts) -> None:
         """Replace the counts of another member with newer ones."""
         self._of_peers[member] = counts
 
@@ -157,4 +157,4 @@ class Limits:
             return False
         if address.is_loopback and not self.proxies:
             return True
-        return addresses.within(address, self.networks(networks.UNLIMITED))
+        return ip_addresses.in_networks(address, self.networks(networks.UNLIMITED))

@@ -10,11 +10,11 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from typing import Final
 
-WAITED_OUT: Final = timedelta(seconds=20)
+RETRY_WINDOW: Final = timedelta(seconds=20)
 """How long an outage may last before clients should stop retrying."""
 OVER_AFTER: Final = timedelta(seconds=30)
 """An outage is over once no request has encountered it for this long."""
-NOT_BY_ITSELF_S: Final = 120
+NO_AUTO_RETRY_S: Final = 120
 
 
 class RetryAfter:
@@ -29,4 +29,4 @@ class RetryAfter:
         if now - last > OVER_AFTER:
             since = now
         self._met[kind] = since, now
-        return NOT_BY_ITSELF_S if now - since > WAITED_OUT else short
+        return NO_AUTO_RETRY_S if now - since > RETRY_WINDOW else short

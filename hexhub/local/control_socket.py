@@ -42,7 +42,7 @@ def remove(data_dir: Path) -> None:
             raise
 
 
-def ask(
+def request(
     data_dir: Path,
     method: str,
     path: str,
@@ -56,7 +56,7 @@ def ask(
     `tell` receives any X-Hex-Message warning. Raises OSError if the node is unreachable.
     """
     payload = json.dumps(body).encode() if body is not None else None
-    status, data = exchange(
+    status, data = request_bytes(
         data_dir,
         method,
         path,
@@ -65,10 +65,10 @@ def ask(
         timeout_s=timeout_s,
         tell=tell,
     )
-    return status, _said(data)
+    return status, _decode_body(data)
 
 
-def _said(data: bytes) -> Any:
+def _decode_body(data: bytes) -> Any:
     """Decode a JSON body. Any other text is wrapped as a `message`."""
     try:
         return json.loads(data) if data else None
@@ -76,7 +76,7 @@ def _said(data: bytes) -> Any:
         return {"message": data.decode("utf-8", "replace").strip()}
 
 
-def exchange(
+def request_bytes(
     data_dir: Path,
     method: str,
     path: str,
@@ -103,7 +103,7 @@ def exchange(
 
 
 @contextmanager
-def streamed(
+def request_stream(
     data_dir: Path, path: str, body: Mapping[str, object], *, timeout_s: float = 600.0
 ) -> Iterator[tuple[int, Iterator[bytes]]]:
     """POST JSON and stream the response. Raises OSError if the connection fails."""

@@ -17,7 +17,7 @@ _MOST_BYTES = 1 << 16
 
 
 @dataclass(frozen=True, slots=True)
-class Running:
+class RunningNode:
     """The registered details of a local node.
 
     `host` and `port` are its HTTP listener, and `url` is its public URL. `cluster_host` and
@@ -49,7 +49,7 @@ def _directory(home: Path) -> Path:
     return home / "run"
 
 
-def announce(home: Path, node: Running) -> Announcement | None:
+def announce(home: Path, node: RunningNode) -> Announcement | None:
     """Register this process as `node`.
 
     Returns None if `home` is not writable, as in a read-only image. Commands then locate the node
@@ -96,7 +96,7 @@ def _try_lock(descriptor: int, kind: int) -> bool:
 class Watch:
     """Detects a node's exit through its file lock. Close it after use."""
 
-    def __init__(self, running: Running, descriptor: int) -> None:
+    def __init__(self, running: RunningNode, descriptor: int) -> None:
         self.running = running
         self._descriptor = descriptor
 
@@ -114,18 +114,18 @@ class Watch:
         self.close()
 
 
-def nodes(home: Path) -> list[Running]:
+def nodes(home: Path) -> list[RunningNode]:
     """List the running nodes registered in `home`, sorted by name."""
     found = []
     for path in _files(home):
-        seen = _look(path)
+        seen = _watch_file(path)
         if seen is not None:
             with seen:
                 found.append(seen.running)
     return found
 
 
-def killed(home: Path) -> list[Running]:
+def killed(home: Path) -> list[RunningNode]:
     """List the nodes that exited without unregistering."""
     found = []
     for path in _files(home):
@@ -140,10 +140,10 @@ def killed(home: Path) -> list[Running]:
     return found
 
 
-def watch(home: Path, node: Running) -> Watch | None:
+def watch(home: Path, node: RunningNode) -> Watch | None:
     """Start watching a node. Returns None if it has already exited."""
     for path in _files(home):
-        seen = _look(path)
+        seen = _watch_file(path)
         if seen is not None:
             if seen.running == node:
                 return seen
@@ -155,7 +155,7 @@ def _files(home: Path) -> list[Path]:
     return sorted(_directory(home).glob("*.json"))
 
 
-def _look(path: Path) -> Watch | None:
+def _watch_file(path: Path) -> Watch | None:
     """Watch the node registered at `path`, if it is running."""
     try:
         descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
@@ -176,9 +176,9 @@ def _is_free(descriptor: int) -> bool:
     return True
 
 
-def _read(descriptor: int) -> Running | None:
+def _read(descriptor: int) -> RunningNode | None:
     """Parse a registry file. Returns None for an unknown format, such as another version's."""
     try:
-        return Running(**json.loads(os.pread(descriptor, _MOST_BYTES, 0)))
+        return RunningNode(**json.loads(os.pread(descriptor, _MOST_BYTES, 0)))
     except (ValueError, TypeError):
         return None

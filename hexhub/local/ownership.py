@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 
-def give_to_owner(folder: Path) -> int:
+def restore_ownership(folder: Path) -> int:
     """Chown root-owned entries under `folder` to its owner, and return their number.
 
     An unprivileged node could not read them otherwise. Does nothing unless run as root.

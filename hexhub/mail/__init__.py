@@ -1,6 +1,6 @@
 """Email rendering and delivery."""
 
 from hexhub.mail.sender import Sender
-from hexhub.mail.text import Written, write
+from hexhub.mail.text import RenderedEmail, render_email
 
-__all__ = ["Sender", "Written", "write"]
+__all__ = ["RenderedEmail", "Sender", "render_email"]

@@ -9,16 +9,16 @@ from email.message import EmailMessage
 import aiosmtplib
 
 from hexhub import trust_store
-from hexhub.domain.mails import Failure
+from hexhub.domain.core.mail_queue import Failure
 from hexhub.formats.mail_server import MailServer
 
 TIMEOUT_S = 30.0
 QUIT_S = 5.0
 NO_SUCH_MAILBOX = frozenset({550, 551, 553})
 ENHANCED = re.compile(r"\b5\.\d{1,3}\.\d{1,3}\b")
-ABOUT_RECIPIENT = frozenset({"5.1.1", "5.1.2", "5.1.3", "5.1.6", "5.1.10", "5.2.1"})
+BAD_RECIPIENT_CODES = frozenset({"5.1.1", "5.1.2", "5.1.3", "5.1.6", "5.1.10", "5.2.1"})
 """RFC 3463 status codes for an invalid or disabled recipient address."""
-ABOUT_US = re.compile(r"relay|sender|rcpthosts|not verified|authenticat", re.I)
+SENDER_ERROR = re.compile(r"relay|sender|rcpthosts|not verified|authenticat", re.I)
 
 
 class Connection:
@@ -46,7 +46,7 @@ class Connection:
                 context = await asyncio.to_thread(trust_store.client_context, self._server.ca_file)
             await self._client.connect(tls_context=context)
         except (aiosmtplib.SMTPException, OSError, ValueError) as error:
-            return Failure(f"connection failed: {_said(error)}")
+            return Failure(f"connection failed: {_format_error(error)}")
         return None
 
     async def send(self, message: EmailMessage, recipient: str) -> Failure | None:
@@ -54,13 +54,15 @@ class Connection:
         try:
             await self._client.send_message(message, recipients=[recipient])
         except aiosmtplib.SMTPRecipientsRefused as error:
-            final = all(_is_final(each.code, each.message) for each in error.recipients)
-            return Failure(_said(error), final=final)
+            final = all(
+                _is_permanent_rejection(each.code, each.message) for each in error.recipients
+            )
+            return Failure(_format_error(error), final=final)
         except aiosmtplib.SMTPDataError as error:
-            final = bool(ABOUT_RECIPIENT.intersection(ENHANCED.findall(error.message)))
-            return Failure(_said(error), final=final)
+            final = bool(BAD_RECIPIENT_CODES.intersection(ENHANCED.findall(error.message)))
+            return Failure(_format_error(error), final=final)
         except (aiosmtplib.SMTPException, OSError) as error:
-            return Failure(_said(error))
+            return Failure(_format_error(error))
         return None
 
     async def close(self) -> None:
@@ -74,17 +76,17 @@ class Connection:
             self._client.close()
 
 
-def _is_final(code: int, text: str) -> bool:
+def _is_permanent_rejection(code: int, text: str) -> bool:
     """Return whether a rejection means that the recipient does not exist.
 
     Configuration errors, such as an unverified sender, are retried so that the email is
     delivered once an operator fixes them.
     """
     if found := ENHANCED.findall(text):
-        return bool(ABOUT_RECIPIENT.intersection(found))
-    return code in NO_SUCH_MAILBOX and not ABOUT_US.search(text)
+        return bool(BAD_RECIPIENT_CODES.intersection(found))
+    return code in NO_SUCH_MAILBOX and not SENDER_ERROR.search(text)
 
 
-def _said(error: Exception) -> str:
+def _format_error(error: Exception) -> str:
     """Format an error as one line of at most 300 characters."""
     return " ".join(f"{type(error).__name__}: {error}".split())[:300]

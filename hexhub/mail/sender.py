@@ -20,19 +20,19 @@ from urllib.parse import urlencode, urlsplit
 import structlog
 
 from cluster import Change
-from hexhub.domain import mails
+from hexhub.domain.core import mail_queue
 from hexhub.formats import mail_server
 from hexhub.mail.delivery import Connection
-from hexhub.mail.text import write
+from hexhub.mail.text import render_email
 from hexhub.schema import Mail
 from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from cluster import Node
 
-LOOK_EVERY_S = 5.0
+POLL_INTERVAL_S = 5.0
 BATCH_MAX = 50
-FORGET_EVERY_S = 3600.0
+CLEANUP_INTERVAL_S = 3600.0
 
 
 class Sender:
@@ -53,10 +53,10 @@ class Sender:
         self._now = now
         self._hashing_key = hashing_key
         self._wake = asyncio.Event()
-        self.adjust(smtp_url, sender)
-        self._store.subscribe(self._changed)
+        self.configure(smtp_url, sender)
+        self._store.subscribe(self._on_change)
 
-    def adjust(self, smtp_url: str | None, sender: str | None) -> None:
+    def configure(self, smtp_url: str | None, sender: str | None) -> None:
         """Set the SMTP server and From address for subsequent messages."""
         self.sender = mail_server.parse_sender(sender) if sender else None
         self._server = mail_server.parse(smtp_url) if smtp_url else None
@@ -73,7 +73,7 @@ class Sender:
         """Whether a mail server is configured."""
         return self._server is not None
 
-    def _changed(self, change: Change) -> None:
+    def _on_change(self, change: Change) -> None:
         if self._server is None:
             return
         if change.keys is None or any(record is Mail for record, _ in change.keys):
@@ -84,7 +84,7 @@ class Sender:
         return Task(
             "email",
             self.send_due,
-            LOOK_EVERY_S,
+            POLL_INTERVAL_S,
             initial_delay_s=0,
             leader_only=True,
             wake=self._wake,
@@ -93,11 +93,15 @@ class Sender:
     def cleanup_task(self) -> Task:
         """Delete email that is a month old."""
         return Task(
-            "email_cleanup", self._delete_old, FORGET_EVERY_S, initial_delay_s=0, leader_only=True
+            "email_cleanup",
+            self._delete_old,
+            CLEANUP_INTERVAL_S,
+            initial_delay_s=0,
+            leader_only=True,
         )
 
     async def _delete_old(self) -> None:
-        while await self._store.transact(mails.forget_old, self._now()):
+        while await self._store.transact(mail_queue.delete_old, self._now()):
             pass
 
     async def send_due(self) -> int:
@@ -107,27 +111,27 @@ class Sender:
         sent = 0
         while True:
             with self._store.view() as view:
-                keys = mails.due(view, self._now(), BATCH_MAX)
+                keys = mail_queue.due(view, self._now(), BATCH_MAX)
             if not keys:
                 return sent
             sent += await self._send_all(keys)
 
-    async def _send_all(self, keys: list[mails.MailKey]) -> int:
+    async def _send_all(self, keys: list[mail_queue.MailKey]) -> int:
         """Send a batch over one connection. A connection error fails every message."""
         assert self._server is not None
         host = urlsplit(self._url).hostname or "localhost"
         # Without a public hostname, aiosmtplib falls back to the machine's name.
-        name = None if host == "localhost" else mail_server.domain_of(host)
+        name = None if host == "localhost" else mail_server.email_domain(host)
         connection = Connection(self._server, name)
         sent = 0
         try:
             broken = await connection.open()
             for key in keys:
-                mail = await self._store.transact(mails.claim, key, self._now())
+                mail = await self._store.transact(mail_queue.claim, key, self._now())
                 if mail is None:
                     continue
                 failure = broken or await self._send(connection, mail)
-                await self._store.transact(mails.settle, key, failure, self._now())
+                await self._store.transact(mail_queue.record_attempt, key, failure, self._now())
                 if failure is None:
                     sent += 1
                 else:
@@ -138,23 +142,25 @@ class Sender:
             await connection.close()
         return sent
 
-    async def _send(self, connection: Connection, mail: Mail) -> mails.Failure | None:
+    async def _send(self, connection: Connection, mail: Mail) -> mail_queue.Failure | None:
         try:
-            message = compose(mail, self._url, self._now(), self.sender, self._off_link(mail))
+            message = compose(
+                mail, self._url, self._now(), self.sender, self._unsubscribe_url(mail)
+            )
         except ValueError as error:
-            return mails.Failure(f"cannot compose message: {error}", final=True)
+            return mail_queue.Failure(f"cannot compose message: {error}", final=True)
         return await connection.send(message, mail.to)
 
-    def _off_link(self, mail: Mail) -> str | None:
+    def _unsubscribe_url(self, mail: Mail) -> str | None:
         """Return the recipient's unsubscribe URL, or None for mandatory email."""
-        if mail.username is None or mail.template not in mails.OPTIONAL:
+        if mail.username is None or mail.template not in mail_queue.OPTIONAL:
             return None
-        key = mails.off_key(self._hashing_key, mail.username, mail.template)
+        key = mail_queue.unsubscribe_token(self._hashing_key, mail.username, mail.template)
         query = urlencode({"to": mail.username, "mail": mail.template, "key": key})
         return f"{self._url}/mails/off?{query}"
 
 
-class _Unfolded(UnstructuredHeader, BaseHeader):
+class _UnfoldedHeader(UnstructuredHeader, BaseHeader):
     """A header that is never folded.
 
     Python would fold a long URL with RFC 2047 encoding, which email clients do not decode here.
@@ -165,7 +171,7 @@ class _Unfolded(UnstructuredHeader, BaseHeader):
 
 
 _HEADERS = HeaderRegistry()
-_HEADERS.map_to_type("list-unsubscribe", _Unfolded)
+_HEADERS.map_to_type("list-unsubscribe", _UnfoldedHeader)
 _POLICY = EmailPolicy(header_factory=_HEADERS)
 
 
@@ -177,8 +183,8 @@ def compose(
     off_link: str | None = None,
 ) -> EmailMessage:
     """Build the MIME message. Raises ValueError for an invalid address or template."""
-    written = write(mail.template, mail.values, url)
-    domain = mail_server.domain_of(urlsplit(url).hostname or "localhost")
+    written = render_email(mail.template, mail.values, url)
+    domain = mail_server.email_domain(urlsplit(url).hostname or "localhost")
     message = EmailMessage(_POLICY)
     message["From"] = sender or Address("HexHub", "noreply", domain)
     message["To"] = Address(addr_spec=mail.to)

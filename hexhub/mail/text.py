@@ -14,7 +14,7 @@ from html import escape
 from jinja2 import Environment, PackageLoader, StrictUndefined, TemplateError
 
 from hexhub import snippets
-from hexhub.domain import mails
+from hexhub.domain.core import mail_queue
 from hexhub.formats.control_characters import without_controls
 from hexhub.formats.defang import defang
 from hexhub.schema import PUBLIC
@@ -26,7 +26,7 @@ ADDRESSES = frozenset({"address", "link", "provider"})
 
 
 @dataclass(frozen=True, slots=True)
-class Written:
+class RenderedEmail:
     """The subject and bodies of a rendered email."""
 
     subject: str
@@ -44,12 +44,12 @@ def _templates() -> Environment:
     )
 
 
-def names() -> list[str]:
+def template_names() -> list[str]:
     """Return the names of all email templates."""
     return [name.removesuffix(".txt") for name in _templates().list_templates(extensions=["txt"])]
 
 
-def write(template: str, values: Mapping[str, str], url: str) -> Written:
+def render_email(template: str, values: Mapping[str, str], url: str) -> RenderedEmail:
     """Render an email template. `url` is the hub's base URL. Raises ValueError.
 
     Values are reduced to one line to prevent header and content injection. URLs in user input
@@ -71,9 +71,9 @@ def write(template: str, values: Mapping[str, str], url: str) -> Written:
         raise ValueError(f"template {template}: {error}") from error
     subject, _, body = rendered.strip().partition("\n")
     text = f"{body.strip()}\n\n-- \nHexHub at {url}\n"
-    if template in mails.OPTIONAL:
+    if template in mail_queue.OPTIONAL:
         text += f"Manage email notifications:\n{url}/dashboard/mails\n"
-    return Written(SUBJECT_PREFIX + subject.strip(), text, _html(text, subject, url))
+    return RenderedEmail(SUBJECT_PREFIX + subject.strip(), text, _html(text, subject, url))
 
 
 def _snippet(url: str, name: str, organization: str, package: str, version: str) -> str:
@@ -87,7 +87,7 @@ def _one_line(value: object) -> str:
 
 def _html(text: str, subject: str, url: str) -> str:
     paragraphs = [
-        f"<p>{'<br>'.join(_linked(line, url) for line in paragraph.splitlines())}</p>"
+        f"<p>{'<br>'.join(_link_line(line, url) for line in paragraph.splitlines())}</p>"
         for paragraph in text.split("\n\n")
     ]
     return (
@@ -97,7 +97,7 @@ def _html(text: str, subject: str, url: str) -> str:
     )
 
 
-def _linked(line: str, url: str) -> str:
+def _link_line(line: str, url: str) -> str:
     """Escape a line, and link it only if the entire line is a URL on this hub."""
     shown = escape(line)
     own = line == url or line.startswith(f"{url}/")

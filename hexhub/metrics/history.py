@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
-    from hexhub.metrics.request_stats import Tallies
+    from hexhub.metrics.request_stats import RequestStats
     from hexhub.repositories.mirror import Mirror
 
 EVERY_S = 30.0
@@ -37,7 +37,7 @@ class Sample:
 
 
 @dataclass(frozen=True, slots=True)
-class Figures:
+class Rates:
     """Rates between two samples. A value is None if there were no requests to measure."""
 
     rate: float
@@ -46,7 +46,7 @@ class Figures:
     hits: float | None
 
 
-def sample(tallies: Tallies, mirror: Mirror | None) -> Sample:
+def sample(tallies: RequestStats, mirror: Mirror | None) -> Sample:
     """Read the counters accumulated since the node started."""
     requests = errors = seconds = 0.0
     for (_, _, status), times in tallies.sums.requests.items():
@@ -60,11 +60,11 @@ def sample(tallies: Tallies, mirror: Mirror | None) -> Sample:
     return Sample(time.monotonic(), requests, errors, seconds, requests, asked, hits)
 
 
-def between(before: Sample, after: Sample) -> Figures:
+def rates_between(before: Sample, after: Sample) -> Rates:
     """Compute requests per second, errors per minute, mean latency and the cache hit ratio."""
     elapsed = max(after.at - before.at, 0.001)
     timed, asked = after.timed - before.timed, after.asked - before.asked
-    return Figures(
+    return Rates(
         rate=(after.requests - before.requests) / elapsed,
         errors=(after.errors - before.errors) / elapsed * 60,
         latency_ms=(after.seconds - before.seconds) / timed * 1000 if timed else None,
@@ -86,8 +86,8 @@ class History:
 
         return Task("metrics_history", step, EVERY_S, initial_delay_s=0)
 
-    def figures(self, now: Sample) -> Iterator[tuple[float, Figures]]:
+    def figures(self, now: Sample) -> Iterator[tuple[float, Rates]]:
         """Yield each interval's age in seconds and its rates."""
         for before, after in pairwise((*self.samples, now)):
             if after.at - before.at >= 1:
-                yield now.at - after.at, between(before, after)
+                yield now.at - after.at, rates_between(before, after)

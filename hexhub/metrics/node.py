@@ -34,7 +34,7 @@ SUMS_WAIT_S = 0.25
 """How long a scrape waits for table totals. Scanning large tables takes seconds."""
 
 
-class Listening(Protocol):
+class ServerStats(Protocol):
     """Statistics of the public HTTP server."""
 
     @property
@@ -43,7 +43,7 @@ class Listening(Protocol):
         ...
 
     @property
-    def answered_hot(self) -> int:
+    def cache_hits(self) -> int:
         """Requests served from the response cache without full parsing."""
         ...
 
@@ -53,7 +53,7 @@ class NodeCollector(Collector):
 
     def __init__(self) -> None:
         self.hub: Hub | None = None
-        self.listening: Listening | None = None
+        self.listening: ServerStats | None = None
         self.backups: Schedule | None = None
         self._sums: Counter[str] = Counter()
         self._summed_at = float("-inf")
@@ -61,7 +61,7 @@ class NodeCollector(Collector):
         self.everything = False
         """Whether to include private packages, which requires an authorized scraper."""
 
-    async def sum_up(self) -> None:
+    async def refresh_totals(self) -> None:
         """Recompute expired table totals. If that is slow, the scrape uses the previous ones."""
         old = time.monotonic() - self._summed_at > SUMS_GOOD_FOR_S
         if self.hub is not None and old and (self._summing is None or self._summing.done()):
@@ -72,7 +72,7 @@ class NodeCollector(Collector):
     async def _sum(self, hub: Hub) -> None:
         self._sums, self._summed_at = await _sums(hub), time.monotonic()
 
-    async def end(self) -> None:
+    async def close(self) -> None:
         """Cancel a running table scan. Call before the database is closed."""
         if self._summing is not None:
             self._summing.cancel()
@@ -120,7 +120,7 @@ class NodeCollector(Collector):
     def _queues(self, hub: Hub) -> Iterator[Metric]:
         family = GaugeMetricFamily("hexhub_queue_length", "Items in each queue.", labels=["queue"])
         family.add_metric(["proposals"], hub.store.waiting[0])
-        family.add_metric(["passwords"], hub.passwords.waiting)
+        family.add_metric(["passwords"], hub.auth.passwords.waiting)
         if self._summed:
             family.add_metric(["mails"], self._sums["mails"])
         family.add_metric(["objects"], hub.storage.behind)
@@ -154,7 +154,7 @@ def _storage(hub: Hub) -> Iterator[Metric]:
         "hexhub_storage_missing", "Referenced objects that are missing.", hub.storage.damage.missing
     )
     yield _gauge(
-        "hexhub_storage_writable", "1 if the storage accepts writes.", hub.integrity.writable
+        "hexhub_storage_writable", "1 if the storage accepts writes.", hub.files.integrity.writable
     )
     yield from _garbage_collection(hub)
     repaired = CounterMetricFamily(
@@ -182,7 +182,7 @@ def _storage(hub: Hub) -> Iterator[Metric]:
 
 
 def _garbage_collection(hub: Hub) -> Iterator[Metric]:
-    collector = hub.collector
+    collector = hub.files.collector
     status = collector.ownership.status
     yield _gauge(
         "hexhub_storage_gc_enabled", "1 if this cluster may delete objects.", not status.problem
@@ -202,7 +202,7 @@ def _garbage_collection(hub: Hub) -> Iterator[Metric]:
     )
 
 
-def _connections(listening: Listening) -> Iterator[Metric]:
+def _connections(listening: ServerStats) -> Iterator[Metric]:
     yield _gauge(
         "hexhub_http_connections", "Open connections to the public port.", listening.connected
     )
@@ -210,7 +210,7 @@ def _connections(listening: Listening) -> Iterator[Metric]:
         "hexhub_http_hot_answers",
         "Responses served from the response cache. Included in request totals, but not in the in-flight gauge.",
     )
-    family.add_metric([], listening.answered_hot)
+    family.add_metric([], listening.cache_hits)
     yield family
 
 

@@ -21,21 +21,21 @@ from hexhub import __version__
 from hexhub.metrics.history import History
 from hexhub.metrics.mirror import MirrorCollector
 from hexhub.metrics.node import NodeCollector
-from hexhub.metrics.request_stats import BOUNDS, TIMES, Tallies
+from hexhub.metrics.request_stats import BOUNDS, TIMES, RequestStats
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 
-OF_ORGANIZATIONS = re.compile(r"\{(repository|organization)\}|^/orgs\b")
+PRIVATE_ROUTES = re.compile(r"\{(repository|organization)\}|^/orgs\b")
 """Routes whose counts would reveal activity in private repositories."""
-TOGETHER = "organizations"
+PRIVATE_ROUTE_LABEL = "organizations"
 """The `route` label that aggregates those routes for unauthorized scrapers."""
 
 
-class RequestFigures(Collector):
+class RequestCollector(Collector):
     """Base class of request collectors. Private routes are aggregated unless `everything`."""
 
-    def __init__(self, tallies: Tallies) -> None:
+    def __init__(self, tallies: RequestStats) -> None:
         self._tallies = tallies
         self.everything = False
 
@@ -44,9 +44,9 @@ class RequestFigures(Collector):
         found: dict[tuple[str, str, str], list[float]] = {}
         for (route, method, status), times in self._tallies.sums.requests.items():
             kind = (route, method, str(status))
-            if not self.everything and OF_ORGANIZATIONS.search(route):
+            if not self.everything and PRIVATE_ROUTES.search(route):
                 # Preserve error statuses so that alerts still work.
-                kind = (TOGETHER, "any", str(status) if status >= 400 else "200")
+                kind = (PRIVATE_ROUTE_LABEL, "any", str(status) if status >= 400 else "200")
             summed = found.get(kind)
             found[kind] = times if summed is None else _sum(summed, times)
         yield from found.items()
@@ -56,7 +56,7 @@ def _sum(one: list[float], two: list[float]) -> list[float]:
     return [left + right for left, right in zip(one, two, strict=True)]
 
 
-class RequestCounts(RequestFigures):
+class RequestCounts(RequestCollector):
     def collect(self) -> Iterator[Metric]:
         family = CounterMetricFamily(
             "hexhub_http_requests", "Completed requests.", labels=("route", "method", "status")
@@ -66,7 +66,7 @@ class RequestCounts(RequestFigures):
         yield family
 
 
-class RequestDurations(RequestFigures):
+class RequestDurations(RequestCollector):
     def collect(self) -> Iterator[Metric]:
         family = HistogramMetricFamily(
             "hexhub_http_request_duration_seconds",
@@ -94,7 +94,7 @@ class Processes(Protocol):
     def renew(self) -> None: ...
 
 
-class ProcessFigures(Collector):
+class ReaderCollector(Collector):
     def __init__(self) -> None:
         self.readers: Processes | None = None
 
@@ -125,7 +125,7 @@ class CacheResults(Collector):
             labels=("result",),
         )
         server = self._node.listening
-        for result, count in ({"hit": server.answered_hot if server else 0} | self.counts).items():
+        for result, count in ({"hit": server.cache_hits if server else 0} | self.counts).items():
             family.add_metric((result,), count)
         yield family
 
@@ -133,7 +133,7 @@ class CacheResults(Collector):
 class Metrics:
     def __init__(self) -> None:
         self.registry = CollectorRegistry()
-        self.tallies = Tallies()
+        self.tallies = RequestStats()
         self.history = History()
         self.requests = RequestCounts(self.tallies)
         self.durations = RequestDurations(self.tallies)
@@ -143,7 +143,7 @@ class Metrics:
         Gauge(
             "hexhub_http_requests_in_flight", "Requests in progress.", registry=self.registry
         ).set_function(lambda: self.in_flight)
-        self.processes = ProcessFigures()
+        self.processes = ReaderCollector()
         self.registry.register(self.processes)
         self.node = NodeCollector()
         self.registry.register(self.node)
@@ -163,7 +163,7 @@ class Metrics:
 
     async def collect(self) -> None:
         """Refresh table totals and merge the counters of the reader processes."""
-        await self.node.sum_up()
+        await self.node.refresh_totals()
         if self.processes.readers is not None:
             await self.processes.readers.collect()
 

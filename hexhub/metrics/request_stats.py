@@ -22,7 +22,7 @@ class Sums(msgspec.Struct):
     hits: dict[tuple[str, ...], int] = {}
 
 
-class Tallies:
+class RequestStats:
     """The request and download counters of one process."""
 
     def __init__(self) -> None:

@@ -16,25 +16,36 @@ from cluster import ClusterError, Node, NodeSettings, Store
 from cluster.discovery import Discovery
 from hexhub import __version__
 from hexhub.backup import copied_tables
-from hexhub.backup.restore import unfinished
+from hexhub.backup.restore import is_interrupted
 from hexhub.config import Config
 from hexhub.derived.invalidation import Memo, TopicCounters
-from hexhub.domain import revocations, settings, users
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.accounts import users
+from hexhub.domain.auth import revocations
+from hexhub.domain.core import settings
+from hexhub.domain.core.audit import OPERATOR
 from hexhub.errors import CannotStart, Invalid, NotFound
 from hexhub.formats import sealed, signing_key
 from hexhub.formats.access_token import TokenKey
-from hexhub.http import cut_off
+from hexhub.http import stale_permissions
 from hexhub.http.dispatch import Dispatcher, Log
 from hexhub.http.request_log import RequestLog
 from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.address_rules import CurrentAddressFilter
 from hexhub.http.response_cache.cache import ResponseCache
 from hexhub.http.response_cache.lookup import CacheLookup
-from hexhub.http.routes import ByHost, Router
+from hexhub.http.routes import HostRouter, Router
 from hexhub.http.server import HttpServer
-from hexhub.hub import Hub, SetUpFile, utc_now
-from hexhub.inspection import Inspection
+from hexhub.hub import (
+    Authentication,
+    FileServices,
+    Hub,
+    HubConfigFile,
+    HubKeys,
+    Registry,
+    Sandbox,
+    Search,
+    utc_now,
+)
 from hexhub.limits.failed_attempts import FailedAttempts
 from hexhub.limits.rate_limits import Limits
 from hexhub.limits.retry_after import RetryAfter
@@ -42,42 +53,43 @@ from hexhub.mail import Sender
 from hexhub.metrics.page import Metrics
 from hexhub.node import branding, earlier_departure, keyring, storage_ownership
 from hexhub.node.components import (
-    catch_up,
+    backup_schedule,
+    configure_sharing,
+    create_backfill,
     open_issuers,
     open_mirror,
     open_pictures,
     open_provider,
     open_storage,
-    schedule,
-    shared,
 )
-from hexhub.node.peer_discovery import PeerDiscovery, advertised, bound
-from hexhub.node.reloading import Reloading, access_settings_of
+from hexhub.node.peer_discovery import PeerDiscovery, advertised_address, bind_address
+from hexhub.node.reloading import SettingsReloader, access_settings_of
 from hexhub.passwords import Passwords
-from hexhub.rendering import Rendering
 from hexhub.repositories.active_rules import ActiveRules
 from hexhub.repositories.fetch_coordinator import FetchCoordinator
 from hexhub.repositories.filtered import FilteredRepositories
+from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.merged import MergedRepository
 from hexhub.repositories.mirror import Mirror
-from hexhub.repositories.own import Own
 from hexhub.repositories.settings_override import SettingsOverride
+from hexhub.sandbox.inspection import TarballInspector
+from hexhub.sandbox.rendering import Renderer
+from hexhub.sandbox.secret_scan import SecretScanner
 from hexhub.schema import schema
 from hexhub.search import Catalogue, DocsSearch
-from hexhub.secret_scan import SecretSearch
 from hexhub.sites import api, hexdocs, mcp, ops, repo, scim, web
-from hexhub.sites.shared import hub_setup
+from hexhub.sites.shared import hub_config
 from hexhub.storage import Storage
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.spool import Spool
+from hexhub.storage.unpacked import PackCache
 from hexhub.tasks.clock_skew import ClockSkew
 from hexhub.tasks.garbage_collection import GarbageCollector
 from hexhub.tasks.jobs import Jobs
 from hexhub.tasks.storage_integrity import StorageIntegrity
 from hexhub.tasks.usage_counters import UsageCounters
 from hexhub.telemetry import tracing
-from hexhub.unpacked import Unpacked
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
@@ -95,7 +107,7 @@ def router(metrics: Metrics, docs_host: str | None = None) -> Router:
             *ops.routes.under(""),
             *ops.metrics_routes(metrics).under(""),
             *web.routes(metrics),
-            *hexdocs.routes(web.recognise),
+            *hexdocs.routes(web.authenticate_session),
             *mcp.routes(),
             *api.routes(),
             *repo.all_routes(),
@@ -104,7 +116,7 @@ def router(metrics: Metrics, docs_host: str | None = None) -> Router:
     )
     if docs_host is None:
         return site
-    return ByHost(site, {docs_host.lower(): hexdocs.host_router(web.recognise)})
+    return HostRouter(site, {docs_host.lower(): hexdocs.host_router(web.authenticate_session)})
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,7 +137,7 @@ class _Files:
     spool: Spool
     small_blobs: SmallBlobs
     unpacking: ThreadPoolExecutor
-    unpacked: Unpacked
+    unpacked: PackCache
 
 
 @asynccontextmanager
@@ -135,7 +147,7 @@ async def open_hub(
     now: Callable[[], datetime] = utc_now,
     wait: Callable[[Node], Awaitable[None]] | None = None,
     linked: bool = False,
-    reloading: Reloading | None = None,
+    reloading: SettingsReloader | None = None,
 ) -> AsyncIterator[Hub]:
     """Open a node's services, except the HTTP listeners, and close them in reverse order.
 
@@ -143,17 +155,17 @@ async def open_hub(
     initialized, `wait` is called and must return once the cluster has formed.
     """
     async with AsyncExitStack() as stack:
-        if unfinished(config.data_dir):
+        if is_interrupted(config.data_dir):
             raise CannotStart(
                 f"a restore into {config.data_dir} was interrupted: run `hexhub backup restore` again"
             )
         root = keyring.root_secret(config)
         peers = await stack.enter_async_context(PeerDiscovery.open(config))
         discovery = peers.discovery if linked else None
-        tables = await _open_tables(stack, config, root, discovery, wait or until_formed)
+        tables = await _open_tables(stack, config, root, discovery, wait or wait_until_formed)
         node, store, key = tables.node, tables.store, tables.key
         topics = TopicCounters(store)
-        own = Own(store, key)
+        own = HostedRegistry(store, key)
         stack.callback(own.close)
         passwords = Passwords()
         stack.callback(passwords.close)
@@ -162,11 +174,11 @@ async def open_hub(
         files = await _open_files(stack, config, node)
         ownership = storage_ownership.enforce(config, node, files.storage, now)
         docs_search = _open_docs_search(stack, config, store, files.unpacked)
-        rendering = Rendering()
+        rendering = Renderer()
         stack.push_async_callback(rendering.close)
-        secrets = SecretSearch()
+        secrets = SecretScanner()
         stack.push_async_callback(secrets.close)
-        inspection = Inspection()
+        inspection = TarballInspector()
         stack.push_async_callback(inspection.close)
         issuers = open_issuers(config, now)
         stack.push_async_callback(issuers.close)
@@ -183,20 +195,43 @@ async def open_hub(
             node=node,
             store=store,
             storage=files.storage,
-            collector=GarbageCollector(node, files.storage, ownership),
-            integrity=StorageIntegrity(node, files.storage, mirror.repair if mirror else None, now),
-            spool=files.spool,
-            small_blobs=files.small_blobs,
-            own=own,
-            filtered=FilteredRepositories(own, active_rules, store, key),
+            keys=HubKeys(
+                token_key=TokenKey(root),
+                sealing_key=sealed.derive_key(root, "second factors"),
+                hashing_key=hashing_key,
+                root=root,
+                public_key_pem=signing_key.public_key_pem(key),
+                fingerprint=signing_key.fingerprint(key),
+            ),
+            sandbox=Sandbox(rendering=rendering, secret_scan=secrets, inspection=inspection),
+            registry=Registry(
+                hosted=own,
+                filtered=FilteredRepositories(own, active_rules, store, key),
+                merged=MergedRepository(own, mirror, store, key) if mirror else None,
+                package_objects=Memo(topics),
+                settings_override=SettingsOverride(store, mirror) if mirror else None,
+            ),
+            files=FileServices(
+                spool=files.spool,
+                small_blobs=files.small_blobs,
+                unpacked=files.unpacked,
+                unpacking=files.unpacking,
+                collector=GarbageCollector(node, files.storage, ownership),
+                integrity=StorageIntegrity(
+                    node, files.storage, mirror.repair if mirror else None, now
+                ),
+            ),
+            search=Search(packages=Catalogue(store), docs=docs_search),
+            auth=Authentication(
+                passwords=passwords,
+                attempts=FailedAttempts(enabled=not config.hex_test_mode),
+                issuers=issuers,
+                sso=provider,
+            ),
             topics=topics,
-            package_objects=Memo(topics),
             mirror=mirror,
-            merged=MergedRepository(own, mirror, store, key) if mirror else None,
-            settings_override=SettingsOverride(store, mirror) if mirror else None,
             jobs=Jobs(store, config.node_name, now),
-            backups=schedule(config),
-            passwords=passwords,
+            backups=backup_schedule(config),
             clocks=ClockSkew(node.streams, config.node_name, node.members, now)
             if node.clustered
             else None,
@@ -209,32 +244,16 @@ async def open_hub(
                 config.smtp_from,
                 hashing_key,
             ),
-            unpacked=files.unpacked,
-            rendering=rendering,
-            secrets=secrets,
-            inspection=inspection,
             pictures=pictures,
-            issuers=issuers,
-            provider=provider,
-            catalogue=Catalogue(store),
-            docs_search=docs_search,
-            unpacking=files.unpacking,
-            attempts=FailedAttempts(enabled=not config.hex_test_mode),
             retry_after=RetryAfter(),
             limits=Limits(store, config.rate_limits, proxies=config.behind_proxy),
-            token_key=TokenKey(root),
-            sealing_key=sealed.derive(root, "second factors"),
-            hashing_key=hashing_key,
-            root=root,
-            public_key_pem=signing_key.public_key_pem(key),
-            fingerprint=signing_key.fingerprint(key),
             url=config.url,
             docs_host=config.docs_host,
             offline=config.offline,
             webhook_hosts=frozenset(host.lower() for host in config.hook_hosts),
             access_settings=access_settings_of(config),
             branding=branding.read(config),
-            set_up_file=SetUpFile(path=config.apply, prune=config.apply_prune),
+            config_file=HubConfigFile(path=config.apply, prune=config.apply_prune),
             reload=None if reloading is None else reloading.reload,
             test_mode=config.hex_test_mode,
             first_run_token=os.urandom(24).hex(),
@@ -242,7 +261,7 @@ async def open_hub(
             find_peer=peers.resolve,
             now=now,
         )
-        await _begin(stack, config, hub)
+        await _start_services(stack, config, hub)
         if reloading is not None:
             reloading.hub = hub
             stack.callback(setattr, reloading, "hub", None)
@@ -261,7 +280,9 @@ async def _open_tables(
     stack.push_async_callback(node.close)
     node.store.around = tracing.span
     node.store.revocation_rules = revocations.RULES
-    node.store.on_revoked = lambda index: cut_off.note(node.stale_members(index))
+    node.store.on_revoked = lambda index: stale_permissions.record_lagging_members(
+        node.stale_members(index)
+    )
     if not _has_tables(node.store):
         await wait(node)
     await _caught_up(node)
@@ -271,18 +292,18 @@ async def _open_tables(
 
 async def _open_files(stack: AsyncExitStack, config: Config, node: Node) -> _Files:
     spool = Spool(config.data_dir / "spool")
-    storage = shared(config, node, spool, await open_storage(config))
+    storage = configure_sharing(config, node, spool, await open_storage(config))
     stack.push_async_callback(storage.close)
     unpacking = ThreadPoolExecutor(UNPACKING_THREADS, "unpacking")
     stack.callback(unpacking.shutdown)
     small_blobs = SmallBlobs()
-    unpacked = Unpacked(storage, small_blobs, config.data_dir / "unpacked", unpacking)
+    unpacked = PackCache(storage, small_blobs, config.data_dir / "unpacked", unpacking)
     stack.callback(unpacked.close)
     return _Files(storage, spool, small_blobs, unpacking, unpacked)
 
 
 def _open_docs_search(
-    stack: AsyncExitStack, config: Config, store: Store, unpacked: Unpacked
+    stack: AsyncExitStack, config: Config, store: Store, unpacked: PackCache
 ) -> DocsSearch:
     index = config.data_dir / "search" / "docs.sqlite3"
     docs_search = DocsSearch(store, unpacked, index, upstream=config.upstream_enabled)
@@ -302,24 +323,24 @@ def _open_mirror(
     stack.push_async_callback(mirror.close)
     if node.clustered:
         mirror.mirrored.coordinator = FetchCoordinator(
-            node.streams, config.node_name, node.members, mirror.vouch
+            node.streams, config.node_name, node.members, mirror.fetch_for_peer
         )
     return mirror
 
 
-async def _begin(stack: AsyncExitStack, config: Config, hub: Hub) -> None:
+async def _start_services(stack: AsyncExitStack, config: Config, hub: Hub) -> None:
     """Start indexing and backfill, create the first administrator, and resume a hub.yaml apply."""
     stack.push_async_callback(_last_flush, hub)
     stack.push_async_callback(hub.jobs.close)
-    tasks = [hub.docs_search.task()]
+    tasks = [hub.search.docs.task()]
     if isinstance(hub.storage, PeerStorage):
-        tasks.append(catch_up(hub.storage, hub.store).task())
+        tasks.append(create_backfill(hub.storage, hub.store).task())
     await stack.enter_async_context(hub.tasks.running(tasks))
     if hub.node.former_member:
         return  # its tables stay blank, so that it can join a cluster without --force
     await _first_administrator(config, hub)
     if hub.node.leading:
-        await hub_setup.finish(hub, at_start=True)
+        await hub_config.resume(hub, at_start=True)
 
 
 async def _open_node(config: Config, root: bytes, discovery: Discovery | None) -> Node:
@@ -328,9 +349,9 @@ async def _open_node(config: Config, root: bytes, discovery: Discovery | None) -
         name=config.node_name,
         directory=config.data_dir / "cluster",
         version=__version__,
-        secret=keyring.links_secret(config, root) if discovery else None,
-        bind=bound(config) if discovery else None,
-        advertise=advertised(config)[0],
+        secret=keyring.cluster_secret(config, root) if discovery else None,
+        bind=bind_address(config) if discovery else None,
+        advertise=advertised_address(config)[0],
         expect=config.cluster_expect,
         clustering=config.clustering_enabled,
         discovery=discovery,
@@ -343,7 +364,7 @@ async def _open_node(config: Config, root: bytes, discovery: Discovery | None) -
     except OSError as error:
         if error.filename is not None:
             raise CannotStart(f"{error.filename}: {error.strerror}") from error
-        host, port = bound(config)
+        host, port = bind_address(config)
         raise CannotStart(
             f"cannot listen for other nodes on {host}, port {port} ({error.strerror or error}): "
             "set another CLUSTER_PORT or CLUSTER_ADVERTISE"
@@ -356,7 +377,7 @@ def _has_tables(store: Store) -> bool:
         return settings.get(view, settings.HASHING_KEY) is not None
 
 
-async def end(task: asyncio.Task[object]) -> None:
+async def cancel_and_wait(task: asyncio.Task[object]) -> None:
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)
 
@@ -368,7 +389,7 @@ async def _first_administrator(config: Config, hub: Hub) -> None:
     with hub.store.view() as view:
         if users.administrators(view):
             return
-    hashed = await hub.passwords.hash(config.admin_password.reveal())
+    hashed = await hub.auth.passwords.hash(config.admin_password.reveal())
     try:
         await hub.store.transact(
             users.create_first_administrator,
@@ -399,7 +420,7 @@ async def _caught_up(node: Node) -> None:
         await node.wait_until_caught_up()
 
 
-async def until_formed(node: Node) -> None:
+async def wait_until_formed(node: Node) -> None:
     """Wait until the cluster has formed and this node has caught up."""
     while True:
         try:
@@ -420,7 +441,7 @@ def public_site(
             ResponseCache(hub.topics.counters),
             CurrentAddressFilter(hub.limits, hub.topics.counters),
             metrics.tallies,
-            hit_counts.counting(hub, metrics.tallies),
+            hit_counts.create_counter(hub, metrics.tallies),
             RequestLog(log),
             config.docs_host,
             lease_valid=hub.node.lease_valid,

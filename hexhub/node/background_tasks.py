@@ -9,26 +9,26 @@ from functools import partial
 from cluster import ClusterError
 from hexhub import __version__
 from hexhub.config import Config
-from hexhub.domain import backups
+from hexhub.domain.operations import backups
 from hexhub.hub import Hub
 from hexhub.limits.rate_limit_sync import LimitExchange
-from hexhub.node import set_up_file, startup_message, storage_tasks
-from hexhub.sites.shared import hub_setup
+from hexhub.node import hub_config_watcher, startup_message, storage_tasks
+from hexhub.sites.shared import hub_config
 from hexhub.task_runner import Task
 from hexhub.tasks import (
     audit_chain,
     expired_rows,
     expiring_keys,
-    group_roles,
-    older_keys,
-    rechecks,
+    key_backfill,
+    missing_administrators,
     retention,
-    unattended,
+    sso_group_roles,
+    sso_rechecks,
 )
 from hexhub.tasks.advisory_feed import AdvisoryFeed
-from hexhub.tasks.hook_sender import HookSender
-from hexhub.tasks.project_checks import ProjectChecks
+from hexhub.tasks.projects_checks import ProjectChecks
 from hexhub.tasks.removed_objects import Eraser
+from hexhub.tasks.webhooks_sender import WebhookSender
 
 
 def configured(hub: Hub, config: Config) -> Iterator[Task]:
@@ -44,16 +44,16 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield retention.task(store, now)
     yield hub.sender.task()
     yield hub.sender.cleanup_task()
-    yield rechecks.task(store, hub.provider, hub.root, now)
-    yield group_roles.task(store, now)
-    yield hub.provider.failures.task(hub.node)
+    yield sso_rechecks.task(store, hub.auth.sso, hub.keys.root, now)
+    yield sso_group_roles.task(store, now)
+    yield hub.auth.sso.failures.task(hub.node)
     yield from ProjectChecks(hub.node, lambda: hub.lock_check, now).tasks()
-    yield unattended.task(store, config.admin_email, now)
+    yield missing_administrators.task(store, config.admin_email, now)
     webhooks = _hook_sender(hub, config)
     yield webhooks.task()
     yield webhooks.cleanup_task()
-    yield set_up_file.task(hub, shared=config.apply_shared)
-    yield hub_setup.task(hub)
+    yield hub_config_watcher.task(hub, shared=config.apply_shared)
+    yield hub_config.task(hub)
     yield from storage_tasks.configured(hub, config)
     if config.advisories_url is not None and not config.offline:
         yield AdvisoryFeed(hub.node, config.advisories_url, now, config.upstream_ca_file).task()
@@ -66,11 +66,11 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         yield from hub.mirror.tasks()
 
 
-def _hook_sender(hub: Hub, config: Config) -> HookSender:
-    return HookSender(
+def _hook_sender(hub: Hub, config: Config) -> WebhookSender:
+    return WebhookSender(
         hub.node,
         hub.url,
-        hub.sealing_key,
+        hub.keys.sealing_key,
         hub.now,
         f"HexHub/{__version__} (webhooks)",
         hosts=config.hook_hosts,
@@ -81,16 +81,16 @@ def _hook_sender(hub: Hub, config: Config) -> HookSender:
 
 async def _warm_caches(hub: Hub) -> None:
     """Build the public registry lists and the catalog before the first request needs them."""
-    await hub.own.warm()
-    await hub.catalogue.ready(hub.now().date())
+    await hub.registry.hosted.warm()
+    await hub.search.packages.refresh(hub.now().date())
 
 
 async def _upgrade_keys(hub: Hub) -> None:
     """After an upgrade, report the organization keys that lost permissions."""
-    startup_message.tell_narrowed(await older_keys.settle(hub.store, hub.now))
+    startup_message.print_restricted_keys(await key_backfill.backfill_history(hub.store, hub.now))
 
 
 async def _record_backup(hub: Hub, outcome: backups.Outcome) -> None:
     """Replicate the result of a backup. A backup is valid even if this fails."""
     with suppress(ClusterError):
-        await hub.store.transact(backups.note, hub.node.settings.name, outcome)
+        await hub.store.transact(backups.record_outcome, hub.node.settings.name, outcome)

@@ -14,16 +14,16 @@ from hexhub import __version__
 from hexhub.backup.schedule import Schedule
 from hexhub.config import Config
 from hexhub.derived import table_scans
-from hexhub.domain import objects
+from hexhub.domain.core import objects
 from hexhub.errors import CannotStart, Unavailable
-from hexhub.openid import Issuers
+from hexhub.oidc.openid import Issuers
+from hexhub.oidc.sso import Provider, ProviderSettings
 from hexhub.outbound import Client
-from hexhub.provider import Provider, ProviderSettings
 from hexhub.repositories import verification
 from hexhub.repositories.active_rules import ActiveRules
+from hexhub.repositories.image_proxy import ImageProxy
 from hexhub.repositories.mirror import Mirror
-from hexhub.repositories.pictures import Pictures
-from hexhub.repositories.upstream import KEY_LINE, KEY_UNKNOWN, Upstream, UpstreamSettings
+from hexhub.repositories.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream, UpstreamSettings
 from hexhub.storage import Storage
 from hexhub.storage.backfill import Backfill
 from hexhub.storage.hybrid import HybridStorage
@@ -62,7 +62,7 @@ async def open_storage(config: Config) -> LocalStorage | S3Storage | HybridStora
     hybrid = HybridStorage(
         bucket, local, Spool(config.data_dir / "spool-cache"), config.s3_cache_size
     )
-    await hybrid.begin()
+    await hybrid.load_cache()
     return hybrid
 
 
@@ -104,7 +104,7 @@ def bucket_of(config: Config) -> Bucket:
     )
 
 
-def shared(config: Config, node: Node, spool: Spool, storage: Storage) -> Storage:
+def configure_sharing(config: Config, node: Node, spool: Spool, storage: Storage) -> Storage:
     """Add peer replication to local storage, or restrict a bucket's garbage collection."""
     if isinstance(storage, S3Storage | HybridStorage):
         bucket = storage.bucket if isinstance(storage, HybridStorage) else storage
@@ -123,10 +123,14 @@ def _may_sweep_bucket(node: Node, applied: int) -> bool:
     )
 
 
-def catch_up(storage: PeerStorage, store: Store) -> Backfill:
+def create_backfill(storage: PeerStorage, store: Store) -> Backfill:
     """Create the backfill that fetches missing objects from peers."""
     return Backfill(
-        storage, store, objects.CARRIERS, objects.of, partial(table_scans.pointed_to, settle_s=0)
+        storage,
+        store,
+        objects.REFERENCING_TABLES,
+        objects.checksums_of,
+        partial(table_scans.referenced_objects, settle_s=0),
     )
 
 
@@ -160,7 +164,7 @@ def open_mirror(
         user_agent=f"HexHub/{__version__} (caching mirror)",
     )
     if settings.key_unknown:
-        structlog.get_logger().warning(KEY_UNKNOWN, upstream=config.upstream_url, do=KEY_LINE)
+        structlog.get_logger().warning(KEY_UNKNOWN, upstream=config.upstream_url, do=KEY_COMMAND)
     if settings.auth_key is not None and config.upstream_repo_url.startswith("http:"):
         structlog.get_logger().warning(
             "UPSTREAM_AUTH_KEY is sent unencrypted; use an HTTPS upstream",
@@ -219,8 +223,8 @@ def provider_settings(config: Config) -> ProviderSettings | None:
     )
 
 
-def open_pictures(config: Config, now: Callable[[], datetime]) -> Pictures:
-    return Pictures(
+def open_pictures(config: Config, now: Callable[[], datetime]) -> ImageProxy:
+    return ImageProxy(
         now,
         enabled=config.readme_pictures and not config.offline,
         user_agent=f"HexHub/{__version__} (pictures of READMEs)",
@@ -228,7 +232,7 @@ def open_pictures(config: Config, now: Callable[[], datetime]) -> Pictures:
     )
 
 
-def schedule(config: Config) -> Schedule | None:
+def backup_schedule(config: Config) -> Schedule | None:
     if config.backup_dir is None:
         return None
     phrase = config.backup_passphrase

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
 from cluster import Store
 from hexhub.config import Config
-from hexhub.domain import settings
+from hexhub.domain.core import settings
 from hexhub.errors import CannotStart, Malformed
 from hexhub.formats import sealed, signing_key
 from hexhub.local import private_files
@@ -32,7 +32,7 @@ def root_secret(config: Config) -> bytes:
         return _existing(path)
     except FileNotFoundError:
         path.parent.mkdir(parents=True, exist_ok=True)
-        _make(path)
+        _create_secret_file(path)
         return _existing(path)
     except OSError as error:
         raise CannotStart(f"cannot read the secret at {path}: {error.strerror}") from None
@@ -50,17 +50,17 @@ def existing_root_secret(config: Config) -> bytes | None:
         raise CannotStart(f"cannot read the secret: {error.strerror}") from None
 
 
-def keep_root_secret(config: Config, root: bytes) -> None:
+def save_root_secret(config: Config, root: bytes) -> None:
     """Create the file of the root secret with this content."""
     config.secret_file.parent.mkdir(parents=True, exist_ok=True)
-    _make(config.secret_file, root.decode())
+    _create_secret_file(config.secret_file, root.decode())
 
 
-def links_secret(config: Config, root: bytes) -> bytes:
+def cluster_secret(config: Config, root: bytes) -> bytes:
     """The secret of the connections between nodes: COOKIE, or derived from the root secret."""
     if config.cookie is not None:
         return config.cookie.reveal().encode()
-    return sealed.derive(root, "cluster links")
+    return sealed.derive_key(root, "cluster links")
 
 
 def _existing(path: Path) -> bytes:
@@ -70,7 +70,7 @@ def _existing(path: Path) -> bytes:
     return secret
 
 
-def _make(path: Path, secret: str | None = None) -> None:
+def _create_secret_file(path: Path, secret: str | None = None) -> None:
     new = path.with_name(f"{path.name}.{os.getpid()}")
     private_files.create(new, (secret or secrets.token_hex(32)) + "\n")
     try:
@@ -87,7 +87,7 @@ async def open_signing_key(config: Config, store: Store, root: bytes) -> RSAPriv
     Raises CannotStart if decryption fails or the file contains a different key. An existing key is
     never replaced, because every client would need the new one.
     """
-    imported = await asyncio.to_thread(_brought, config.signing_key_file)
+    imported = await asyncio.to_thread(_read_key_file, config.signing_key_file)
     with store.view() as view:
         wrapped = settings.get(view, settings.SIGNING_KEY)
     if wrapped is None:
@@ -109,7 +109,7 @@ async def open_signing_key(config: Config, store: Store, root: bytes) -> RSAPriv
     return key
 
 
-def _brought(path: Path | None) -> RSAPrivateKey | None:
+def _read_key_file(path: Path | None) -> RSAPrivateKey | None:
     if path is None:
         return None
     try:

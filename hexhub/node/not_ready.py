@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from cluster import Node
 
 
-class Waiting:
+class NotReadyHandler:
     """Returns 503 for everything except liveness checks until the database is ready."""
 
     def __init__(self, node: Node, *, insider: bool, now: Callable[[], datetime] = utc_now) -> None:
@@ -39,9 +39,9 @@ class Waiting:
         else:
             message = "this node is not part of a cluster yet; retry or use another node"
             if (seen := self._node.status()).lacks:
-                message += f"; waiting for {cluster_members.waits_for(seen)}"
+                message += f"; waiting for {cluster_members.waiting_reason(seen)}"
             if seen.refused:
-                message += f"; {cluster_members.refusals(seen)}"
+                message += f"; {cluster_members.describe_rejected_peers(seen)}"
             value = {"status": 503, "message": message}
         seconds = self._retry_after.seconds("waiting", responses.RETRY_AFTER_S, self._now())
         return Response(

@@ -79,7 +79,7 @@ class PeerDiscovery:
         return wanted and config.cluster_discovery_type == "mdns"
 
     async def _announce(self) -> None:
-        host, port = advertised(self._config)
+        host, port = advertised_address(self._config)
         try:
             self._mdns = await _listen(host, Peer(self._config.node_name, host, port))
         except OSError as error:
@@ -115,7 +115,7 @@ class PeerDiscovery:
         peer = Peer(name, host, DEFAULT_CLUSTER_PORT if port is None else port)
         if port is not None:
             return peer
-        for found in (await self.of_checkout(peer), await self._of_mdns(peer)):
+        for found in (await self.find_local(peer), await self._of_mdns(peer)):
             ports = {each.port for each in found}
             if len(ports) > 1:
                 raise Invalid({"target": f"several nodes are named {peer.name}: specify the port"})
@@ -123,7 +123,7 @@ class PeerDiscovery:
                 return Peer(peer.name, peer.host, ports.pop())
         return peer
 
-    async def of_checkout(self, peer: Peer) -> list[Peer]:
+    async def find_local(self, peer: Peer) -> list[Peer]:
         """Return local nodes with the peer's name, if its host is a loopback address."""
         if not is_loopback(peer.host):
             return []
@@ -155,7 +155,7 @@ class _Listed:
     async def _peer(self, text: str) -> Peer:
         name, host, port = split(text)
         peer = Peer(name, host, self._discovery.port if port is None else port)
-        found = [] if port is not None else await self._discovery.of_checkout(peer)
+        found = [] if port is not None else await self._discovery.find_local(peer)
         return Peer(name, host, found[0].port) if found else peer
 
     async def close(self) -> None:
@@ -173,13 +173,13 @@ class _Announced:
         pass
 
 
-def advertised(config: Config) -> tuple[str, int]:
+def advertised_address(config: Config) -> tuple[str, int]:
     """Return the address that peers connect to. A wildcard becomes this machine's host name."""
     host = config.cluster_advertise
     return (socket.gethostname() if host in UNSPECIFIED else host), config.cluster_port
 
 
-def bound(config: Config) -> tuple[str, int]:
+def bind_address(config: Config) -> tuple[str, int]:
     """Return the cluster bind address: CLUSTER_ADVERTISE, or the HTTP host if that is a name."""
     host = config.cluster_advertise
     is_name = not (host in UNSPECIFIED or is_loopback(host) or _is_address(host))
@@ -192,7 +192,7 @@ def with_free_cluster_port(config: Config) -> Config:
     Only a standalone node changes ports. A member keeps the port that its peers have recorded.
     """
     explicit = config.sources.get("cluster_port") != DEFAULT or config.clustering_enabled
-    if explicit or _is_free(*bound(config)):
+    if explicit or _is_free(*bind_address(config)):
         return config
     directory = config.data_dir / "cluster"
     try:
@@ -203,7 +203,7 @@ def with_free_cluster_port(config: Config) -> Config:
         pass  # no data yet, or an error that startup will report
     for port in range(config.cluster_port + 1, min(config.cluster_port + PORTS_TRIED, 1 << 16)):
         other = replace(config, cluster_port=port)
-        if port != config.port and _is_free(*bound(other)):
+        if port != config.port and _is_free(*bind_address(other)):
             return other
     return config
 

@@ -11,14 +11,14 @@ import structlog
 
 from hexhub.config import Config, check_listening, declared
 from hexhub.errors import CannotStart
-from hexhub.hub import AccessSettings, Hub, Reloaded
+from hexhub.hub import AccessSettings, Hub, ReloadResult
 from hexhub.node import branding
 from hexhub.node.components import provider_settings
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.s3 import S3Storage
 from hexhub.telemetry import logs
 
-Again = Callable[[], Config]
+ConfigLoader = Callable[[], Config]
 
 
 def access_settings_of(config: Config) -> AccessSettings:
@@ -39,17 +39,17 @@ def access_settings_of(config: Config) -> AccessSettings:
     )
 
 
-class Reloading:
+class SettingsReloader:
     """Holds and reloads a node's effective settings. `hub` is set while the node serves."""
 
-    def __init__(self, config: Config, again: Again | None = None) -> None:
+    def __init__(self, config: Config, again: ConfigLoader | None = None) -> None:
         """`again` rereads the settings from their original sources."""
         self.config = config
         self.hub: Hub | None = None
         self._again = again
         self._task: asyncio.Future[None] | None = None
 
-    async def reload(self) -> Reloaded:
+    async def reload(self) -> ReloadResult:
         """Reread the settings and apply reloadable ones. On CannotStart, nothing has changed."""
         if self._again is None:
             raise CannotStart("this node cannot reload its settings")
@@ -64,20 +64,20 @@ class Reloading:
             if self.hub is not None:
                 apply(config, self.hub)
         if self.hub is not None:
-            self.hub.set_up_file.look.set()
-        shown = {name: declared()[name].written(name) for name in names}
-        reloaded = Reloaded(
+            self.hub.config_file.look.set()
+        shown = {name: declared()[name].variable_name(name) for name in names}
+        reloaded = ReloadResult(
             changed=[shown[name] for name in live],
             needs_restart=[shown[name] for name in names if name not in live],
         )
-        _say(reloaded)
+        _log_result(reloaded)
         return reloaded
 
     def on_signal(self) -> None:
         """Reload in the background and log the result."""
-        self._task = asyncio.ensure_future(self._reload_and_say())
+        self._task = asyncio.ensure_future(self._reload_and_log())
 
-    async def _reload_and_say(self) -> None:
+    async def _reload_and_log(self) -> None:
         try:
             await self.reload()
         except CannotStart as error:
@@ -86,7 +86,7 @@ class Reloading:
             )
 
 
-def _say(reloaded: Reloaded) -> None:
+def _log_result(reloaded: ReloadResult) -> None:
     log = structlog.get_logger()
     log.info("settings reloaded", changed=reloaded.changed)
     if reloaded.needs_restart:
@@ -95,19 +95,19 @@ def _say(reloaded: Reloaded) -> None:
 
 def apply(config: Config, hub: Hub) -> None:
     """Apply the reloadable settings to a running hub."""
-    hub.access_settings.take(access_settings_of(config))
-    hub.branding.take(branding.read(config))
-    hub.set_up_file.take(config.apply, prune=config.apply_prune)
+    hub.access_settings.update_from(access_settings_of(config))
+    hub.branding.update_from(branding.read(config))
+    hub.config_file.reconfigure(config.apply, prune=config.apply_prune)
     hub.limits.adjust(config.rate_limits, config.behind_proxy)
-    hub.sender.adjust(config.smtp_url.reveal() if config.smtp_url else None, config.smtp_from)
-    hub.provider.settings = provider_settings(config)
+    hub.sender.configure(config.smtp_url.reveal() if config.smtp_url else None, config.smtp_from)
+    hub.auth.sso.settings = provider_settings(config)
     if hub.backups is not None:
         phrase = config.backup_passphrase
         hub.backups.every = timedelta(hours=config.backup_every)
         hub.backups.keep = config.backup_keep
         hub.backups.passphrase = phrase.reveal() if phrase else None
-    if hub.settings_override is not None:
-        hub.settings_override.configure(
+    if hub.registry.settings_override is not None:
+        hub.registry.settings_override.configure(
             wait=config.upstream_wait,
             timeout=config.upstream_timeout,
             retry_attempts=config.upstream_retry_attempts,
@@ -122,4 +122,4 @@ def apply(config: Config, hub: Hub) -> None:
     if isinstance(storage, HybridStorage):
         storage.size_max = config.s3_cache_size
     # Responses may have been cached under more permissive access settings.
-    hub.topics.forget_all()
+    hub.topics.invalidate_all()

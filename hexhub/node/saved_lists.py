@@ -17,8 +17,8 @@ FIRST_SAVE_S = 60.0
 @asynccontextmanager
 async def saved_lists(hub: Hub, data_dir: Path) -> AsyncIterator[None]:
     """Reuse saved lists. Save them on exit, and periodically in case of a crash."""
-    hub.own.keep_in(data_dir / FOLDER / "registry")
-    hub.catalogue.keep_in(data_dir / FOLDER / "catalogue")
+    hub.registry.hosted.persist_to(data_dir / FOLDER / "registry")
+    hub.search.packages.persist_to(data_dir / FOLDER / "catalogue")
     task = Task("saved_lists", lambda: _save(hub), SAVE_EVERY_S, initial_delay_s=FIRST_SAVE_S)
     try:
         async with hub.tasks.running([task]):
@@ -28,5 +28,5 @@ async def saved_lists(hub: Hub, data_dir: Path) -> AsyncIterator[None]:
 
 
 async def _save(hub: Hub) -> None:
-    await hub.own.save()
-    await hub.catalogue.save()
+    await hub.registry.hosted.save()
+    await hub.search.packages.save()

@@ -23,6 +23,10 @@ from hexhub.config import Config, check_listening, make_data_dir
 from hexhub.errors import CannotStart
 from hexhub.http.dispatch import Dispatcher
 from hexhub.http.listening import BACKLOG, SharedSite, bind
+from hexhub.http.readers import supervisor
+from hexhub.http.readers.handoff import ReaderContext
+from hexhub.http.readers.messages import ReaderSettings
+from hexhub.http.readers.supervisor import Readers
 from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.address_rules import CurrentAddressFilter
 from hexhub.http.routes import Router
@@ -34,16 +38,12 @@ from hexhub.local.mounts import network_file_system
 from hexhub.metrics.history import sample
 from hexhub.metrics.page import Metrics
 from hexhub.node import background_tasks
-from hexhub.node.app import end, open_hub, public_site, until_formed
-from hexhub.node.not_ready import Waiting
-from hexhub.node.peer_discovery import advertised, with_free_cluster_port
-from hexhub.node.reloading import Reloading
+from hexhub.node.app import cancel_and_wait, open_hub, public_site, wait_until_formed
+from hexhub.node.not_ready import NotReadyHandler
+from hexhub.node.peer_discovery import advertised_address, with_free_cluster_port
+from hexhub.node.reloading import SettingsReloader
 from hexhub.node.saved_lists import saved_lists
-from hexhub.node.startup_message import greet
-from hexhub.readers import supervisor
-from hexhub.readers.handoff import About
-from hexhub.readers.messages import Begin
-from hexhub.readers.supervisor import Readers
+from hexhub.node.startup_message import print_banner
 from hexhub.sites import operator as operator_site
 from hexhub.sites.shared import cluster_members
 from hexhub.task_runner import Task, TaskRunner
@@ -58,8 +58,8 @@ CUT_OFF_S = 1.0
 HAND_OVER_S = 3.0
 GOODBYE_S = 0.5
 SILENT_S = 1.0
-LOOK_EVERY_S = 0.1
-LOOKS_MAX = 10
+POLL_INTERVAL_S = 0.1
+POLLS_MAX = 10
 
 
 def _allow_descriptors() -> None:
@@ -105,10 +105,10 @@ async def serve(
                 data_dir=str(config.data_dir),
                 file_system=kind,
             )
-        cluster_host, cluster_port = advertised(config)
+        cluster_host, cluster_port = advertised_address(config)
         announcement = nodes.announce(
             config.home,
-            nodes.Running(
+            nodes.RunningNode(
                 name=config.node_name,
                 pid=os.getpid(),
                 host=config.host,
@@ -125,11 +125,11 @@ async def serve(
         for number in (signal.SIGTERM, signal.SIGINT):
             asyncio.get_running_loop().add_signal_handler(number, stop.set)
         certificates = _certificates(config)
-        reloading = Reloading(config, again)
+        reloading = SettingsReloader(config, again)
         frontend = Frontend(reloading, sock, Metrics(), log, certificates)
-        asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, _read_again, frontend)
+        asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, _handle_sighup, frontend)
         while not stop.is_set():
-            await _live(frontend, stop)
+            await _serve_hub(frontend, stop)
         log.info("stopped", node=config.node_name)
 
 
@@ -141,7 +141,7 @@ def _keeping_port(again: Callable[[], Config] | None, default: int, port: int) -
     return replace(new, cluster_port=port) if new.cluster_port == default else new
 
 
-def _read_again(frontend: Frontend) -> None:
+def _handle_sighup(frontend: Frontend) -> None:
     """Reload certificates and settings, and renew the reader processes."""
     if frontend.certificates is not None:
         frontend.certificates.look_now.set()
@@ -160,7 +160,7 @@ def _certificates(config: Config) -> Certificates | None:
 class Frontend:
     """State that survives reopening the database: the socket, settings, metrics and log."""
 
-    reloading: Reloading
+    reloading: SettingsReloader
     sock: socket.socket
     metrics: Metrics
     log: structlog.typing.FilteringBoundLogger
@@ -176,7 +176,7 @@ class Frontend:
         return [] if self.certificates is None else [self.certificates.task()]
 
 
-async def _live(frontend: Frontend, stop: asyncio.Event) -> None:
+async def _serve_hub(frontend: Frontend, stop: asyncio.Event) -> None:
     """Serve until shutdown, or until this node joins or leaves a cluster."""
     config, log = frontend.config, frontend.log
     async with AsyncExitStack() as stack:
@@ -192,26 +192,26 @@ async def _live(frontend: Frontend, stop: asyncio.Event) -> None:
         except Stopped:
             return
         await stack.enter_async_context(saved_lists(hub, config.data_dir))
-        stack.push_async_callback(frontend.metrics.node.end)
+        stack.push_async_callback(frontend.metrics.node.close)
         public = public_site(config, hub, frontend.metrics, log)
         routes = Router(operator_site.routes())
         operator = HttpServer(Dispatcher(hub, routes, frontend.metrics, log, trusted=True))
-        readers = readers_of(frontend, hub, public)
+        readers = create_readers(frontend, hub, public)
         await stack.enter_async_context(_listening(frontend, public, operator, readers))
-        greet(config, hub)
+        print_banner(config, hub)
         log.info("listening", node=config.node_name, url=config.url, version=__version__)
-        _say_who_is_missing(hub.node, log)
-        await _until_told_to_stop(frontend, hub, stop)
+        _warn_if_no_quorum(hub.node, log)
+        await _run_until_stopped(frontend, hub, stop)
         log.info("stopping" if stop.is_set() else "reopening", node=config.node_name)
         if stop.is_set():
             hub.stopping.set()
-        await _hand_over(hub.node)
+        await _transfer_leadership(hub.node)
         if stop.is_set():
-            await _let_in(frontend.sock)
+            await _accept_backlog(frontend.sock)
             frontend.sock.close()  # refuse new connections, so that they go to other nodes
 
 
-def _say_who_is_missing(node: Node, log: structlog.typing.FilteringBoundLogger) -> None:
+def _warn_if_no_quorum(node: Node, log: structlog.typing.FilteringBoundLogger) -> None:
     state = node.status()
     missing = [member.name for member in state.members if not member.reachable]
     if missing and not state.quorum:
@@ -220,13 +220,13 @@ def _say_who_is_missing(node: Node, log: structlog.typing.FilteringBoundLogger) 
         )
 
 
-async def _let_in(sock: socket.socket) -> None:
+async def _accept_backlog(sock: socket.socket) -> None:
     """Shrink the listen backlog and accept queued connections, which closing would reset."""
     sock.listen(0)
     queue = select.poll()
     queue.register(sock, select.POLLIN)
-    for _ in range(LOOKS_MAX):
-        await asyncio.sleep(LOOK_EVERY_S)
+    for _ in range(POLLS_MAX):
+        await asyncio.sleep(POLL_INTERVAL_S)
         if not queue.poll(0):
             return
 
@@ -272,26 +272,26 @@ async def listen(
         context = frontend.certificates.context if frontend.certificates else None
         site = SockSite(runner, sock, backlog=BACKLOG, ssl_context=context)
     await site.start()
-    stack.push_async_callback(_see_off, server, site, readers)
+    stack.push_async_callback(_stop_listening, server, site, readers)
     if readers is not None:
         await readers.start()
 
 
-async def _see_off(
+async def _stop_listening(
     server: Server, site: SockSite | SharedSite, readers: Readers | None = None
 ) -> None:
     """Accept no more connections, and close idle ones after their next response."""
     await site.stop()
     if isinstance(server, HttpServer):
-        server.say_goodbye()
+        server.disable_keepalive()
         if server.connections:
             await asyncio.sleep(GOODBYE_S)
         away = () if readers is None else (readers.drain(IN_FLIGHT_S),)
         await asyncio.gather(_drain(server, IN_FLIGHT_S), *away)
 
 
-def _beginning(config: Config) -> Begin:
-    return Begin(
+def _reader_settings(config: Config) -> ReaderSettings:
+    return ReaderSettings(
         config.docs_host,
         "pretty" if logs.is_pretty(config.log_format, config.log_file) else "json",
         supervisor.BYTES_MAX,
@@ -301,14 +301,14 @@ def _beginning(config: Config) -> Begin:
     )
 
 
-def readers_of(frontend: Frontend, hub: Hub, server: HttpServer) -> Readers | None:
+def create_readers(frontend: Frontend, hub: Hub, server: HttpServer) -> Readers | None:
     """Create the reader process pool; None with a single worker."""
     frontend.metrics.processes.readers = None
     if frontend.config.workers == 1:
         return None
     counters = hub.topics.counters
     readers = frontend.metrics.processes.readers = Readers(
-        About(
+        ReaderContext(
             listener=frontend.sock,
             counters=counters,
             address_filter=CurrentAddressFilter(hub.limits, counters),
@@ -317,7 +317,7 @@ def readers_of(frontend: Frontend, hub: Hub, server: HttpServer) -> Readers | No
             hits=partial(hit_counts.count, hub),
             lease_s=lambda: hub.store.lease_seconds,
             log_level=lambda: frontend.config.log_level,
-            begin=_beginning(frontend.config),
+            begin=_reader_settings(frontend.config),
         ),
         frontend.config.workers - 1,
     )
@@ -330,8 +330,8 @@ class Stopped(Exception):
 
 async def _wait_for_tables(frontend: Frontend, stop: asyncio.Event, node: Node) -> None:
     """Serve 503 responses until this node is part of a cluster. Raises Stopped."""
-    public, operator = (Server(Waiting(node, insider=each)) for each in (False, True))
-    formed = asyncio.ensure_future(until_formed(node))
+    public, operator = (Server(NotReadyHandler(node, insider=each)) for each in (False, True))
+    formed = asyncio.ensure_future(wait_until_formed(node))
     stopped = asyncio.ensure_future(stop.wait())
     try:
         async with _listening(frontend, public, operator), TaskRunner().running(frontend.tasks()):
@@ -342,7 +342,7 @@ async def _wait_for_tables(frontend: Frontend, stop: asyncio.Event, node: Node) 
                 frontend.log.info(
                     "waiting for other nodes",
                     node=frontend.config.node_name,
-                    waits_for=cluster_members.waits_for(node.status()),
+                    waits_for=cluster_members.waiting_reason(node.status()),
                 )
                 await asyncio.wait(ends, return_when=FIRST_COMPLETED)
         if not formed.done():
@@ -353,7 +353,7 @@ async def _wait_for_tables(frontend: Frontend, stop: asyncio.Event, node: Node) 
         await asyncio.gather(formed, stopped, return_exceptions=True)
 
 
-async def _hand_over(node: Node) -> None:
+async def _transfer_leadership(node: Node) -> None:
     """Transfer leadership before this member stops, so that no write waits for an election."""
     if not node.leading or len(node.members()) == 1:
         return
@@ -364,10 +364,10 @@ async def _hand_over(node: Node) -> None:
 
 async def _drain(server: Server, seconds: float) -> None:
     """Wait for requests in progress, at most for this time."""
-    for _ in range(int(seconds / LOOK_EVERY_S)):
+    for _ in range(int(seconds / POLL_INTERVAL_S)):
         if not (isinstance(server, HttpServer) and server.busy):
             return
-        await asyncio.sleep(LOOK_EVERY_S)
+        await asyncio.sleep(POLL_INTERVAL_S)
 
 
 def _check_port(config: Config) -> None:
@@ -379,7 +379,7 @@ def _check_port(config: Config) -> None:
             )
 
 
-async def _until_told_to_stop(frontend: Frontend, hub: Hub, stop: asyncio.Event) -> None:
+async def _run_until_stopped(frontend: Frontend, hub: Hub, stop: asyncio.Event) -> None:
     loop = asyncio.get_running_loop()
     ends = [loop.create_task(event.wait()) for event in (stop, hub.reopen)]
     history = frontend.metrics.history.task(partial(sample, frontend.metrics.tallies, hub.mirror))
@@ -388,4 +388,4 @@ async def _until_told_to_stop(frontend: Frontend, hub: Hub, stop: asyncio.Event)
     async with hub.tasks.running(tasks):
         await asyncio.wait(ends, return_when=FIRST_COMPLETED)
     for task in ends:
-        await end(task)
+        await cancel_and_wait(task)

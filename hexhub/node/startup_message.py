@@ -7,14 +7,14 @@ from collections.abc import Sequence
 
 from hexhub import __version__
 from hexhub.config import Config
-from hexhub.domain import organization_keys, users
+from hexhub.domain.accounts import organization_keys, users
 from hexhub.http import former_member
 from hexhub.hub import Hub
 from hexhub.local import private_files
 from hexhub.schema import Key
 
 
-def greet(config: Config, hub: Hub) -> None:
+def print_banner(config: Config, hub: Hub) -> None:
     """Print the hub's URL and, if needed, how to create the first administrator.
 
     The first-run link is a secret: it is written to a terminal and a file, never to a log.
@@ -35,11 +35,11 @@ def greet(config: Config, hub: Hub) -> None:
     else:
         path.unlink(missing_ok=True)
     with hub.store.view() as view:
-        tell_narrowed(organization_keys.narrowed(view, hub.now()))
+        print_restricted_keys(organization_keys.narrowed_keys(view, hub.now()))
     sys.stdout.flush()
 
 
-def tell_narrowed(keys: Sequence[Key]) -> None:
+def print_restricted_keys(keys: Sequence[Key]) -> None:
     """Print the grant command for each organization key that lost permissions in an upgrade."""
     if not keys:
         return

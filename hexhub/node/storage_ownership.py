@@ -9,7 +9,7 @@ from itertools import islice
 from cluster import Node, markers
 from hexhub.backup.copied_tables import is_copy
 from hexhub.config import Config
-from hexhub.domain import objects
+from hexhub.domain.core import objects
 from hexhub.local.mounts import mount_point
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of
@@ -34,7 +34,7 @@ class _Tenant:
         if is_copy(self._node):
             return []
         with self._node.store.view() as view:
-            return list(islice(objects.pointed_to(view), SAMPLE_SIZE))
+            return list(islice(objects.referenced_checksums(view), SAMPLE_SIZE))
 
     def predecessor(self) -> str | None:
         return markers.read(self._node.settings.directory, PREDECESSOR)

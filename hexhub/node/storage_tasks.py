@@ -18,7 +18,7 @@ SCAN_RETRY_S = 60.0
 
 
 def configured(hub: Hub, config: Config) -> Iterator[Task]:
-    collector, integrity = hub.collector, hub.integrity
+    collector, integrity = hub.files.collector, hub.files.integrity
     ownership = collector.ownership
     yield Task("storage_ownership", ownership.refresh, OWNERSHIP_INTERVAL_S, initial_delay_s=0)
     yield Task(

@@ -11,8 +11,9 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from cluster import Change
-from hexhub.domain import advisories, release_rules
-from hexhub.domain.release_rules import RuleSet
+from hexhub.domain.catalog import advisories
+from hexhub.domain.rules import release_rules
+from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import RefusedByRule
 from hexhub.formats import registry as wire
 from hexhub.schema import PUBLIC, Advisory, Rule
@@ -32,7 +33,7 @@ class ActiveRules:
         """Blocked requests, by the kind of the rule."""
         store.subscribe(self._changed)
 
-    def of(self, repository: str) -> RuleSet:
+    def for_repository(self, repository: str) -> RuleSet:
         """Return a repository's rules, including every change applied on this node."""
         known = self._sets.get(repository)
         if known is None:
@@ -40,24 +41,28 @@ class ActiveRules:
                 known = self._sets[repository] = release_rules.of(view, repository)
         return known
 
-    def facts(
+    def with_advisories(
         self, repository: str, package: wire.RegistryPackage | None
     ) -> wire.RegistryPackage | None:
         """Add locally stored advisories to an upstream package if a rule needs them."""
-        if package is None or repository != PUBLIC or not self.of(PUBLIC).asks_for_advisories:
+        if (
+            package is None
+            or repository != PUBLIC
+            or not self.for_repository(PUBLIC).asks_for_advisories
+        ):
             return package
         with self._store.view() as view:
-            return advisories.beside_theirs(view, package)
+            return advisories.with_local_advisories(view, package)
 
-    def require_free(
+    def require_unblocked(
         self, repository: str, name: str, version: str, package: wire.RegistryPackage | None
     ) -> None:
         """Raise RefusedByRule for a release that a rule of its repository blocks.
 
         `package` is the registry entry, or None if it is not available.
         """
-        facts = self.facts(repository, package)
-        verdict = self.of(repository).judge(name, version, facts, self.now())
+        facts = self.with_advisories(repository, package)
+        verdict = self.for_repository(repository).evaluate(name, version, facts, self.now())
         if verdict.refused:
             assert verdict.rule is not None
             self.refused[verdict.rule.kind] += 1

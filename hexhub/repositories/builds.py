@@ -12,7 +12,7 @@ from datetime import timedelta
 from functools import lru_cache
 
 from hexhub.errors import BadUpstreamResponse, NotFound
-from hexhub.repositories.file_cache import CacheResult, Kind
+from hexhub.repositories.file_cache import CachePolicy, CacheResult
 from hexhub.repositories.upstream import Fetched
 from hexhub.repositories.verified_files import VerifiedFiles
 from hexhub.schema import CachedFile
@@ -36,16 +36,16 @@ async def get(files: VerifiedFiles, file: str) -> CacheResult:
     path = f"builds/{file}"
     if _name(file) == LIST:
         return await files.cache.get(path, LISTS)
-    wanted = await _sum(files, file)
+    wanted = await _listed_checksum(files, file)
     row = files.index.get(path)
     if row is not None and row.checksum != wanted:
-        files.cache.forget(path)
-    return await files.cache.get(path, _build(wanted))
+        files.cache.evict(path)
+    return await files.cache.get(path, _build_policy(wanted))
 
 
-async def kind(files: VerifiedFiles, file: str) -> Kind:
+async def cache_policy(files: VerifiedFiles, file: str) -> CachePolicy:
     """Return the cache policy of a file under `builds/`. Raises NotFound, BadUpstreamResponse."""
-    return LISTS if _name(file) == LIST else _build(await _sum(files, file))
+    return LISTS if _name(file) == LIST else _build_policy(await _listed_checksum(files, file))
 
 
 def _name(file: str) -> str:
@@ -56,24 +56,24 @@ def _name(file: str) -> str:
     return match["name"]
 
 
-def _build(wanted: bytes) -> Kind:
+def _build_policy(wanted: bytes) -> CachePolicy:
     """Return a cache policy that requires this SHA-256."""
 
     async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> None:
         if fetched.checksum != wanted:
             raise BadUpstreamResponse(f"{path}: checksum does not match the build list")
 
-    return Kind(
+    return CachePolicy(
         site="builds", size_max=BUILD_SIZE_MAX, verify=verify, fresh=None, wait_s=BUILD_WAIT_S
     )
 
 
-async def _sum(files: VerifiedFiles, file: str) -> bytes:
+async def _listed_checksum(files: VerifiedFiles, file: str) -> bytes:
     """Look up a build's SHA-256 in its folder's list. Raises NotFound, BadUpstreamResponse."""
     folder, _, name = file.rpartition("/")
     listed = await files.cache.get(f"builds/{folder}/{LIST}", LISTS)
     body = await files.read(listed.row)
-    sums = await files.on_thread(lambda: _sums(body))
+    sums = await files.on_thread(lambda: _parse_checksums(body))
     found = sums.get(name.removesuffix(ENDINGS[0]).removesuffix(ENDINGS[1]))
     if found is None:
         raise NotFound
@@ -83,12 +83,12 @@ async def _sum(files: VerifiedFiles, file: str) -> bytes:
 
 
 async def _verify_list(path: str, fetched: Fetched, old: CachedFile | None) -> None:
-    if not await asyncio.to_thread(lambda: _sums(fetched.read())):
+    if not await asyncio.to_thread(lambda: _parse_checksums(fetched.read())):
         raise BadUpstreamResponse(f"{path}: not a list of builds")
 
 
 @lru_cache(maxsize=8)
-def _sums(body: bytes) -> dict[str, str]:
+def _parse_checksums(body: bytes) -> dict[str, str]:
     """Parse a build list into SHA-256 checksums by name. Malformed input gives an empty result.
 
     Each line has a name, a commit, a time and a checksum. Older lines have an empty checksum.
@@ -102,4 +102,6 @@ def _sums(body: bytes) -> dict[str, str]:
     return {name: rest[2] if len(rest) > 2 else "" for name, *rest in map(str.split, lines)}
 
 
-LISTS = Kind(site="builds", size_max=LIST_SIZE_MAX, verify=_verify_list, fresh=HOUR, stale=HOUR)
+LISTS = CachePolicy(
+    site="builds", size_max=LIST_SIZE_MAX, verify=_verify_list, fresh=HOUR, stale=HOUR
+)

@@ -16,15 +16,15 @@ from cachetools import LRUCache
 
 from cluster import Change, ClusterError
 from hexhub.derived import table_scans
-from hexhub.domain import cached_files
+from hexhub.domain.operations import cached_files
 from hexhub.schema import CachedFile, CachedFileUse
 
 if TYPE_CHECKING:
     from cluster import Store
 
 FLUSH_AFTER_S = 0.05
-AGAIN_AFTER_S = 5.0
-AGAIN_MAX = 720
+RETRY_DELAY_S = 5.0
+ATTEMPTS_MAX = 720
 """Retry limit of one flush task. The next write starts a new task."""
 WAITING_MAX = 20_000
 BATCH_MAX = 500
@@ -48,7 +48,7 @@ class CacheIndex:
         """Called with the path of each file that is added, replaced or removed."""
         store.subscribe(self._changed)
 
-    async def survey(self) -> None:
+    async def load_removed(self) -> None:
         """Load the paths marked as removed, once per start or snapshot restore."""
         if self._surveyed:
             return
@@ -103,40 +103,40 @@ class CacheIndex:
 
     def put(self, row: CachedFile) -> None:
         """Add a file whose bytes are in storage."""
-        self.vanish(row)
+        self.end_store(row)
         self._write(row.path, row)
 
-    def arrive(self, row: CachedFile) -> None:
+    def begin_store(self, row: CachedFile) -> None:
         """Serve a file from memory until `put` reports that it is stored."""
-        self._landed(row.path)
+        self._release_waiters(row.path)
         self._arriving[row.path] = (row, asyncio.Event())
 
-    def is_arriving(self, row: CachedFile) -> bool:
+    def is_storing(self, row: CachedFile) -> bool:
         """Whether this exact row is still being stored, rather than dropped or replaced."""
         arriving = self._arriving.get(row.path)
         return arriving is not None and arriving[0] is row
 
-    async def landing(self, path: str) -> None:
+    async def wait_until_stored(self, path: str) -> None:
         """Wait until the bytes of a path are in storage, if they are being written."""
         if path in self._arriving:
             await self._arriving[path][1].wait()
 
-    def _landed(self, path: str) -> None:
+    def _release_waiters(self, path: str) -> None:
         self.on_change(path)
         if path in self._arriving:
             self._arriving.pop(path)[1].set()
 
-    def vanish(self, row: CachedFile) -> None:
+    def end_store(self, row: CachedFile) -> None:
         """Stop serving a row from memory after its storage write succeeded or failed."""
         if row.path in self._arriving and self._arriving[row.path][0] is row:
-            self._landed(row.path)
+            self._release_waiters(row.path)
 
     def drop(self, path: str) -> None:
         """Remove a file from the index. Garbage collection deletes its object."""
-        self._landed(path)
+        self._release_waiters(path)
         self._write(path, None)
 
-    def used(self, path: str, now: datetime) -> None:
+    def record_use(self, path: str, now: datetime) -> None:
         """Record the use of a file, at most once an hour."""
         noted = self._noted.get(path)
         if noted is not None and now - noted < USE_EVERY:
@@ -156,10 +156,10 @@ class CacheIndex:
 
     async def _flush_soon(self) -> None:
         await asyncio.sleep(FLUSH_AFTER_S)
-        for _ in range(AGAIN_MAX):
+        for _ in range(ATTEMPTS_MAX):
             if await self.flush():
                 return
-            await asyncio.sleep(AGAIN_AFTER_S)
+            await asyncio.sleep(RETRY_DELAY_S)
 
     async def flush(self) -> bool:
         """Write pending rows. On a cluster error, keep them pending and return False."""

@@ -16,7 +16,7 @@ import msgspec
 
 from hexhub.derived.package_values import Name, PerPackage
 from hexhub.derived.saved_values import Basis, SavedValues
-from hexhub.domain import registry
+from hexhub.domain.catalog import registry
 from hexhub.formats import envelope, registry as wire
 from hexhub.schema import Package, Release
 
@@ -62,13 +62,13 @@ class Chunks:
         self._joined: dict[tuple[str, str], bytes] = {}
         self._compressed: dict[tuple[str, str], _Run] = {}
 
-    def keep_in(self, path: Path) -> None:
+    def persist_to(self, path: Path) -> None:
         """Persist chunks in this file, and reuse those saved before a restart."""
-        self.packages.keep_in(SavedValues(path, Chunk), _basis)
+        self.packages.persist_to(SavedValues(path, Chunk), _basis)
 
-    async def fresh(self) -> None:
+    async def refresh(self) -> None:
         """Return once every chunk is up to date."""
-        await self.packages.fresh()
+        await self.packages.refresh()
 
     def entries(self, path: str) -> dict[str, bytes]:
         """Return each package's encoded entry. Call `refresh` first."""
@@ -100,15 +100,15 @@ class Chunks:
             else:
                 insort(self._names, name)
             if _begins_run(name):
-                self._forget_run(name)
+                self._invalidate_run(name)
                 if known:
                     self._starts.remove(name)
                 else:
                     insort(self._starts, name)
-                    self._forget_run(name)
-        self._forget_run(name)
+                    self._invalidate_run(name)
+        self._invalidate_run(name)
 
-    def _forget_run(self, name: str) -> None:
+    def _invalidate_run(self, name: str) -> None:
         """Invalidate the run that contains a name."""
         start = self._starts[bisect_right(self._starts, name) - 1]
         for path in ("names", "versions"):
@@ -125,7 +125,7 @@ class Chunks:
         for start, joined in runs:
             run = self._compressed.get((path, start))
             if run is None or run.joined != joined or run.before != before:
-                run = _Run(joined, before, wire.deflated(joined, before))
+                run = _Run(joined, before, wire.deflate_part(joined, before))
             kept[path, start] = run
             parts.append((joined, run.compressed))
             before = (before + joined)[-envelope.WINDOW :]
@@ -145,7 +145,7 @@ def _basis(view: View, key: Name) -> Basis:
 
 def _chunk(view: View, package: Package) -> Chunk:
     repository, name = package.repository, package.name
-    releases = registry.ascending(view, repository, name)
+    releases = registry.sorted_releases(view, repository, name)
     about = registry.relevant_advisories(view, repository, name, releases)
     return Chunk(
         wire.names_chunk(registry.names_entry(package)),

@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from typing import Literal, TypeAlias
 
 from hexhub.errors import Unreachable
-from hexhub.limits.retry_after import NOT_BY_ITSELF_S, WAITED_OUT
+from hexhub.limits.retry_after import NO_AUTO_RETRY_S, RETRY_WINDOW
 
 State: TypeAlias = Literal["closed", "open", "half-open"]
 
@@ -46,11 +46,11 @@ class Circuit:
         paused = self._retry_after is not None and self._now() < self._retry_after
         return self._until is not None and not paused
 
-    def again_in(self, seconds: float) -> int:
+    def retry_after_s(self, seconds: float) -> int:
         """Return the Retry-After seconds for a client (see `hexhub/limits/retry_after.py`)."""
         since = self._failing_since
-        long = since is not None and self._now() - since > WAITED_OUT
-        return max(NOT_BY_ITSELF_S if long else 1, round(seconds))
+        long = since is not None and self._now() - since > RETRY_WINDOW
+        return max(NO_AUTO_RETRY_S if long else 1, round(seconds))
 
     def enter(self) -> None:
         """Admit a request. Raises Unreachable if the circuit is open or already being probed."""
@@ -60,7 +60,7 @@ class Circuit:
             left = (self._until - self._now()).total_seconds()
             raise Unreachable(
                 f"upstream requests are suspended after a failure: {self.last_error}",
-                self.again_in(left),
+                self.retry_after_s(left),
             )
         self._probing = state == "half-open"
 

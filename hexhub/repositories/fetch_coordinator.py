@@ -29,11 +29,11 @@ WAIT_S = 10.0
 SHARED = ("names", "versions", "packages/", "tarballs/", "docs/", "installs/")
 """Prefixes of coordinated paths. Each member fetches other paths directly."""
 
-ASKED_BY_PEER: ContextVar[bool] = ContextVar("asked_by_peer", default=False)
+SERVING_PEER: ContextVar[bool] = ContextVar("asked_by_peer", default=False)
 """True while serving a peer's request, which must not be forwarded again."""
 
 
-class Ask(msgspec.Struct, frozen=True):
+class FetchRequest(msgspec.Struct, frozen=True):
     path: str
     newer_than: datetime | None
     carried: dict[str, str] = {}
@@ -57,7 +57,7 @@ class FetchReply(msgspec.Struct, frozen=True):
 Get: TypeAlias = Callable[[str, datetime | None], Awaitable[ValidatedFile]]
 """Fetches a file from the upstream on this node."""
 
-_ask = msgspec.msgpack.Decoder(Ask)
+_ask = msgspec.msgpack.Decoder(FetchRequest)
 _answer = msgspec.msgpack.Decoder(FetchReply)
 _encode = msgspec.msgpack.Encoder().encode
 
@@ -74,7 +74,7 @@ class FetchCoordinator:
 
     async def fetch(self, path: str, newer_than: datetime | None) -> ValidatedFile | None:
         """Fetch through the responsible member; None means fetch directly. Raises NotFound."""
-        if ASKED_BY_PEER.get() or not path.startswith(SHARED):
+        if SERVING_PEER.get() or not path.startswith(SHARED):
             return None
         member = self._member_for(path)
         if member == self._me:
@@ -82,7 +82,9 @@ class FetchCoordinator:
         try:
             async with asyncio.timeout(WAIT_S), self._streams.open(member, SERVICE) as stream:
                 reader, writer = stream
-                await writer.write(_encode(Ask(path, newer_than, tracing.carried())))
+                await writer.write(
+                    _encode(FetchRequest(path, newer_than, tracing.context_headers()))
+                )
                 frame = await reader.read()
             answer = _answer.decode(frame or b"")
         except (OSError, TimeoutError, ClusterError, msgspec.DecodeError):
@@ -107,14 +109,14 @@ class FetchCoordinator:
             ask = _ask.decode(frame or b"")
         except msgspec.DecodeError:
             return
-        ASKED_BY_PEER.set(True)
-        with tracing.adopted(ask.carried, "file for a peer"):
+        SERVING_PEER.set(True)
+        with tracing.continue_trace(ask.carried, "file for a peer"):
             if tracing.request_id():
                 structlog.get_logger().info("fetching file for peer", peer=peer.name, path=ask.path)
             answer = await self._answer(ask)
         await writer.write(_encode(answer))
 
-    async def _answer(self, ask: Ask) -> FetchReply:
+    async def _answer(self, ask: FetchRequest) -> FetchReply:
         try:
             return FetchReply(vouched=await self._get(ask.path, ask.newer_than))
         except NotFound:

@@ -39,15 +39,15 @@ FETCHES_MAX = 1000
 """Limit on concurrent fetches. Further fetches are rejected."""
 FAILED_FOR = timedelta(seconds=5)
 """How long a failure is cached."""
-STORED_AT_ONCE = 2
-LANDS_AFTER_S = 0.01
-LANDING_MAX = 100
+STORE_CONCURRENCY = 2
+STORE_DELAY_S = 0.01
+PENDING_STORES_MAX = 100
 """Limit on small files served from memory while their storage write is pending."""
 REMEMBERED_MAX = 20_000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Kind:
+class CachePolicy:
     """How one kind of file is fetched and cached."""
 
     site: Site
@@ -103,7 +103,7 @@ class FileCache:
         self._failed: LRUCache[str, tuple[datetime, HubError]] = LRUCache(REMEMBERED_MAX)
         self._unreadable: LRUCache[str, None] = LRUCache(REMEMBERED_MAX)
         """Paths whose next fetch must download and store the file again."""
-        self._storing = asyncio.Semaphore(STORED_AT_ONCE)
+        self._storing = asyncio.Semaphore(STORE_CONCURRENCY)
         self.landing = 0
         """Small files that are being written to storage."""
         self.coordinator: FetchCoordinator | None = None
@@ -117,7 +117,12 @@ class FileCache:
         return len(self._tasks)
 
     async def get(
-        self, path: str, kind: Kind, *, at: str | None = None, newer_than: datetime | None = None
+        self,
+        path: str,
+        kind: CachePolicy,
+        *,
+        at: str | None = None,
+        newer_than: datetime | None = None,
     ) -> CacheResult:
         """Return a file, fetching it if needed. `at` is its upstream path, if different.
 
@@ -126,7 +131,7 @@ class FileCache:
         """
         copy = await self._get(path, kind, at or path, newer_than)
         self.answers[copy.state] += 1
-        self._copies.used(path, self.now())
+        self._copies.record_use(path, self.now())
         return copy
 
     async def read(
@@ -149,7 +154,7 @@ class FileCache:
             self._unreadable.pop(copy.row.path, None)
         return again, await use(again)
 
-    async def repair(self, path: str, kind: Kind, at: str) -> None:
+    async def repair(self, path: str, kind: CachePolicy, at: str) -> None:
         """Download a cached file again and wait until it is stored."""
         await self._fetch(path, kind, at, None, lost=True)
 
@@ -158,7 +163,7 @@ class FileCache:
             row.checksum in self._storage.damage and self._small.get(row.checksum) is None
         )
 
-    async def _refetched(self, row: CachedFile, kind: Kind, at: str) -> CacheResult:
+    async def _refetched(self, row: CachedFile, kind: CachePolicy, at: str) -> CacheResult:
         """Replace a lost object. On failure return the old row, which reads as 503 and not 404."""
         absent_until = self._absent.get(row.path)
         if absent_until is not None and self.now() < absent_until:
@@ -170,11 +175,11 @@ class FileCache:
         return await self._revalidated(row, kind, at, kind.wait_s)
 
     async def _get(
-        self, path: str, kind: Kind, at: str, newer_than: datetime | None
+        self, path: str, kind: CachePolicy, at: str, newer_than: datetime | None
     ) -> CacheResult:
         row = self._copies.get(path)
         if row is None:
-            return CacheResult(await self._cold(path, kind, at), "miss", timedelta())
+            return CacheResult(await self._fetch_on_miss(path, kind, at), "miss", timedelta())
         if self._is_lost(row):
             return await self._refetched(row, kind, at)
         age = self._age(row)
@@ -185,11 +190,11 @@ class FileCache:
         if self._has_failed(path) is not None:
             return CacheResult(row, "stale", age, failed=True)
         if age < kind.fresh + kind.stale:
-            self._begin(path, kind, at)
+            self._start_fetch(path, kind, at)
             return CacheResult(row, "stale", age)
         return await self._revalidated(row, kind, at)
 
-    async def _cold(self, path: str, kind: Kind, at: str) -> CachedFile:
+    async def _fetch_on_miss(self, path: str, kind: CachePolicy, at: str) -> CachedFile:
         until = self._absent.get(path)
         if until is not None and self.now() < until:
             raise NotFound
@@ -197,17 +202,19 @@ class FileCache:
         if failed is not None:
             raise failed.with_traceback(None)
         try:
-            return await self._outcome(path, kind, at, kind.wait_s)
+            return await self._wait_for_fetch(path, kind, at, kind.wait_s)
         except TimeoutError:
             raise Unreachable("the upstream is slow; the file is still being fetched", 5) from None
 
     async def _revalidated(
-        self, row: CachedFile, kind: Kind, at: str, wait_s: float | None = None
+        self, row: CachedFile, kind: CachePolicy, at: str, wait_s: float | None = None
     ) -> CacheResult:
         if self._has_failed(row.path) is not None:
             return CacheResult(row, "stale", self._age(row), failed=True)
         try:
-            new = await self._outcome(row.path, kind, at, wait_s or self._upstream.settings.wait_s)
+            new = await self._wait_for_fetch(
+                row.path, kind, at, wait_s or self._upstream.settings.wait_s
+            )
         except NotFound:
             # Object stores report permission errors the same way, so a removal needs confirmation.
             if kind.removed is not None and await kind.removed(row):
@@ -217,13 +224,17 @@ class FileCache:
             return CacheResult(row, "stale", self._age(row), failed=True)
         return CacheResult(new, "revalidated", self._age(new))
 
-    async def _outcome(self, path: str, kind: Kind, at: str, wait_s: float) -> CachedFile:
+    async def _wait_for_fetch(
+        self, path: str, kind: CachePolicy, at: str, wait_s: float
+    ) -> CachedFile:
         """Wait for a fetch, until `wait_s` after it began. Raises TimeoutError."""
-        outcome, since = self._begin(path, kind, at)
+        outcome, since = self._start_fetch(path, kind, at)
         async with asyncio.timeout_at(since + wait_s):
             return await asyncio.shield(outcome)
 
-    def _begin(self, path: str, kind: Kind, at: str) -> tuple[asyncio.Future[CachedFile], float]:
+    def _start_fetch(
+        self, path: str, kind: CachePolicy, at: str
+    ) -> tuple[asyncio.Future[CachedFile], float]:
         """The running fetch of a path, or a new one."""
         fetch = self._fetches.get(path)
         if fetch is None:
@@ -238,7 +249,7 @@ class FileCache:
         return fetch
 
     async def _run(
-        self, path: str, kind: Kind, at: str, outcome: asyncio.Future[CachedFile]
+        self, path: str, kind: CachePolicy, at: str, outcome: asyncio.Future[CachedFile]
     ) -> None:
         """Fetch a file and resolve `outcome`, possibly before the storage write completes."""
 
@@ -255,7 +266,7 @@ class FileCache:
             old = self._copies.get(path)
             lost = old is not None and self._is_lost(old)
             # Another member would only return the row of the lost object again.
-            vouched = None if lost else await self._from_another(path)
+            vouched = None if lost else await self._fetch_via_peer(path)
             if vouched is not None:
                 settle(vouched.row, vouched.checked_at)
             else:
@@ -274,7 +285,7 @@ class FileCache:
             outcome.set_exception(error)
             outcome.exception()  # mark as retrieved, since no client may be waiting
 
-    async def _from_another(self, path: str) -> ValidatedFile | None:
+    async def _fetch_via_peer(self, path: str) -> ValidatedFile | None:
         """Fetch a file through the responsible cluster member, if any. Raises NotFound."""
         if self.coordinator is None:
             return None
@@ -284,20 +295,22 @@ class FileCache:
             self._copies.put(vouched.row)
         return vouched
 
-    async def vouch(self, path: str, kind: Kind, newer_than: datetime | None) -> ValidatedFile:
+    async def fetch_for_peer(
+        self, path: str, kind: CachePolicy, newer_than: datetime | None
+    ) -> ValidatedFile:
         """Fetch a file for another member. Returns once its bytes are in storage here."""
         copy = await self.get(path, kind, newer_than=newer_than)
         if copy.failed:
             raise Unreachable("this member cannot reach the upstream")
         async with asyncio.timeout(COLD_WAIT_S):
-            await self._copies.landing(path)
+            await self._copies.wait_until_stored(path)
             await open_referenced(self._storage, copy.row.checksum)  # storing may have failed
         return ValidatedFile(copy.row, self.checked_at(copy.row))
 
     async def _fetch(
         self,
         path: str,
-        kind: Kind,
+        kind: CachePolicy,
         at: str,
         settle: Callable[[CachedFile], None] | None,
         *,
@@ -311,7 +324,7 @@ class FileCache:
                 await self._store_again(old, fetched, early)
                 return old
             await kind.verify(path, fetched, old)
-            row = await self._keep(path, fetched, old, early)
+            row = await self._store_and_index(path, fetched, old, early)
             if lost and old is not None:
                 self._storage.damage.discard(old.checksum)
             return row
@@ -340,12 +353,16 @@ class FileCache:
     ) -> None:
         """Store the object of an existing row. It was verified when the row was written."""
         self._unreadable.pop(row.path, None)
-        if settle is not None and isinstance(fetched.held, bytes) and self.landing < LANDING_MAX:
+        if (
+            settle is not None
+            and isinstance(fetched.held, bytes)
+            and self.landing < PENDING_STORES_MAX
+        ):
             self._small.put(fetched.checksum, fetched.held)
             settle(row)
         await self._store(fetched, 0.0)
 
-    async def _keep(
+    async def _store_and_index(
         self,
         path: str,
         fetched: Fetched,
@@ -365,19 +382,19 @@ class FileCache:
             fetched_at=at or self.now(),
         )
         # Backpressure: if storage is slower than the upstream, wait instead of filling memory.
-        early = settle is not None and self.landing < LANDING_MAX
+        early = settle is not None and self.landing < PENDING_STORES_MAX
         from_memory = False
         if early and settle is not None and isinstance(fetched.held, bytes):
             from_memory = True
             self._small.put(fetched.checksum, fetched.held)
-            self._copies.arrive(row)
+            self._copies.begin_store(row)
             settle(row)
         try:
-            await self._store(fetched, LANDS_AFTER_S if early else 0.0)
+            await self._store(fetched, STORE_DELAY_S if early else 0.0)
         except BaseException:
-            self._copies.vanish(row)
+            self._copies.end_store(row)
             raise
-        if from_memory and not self._copies.is_arriving(row):
+        if from_memory and not self._copies.is_storing(row):
             return row  # replaced or evicted during the write; do not restore the old row
         self._copies.put(row)
         return row
@@ -399,8 +416,8 @@ class FileCache:
         finally:
             self.landing -= 1
 
-    async def bring(
-        self, path: str, kind: Kind, fetched: Fetched, vouched_at: datetime
+    async def import_file(
+        self, path: str, kind: CachePolicy, fetched: Fetched, vouched_at: datetime
     ) -> tuple[CachedFile, bool]:
         """Verify and cache an imported file. Return its row and whether it was newly stored.
 
@@ -417,17 +434,17 @@ class FileCache:
         await kind.verify(path, fetched, old)
         self._absent.pop(path, None)
         self._checked.pop(path, None)
-        row = await self._keep(path, fetched, None, at=min(vouched_at, self.now()))
+        row = await self._store_and_index(path, fetched, None, at=min(vouched_at, self.now()))
         return row, True
 
-    def forget(self, path: str) -> None:
+    def evict(self, path: str) -> None:
         """Evict a file, along with any cached 404 or failure for its path."""
         self._checked.pop(path, None)
         self._absent.pop(path, None)
         self._failed.pop(path, None)
         self._copies.drop(path)
 
-    def forgive(self, path: str) -> None:
+    def clear_failure(self, path: str) -> None:
         """Clear a cached failure so that the next request retries."""
         self._failed.pop(path, None)
 

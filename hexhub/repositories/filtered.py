@@ -8,12 +8,12 @@ from __future__ import annotations
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hexhub.domain import registry
+from hexhub.domain.catalog import registry
 from hexhub.errors import NotFound
 from hexhub.formats import registry as wire
 from hexhub.repositories import SignedResource, signing
 from hexhub.repositories.active_rules import ActiveRules
-from hexhub.repositories.own import Own
+from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.signing import Signed, SignedMemo
 from hexhub.schema import PUBLIC, Package, Release
 
@@ -26,7 +26,9 @@ MEMO_MAX = 2000
 
 
 class FilteredRepositories:
-    def __init__(self, own: Own, rules: ActiveRules, store: Store, key: RSAPrivateKey) -> None:
+    def __init__(
+        self, own: HostedRegistry, rules: ActiveRules, store: Store, key: RSAPrivateKey
+    ) -> None:
         self.rules = rules
         self._own = own
         self._store = store
@@ -35,7 +37,7 @@ class FilteredRepositories:
 
     async def get(self, repository: str, path: str) -> SignedResource:
         """A registry file without blocked releases. Raises NotFound, RefusedByRule."""
-        ruled = repository != PUBLIC and bool(self.rules.of(repository).rules)
+        ruled = repository != PUBLIC and bool(self.rules.for_repository(repository).rules)
         if not ruled or path.startswith("policies/"):
             return await self._own.get(repository, path)
         source = (self._own.state(repository), self.rules.changes)
@@ -44,24 +46,28 @@ class FilteredRepositories:
             made = self._memo.put((repository, path), self._make(repository, path, source))
         return made.resource
 
-    def require_free(self, release: Release) -> None:
+    def require_unblocked(self, release: Release) -> None:
         """Raise RefusedByRule for a release of an organization that a rule blocks."""
         if release.repository == PUBLIC:
             return
-        rules = self.rules.of(release.repository)
+        rules = self.rules.for_repository(release.repository)
         package = None
         if rules.needs_facts:
             with self._store.view() as view:
-                package = registry.facts(view, release.repository, release.package)
-        self.rules.require_free(release.repository, release.package, release.version, package)
+                package = registry.package_with_licenses(view, release.repository, release.package)
+        self.rules.require_unblocked(release.repository, release.package, release.version, package)
 
     def _make(self, repository: str, path: str, source: tuple[object, ...]) -> Signed:
         with self._store.view() as view:
             if path.startswith("packages/"):
-                found = registry.facts(view, repository, path.removeprefix("packages/"))
+                found = registry.package_with_licenses(
+                    view, repository, path.removeprefix("packages/")
+                )
                 if found is None:
                     raise NotFound
-                left = signing.filtered(found, self.rules.of(repository), self.rules.now())
+                left = signing.remove_blocked(
+                    found, self.rules.for_repository(repository), self.rules.now()
+                )
                 payload, until = wire.encode_package(left.package), left.until
             else:
                 payload, until = self._list(view, repository, path)
@@ -69,15 +75,15 @@ class FilteredRepositories:
 
     def _list(self, view: View, repository: str, path: str) -> tuple[bytes, datetime | None]:
         """`names` or `versions`, and when the next release is unblocked."""
-        rules, now = self.rules.of(repository), self.rules.now()
+        rules, now = self.rules.for_repository(repository), self.rules.now()
         chunks: list[bytes] = []
         untils: list[datetime] = []
         for row in view.scan(Package, repository):
-            found = registry.facts(view, repository, row.name)
+            found = registry.package_with_licenses(view, repository, row.name)
             if found is None:
                 continue
             verdicts = {
-                release.version: rules.judge(row.name, release.version, found, now)
+                release.version: rules.evaluate(row.name, release.version, found, now)
                 for release in found.releases
             }
             untils += [each.until for each in verdicts.values() if each.refused and each.until]
@@ -92,7 +98,7 @@ def _entry(view: View, row: Package, path: str, free: set[str]) -> bytes:
         return wire.names_chunk(registry.names_entry(row))
     releases = [
         release
-        for release in registry.ascending(view, row.repository, row.name)
+        for release in registry.sorted_releases(view, row.repository, row.name)
         if release.version in free
     ]
     about = registry.relevant_advisories(view, row.repository, row.name, releases)

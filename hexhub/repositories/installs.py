@@ -13,7 +13,7 @@ import re
 from datetime import timedelta
 
 from hexhub.errors import BadUpstreamResponse, NotFound
-from hexhub.repositories.file_cache import CacheResult, Kind
+from hexhub.repositories.file_cache import CachePolicy, CacheResult
 from hexhub.repositories.upstream import Fetched, Site
 from hexhub.repositories.verified_files import VerifiedFiles
 from hexhub.schema import CachedFile
@@ -35,14 +35,14 @@ async def get(files: VerifiedFiles, file: str) -> CacheResult:
     name = file.removesuffix(".signed")
     if name in OLD_LISTS or name in NEW_LISTS:
         return await _list(files, name, file)
-    return await files.cache.get(f"installs/{file}", await kind(files, file))
+    return await files.cache.get(f"installs/{file}", await cache_policy(files, file))
 
 
-async def kind(files: VerifiedFiles, file: str) -> Kind:
+async def cache_policy(files: VerifiedFiles, file: str) -> CachePolicy:
     """Return the cache policy of a file under `installs/`. Raises NotFound."""
     name = file.removesuffix(".signed")
     if name in OLD_LISTS or name in NEW_LISTS:
-        rows, signature = _list_kinds(name)
+        rows, signature = _list_policies(name)
         return rows if name == file else signature
     match = BUILD.fullmatch(file)
     if match is None:
@@ -57,20 +57,20 @@ async def kind(files: VerifiedFiles, file: str) -> Kind:
             raise BadUpstreamResponse(f"{path}: checksum does not match the build list")
 
     site: Site = "builds" if match["otp"] else "repo"
-    return Kind(site=site, size_max=BUILD_SIZE_MAX, verify=verify, fresh=None)
+    return CachePolicy(site=site, size_max=BUILD_SIZE_MAX, verify=verify, fresh=None)
 
 
-def _list_kinds(name: str) -> tuple[Kind, Kind]:
+def _list_policies(name: str) -> tuple[CachePolicy, CachePolicy]:
     """Return the cache policies of a list and of its signature."""
     site: Site = "builds" if name in NEW_LISTS else "repo"
     return (
-        Kind(site=site, size_max=LIST_SIZE_MAX, verify=_verify_list, fresh=HOUR, stale=HOUR),
-        Kind(site=site, size_max=LIST_SIZE_MAX, verify=_verify_signature, fresh=HOUR),
+        CachePolicy(site=site, size_max=LIST_SIZE_MAX, verify=_verify_list, fresh=HOUR, stale=HOUR),
+        CachePolicy(site=site, size_max=LIST_SIZE_MAX, verify=_verify_signature, fresh=HOUR),
     )
 
 
 async def _list(files: VerifiedFiles, name: str, wanted: str) -> CacheResult:
-    rows, signature = _list_kinds(name)
+    rows, signature = _list_policies(name)
     listed = await files.cache.get(f"installs/{name}", rows)
     if wanted == name and listed.row.size == 0:
         return listed  # an empty list has no signature

@@ -13,18 +13,20 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from typing import TYPE_CHECKING
 
-from hexhub.derived import turns
-from hexhub.domain import accepted_advisories, advisories, license_rules, lock_findings, registry
-from hexhub.domain.lock_findings import (
+from hexhub.derived import time_slices
+from hexhub.domain.catalog import advisories, registry
+from hexhub.domain.projects import accepted_advisories, lock_findings
+from hexhub.domain.projects.lock_findings import (
     NO_UPSTREAM,
     OTHER_REPOSITORY,
     OUTAGE,
     CheckedRelease,
     Finding,
 )
-from hexhub.domain.release_rules import RuleSet
+from hexhub.domain.rules import license_rules
+from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import HubError, NotFound
-from hexhub.formats.lockfile import Locked
+from hexhub.formats.lockfile import LockedRelease
 from hexhub.formats.registry_values import RegistryPackage, RegistryRelease
 from hexhub.repositories.active_rules import ActiveRules
 from hexhub.schema import PUBLIC, AcceptedAdvisory, Package, Removed
@@ -69,11 +71,11 @@ class LockCheck:
         self._store = store
         self._rules = rules
         self._mirror = mirror
-        self._cached: dict[Locked, RegistryFacts] = {}
+        self._cached: dict[LockedRelease, RegistryFacts] = {}
 
     async def check(
         self,
-        releases: Sequence[Locked],
+        releases: Sequence[LockedRelease],
         may_see: Callable[[str], bool],
         organization: str | None = None,
         project: str = "",
@@ -85,7 +87,7 @@ class LockCheck:
             with self._store.view() as view:
                 now = self._rules.now()
                 accepted = accepted_advisories.in_effect(view, organization, project, now)
-        checked = await turns.read(
+        checked = await time_slices.read(
             self._store, releases, lambda view, each: self._check(view, each, facts[each], accepted)
         )
         fixable = [
@@ -108,7 +110,7 @@ class LockCheck:
     def _check(
         self,
         view: View,
-        locked: Locked,
+        locked: LockedRelease,
         facts: RegistryFacts,
         accepted: Mapping[str, AcceptedAdvisory],
     ) -> CheckedRelease:
@@ -116,7 +118,7 @@ class LockCheck:
         if not_checked == OTHER_REPOSITORY:
             return CheckedRelease(locked, not_checked=not_checked)
         rules = self._rules_for(locked, facts)
-        verdict = rules.judge(locked.name, locked.version, facts.package, self._rules.now())
+        verdict = rules.evaluate(locked.name, locked.version, facts.package, self._rules.now())
         blocked_by = verdict.rule.kind if verdict.refused and verdict.rule else None
         if facts.package is not None and facts.release is not None:
             found = lock_findings.of_release(locked, facts.package, facts.release)
@@ -140,7 +142,7 @@ class LockCheck:
             stale=facts.stale and not_checked is None,
         )
 
-    def _absence(self, view: View, locked: Locked, facts: RegistryFacts) -> Finding | None:
+    def _absence(self, view: View, locked: LockedRelease, facts: RegistryFacts) -> Finding | None:
         """The finding for a release that was removed or never existed."""
         if facts.release is not None and not lock_findings.checksum_differs(locked, facts.release):
             return None
@@ -155,11 +157,11 @@ class LockCheck:
         text = "release not found" if facts.package else "package not found"
         return Finding("unknown", "medium", "missing", text)
 
-    def _rules_for(self, locked: Locked, facts: RegistryFacts) -> RuleSet:
+    def _rules_for(self, locked: LockedRelease, facts: RegistryFacts) -> RuleSet:
         """The rules of the public repository apply only to upstream releases."""
         if facts.own and locked.organization == PUBLIC:
             return NO_RULES
-        return self._rules.of(locked.organization)
+        return self._rules.for_repository(locked.organization)
 
     def _with_update(
         self,
@@ -173,14 +175,14 @@ class LockCheck:
         key, package = (checked.release.organization, checked.release.name), facts.package
         if facts.own:
             with self._store.view() as view:
-                package = registry.facts(view, *key)
+                package = registry.package_with_licenses(view, *key)
         if package is None:
             return checked
         whole, now = replace(package, repository=key[0]), self._rules.now()
 
         def is_blocked(release: RegistryRelease) -> bool:
             alone = replace(whole, releases=(release,))  # rules search the list linearly
-            return rules.judge(key[1], release.version, alone, now).refused
+            return rules.evaluate(key[1], release.version, alone, now).refused
 
         clean, held_by = lock_findings.clean_version(
             whole, checked.release.version, is_blocked, needed.get(key, {}), locked, accepted
@@ -188,16 +190,16 @@ class LockCheck:
         return replace(checked, clean=clean, held_by=held_by)
 
     async def load(
-        self, releases: Sequence[Locked], may_see: Callable[[str], bool]
-    ) -> dict[Locked, RegistryFacts]:
+        self, releases: Sequence[LockedRelease], may_see: Callable[[str], bool]
+    ) -> dict[LockedRelease, RegistryFacts]:
         """Load the registry data of each release.
 
         An organization that the caller may not see looks exactly like a third-party repository.
         """
-        found: dict[Locked, RegistryFacts] = {}
-        remote: list[Locked] = []
+        found: dict[LockedRelease, RegistryFacts] = {}
+        remote: list[LockedRelease] = []
 
-        def load_local(each: Locked) -> None:
+        def load_local(each: LockedRelease) -> None:
             if not may_see(each.organization):
                 found[each] = RegistryFacts(not_checked=OTHER_REPOSITORY)
             elif (facts := self._cached.get(each) or self._local(each)) is not None:
@@ -206,17 +208,19 @@ class LockCheck:
                 found[each] = RegistryFacts(not_checked=OUTAGE)  # until the upstream responds
                 remote.append(each)
 
-        async def load_remote(mirror: Mirror, pending: Iterator[Locked]) -> None:
+        async def load_remote(mirror: Mirror, pending: Iterator[LockedRelease]) -> None:
             for each in pending:
                 with suppress(HubError, TimeoutError):
                     found[each] = self._remember(each, await self._upstream(mirror, each))
                 await asyncio.sleep(0)
 
-        await turns.gather(map(load_local, releases))
+        await time_slices.gather(map(load_local, releases))
         if remote and self._mirror is not None:
             # Cached entries first, so that a hanging upstream cannot use up their time.
             copies = self._mirror.copies
-            cold = await turns.gather(copies.get(f"packages/{one.name}") is None for one in remote)
+            cold = await time_slices.gather(
+                copies.get(f"packages/{one.name}") is None for one in remote
+            )
             pending = (remote[i] for i in sorted(range(len(remote)), key=cold.__getitem__))
             with suppress(TimeoutError):
                 async with asyncio.timeout(UPSTREAM_DEADLINE_S):
@@ -225,18 +229,20 @@ class LockCheck:
                     )
         return found
 
-    def _remember(self, locked: Locked, facts: RegistryFacts) -> RegistryFacts:
+    def _remember(self, locked: LockedRelease, facts: RegistryFacts) -> RegistryFacts:
         if len(self._cached) < CACHED_MAX:
             self._cached[locked] = facts
         return facts
 
-    def _local(self, locked: Locked) -> RegistryFacts | None:
+    def _local(self, locked: LockedRelease) -> RegistryFacts | None:
         """The facts from this hub's tables, or None if the upstream must be queried."""
         repository, name = locked.organization, locked.name
         if repository == PUBLIC and self._mirror is not None and name in self._mirror.preferred:
             return None
         with self._store.view() as view:
-            if (package := registry.facts(view, repository, name, locked.version)) is not None:
+            if (
+                package := registry.package_with_licenses(view, repository, name, locked.version)
+            ) is not None:
                 return RegistryFacts(package, package.releases[0], own=True)
             if view.get(Package, repository, name) is not None:
                 return RegistryFacts(RegistryPackage(name, repository), own=True)
@@ -244,7 +250,7 @@ class LockCheck:
             return RegistryFacts(own=True)
         return RegistryFacts(not_checked=NO_UPSTREAM) if self._mirror is None else None
 
-    async def _upstream(self, mirror: Mirror, locked: Locked) -> RegistryFacts:
+    async def _upstream(self, mirror: Mirror, locked: LockedRelease) -> RegistryFacts:
         """Raises the mirror's errors while the upstream is unavailable."""
         try:
             copy, package = await mirror.package(locked.name)
@@ -256,10 +262,10 @@ class LockCheck:
                 copy, package = await mirror.package(locked.name, newer_than=since)
         except NotFound:
             return RegistryFacts()
-        if self._rules.of(PUBLIC).needs_licenses(locked.name, locked.version):
+        if self._rules.for_repository(PUBLIC).needs_licenses(locked.name, locked.version):
             package = await mirror.licenses.attach(package, locked.version)
         with self._store.view() as view:
-            package = advisories.beside_theirs(view, package)
+            package = advisories.with_local_advisories(view, package)
         release = _find(package, locked.version)
         not_checked = OUTAGE if release is None and copy.failed else None
         return RegistryFacts(package, release, not_checked=not_checked, stale=copy.failed)
@@ -269,15 +275,21 @@ def _find(package: RegistryPackage, version: str) -> RegistryRelease | None:
     return next((each for each in package.releases if each.version == version), None)
 
 
-def _stored_advisories(view: View, locked: Locked) -> list[Finding]:
+def _stored_advisories(view: View, locked: LockedRelease) -> list[Finding]:
     key = (locked.organization, locked.name.lower())
     rows = advisories.of_package(view, *key)
     return lock_findings.of_advisories(
-        [advisories.entry(row) for row in rows if advisories.may_affect(row, *key, locked.version)]
+        [
+            advisories.registry_entry(row)
+            for row in rows
+            if advisories.may_affect(row, *key, locked.version)
+        ]
     )
 
 
-def _requirements(facts: Mapping[Locked, RegistryFacts]) -> dict[PackageKey, dict[str, list[str]]]:
+def _requirements(
+    facts: Mapping[LockedRelease, RegistryFacts],
+) -> dict[PackageKey, dict[str, list[str]]]:
     """For each package, the requirements on it and the locked releases that have them."""
     needed: dict[PackageKey, dict[str, list[str]]] = {}
     for each, known in facts.items():

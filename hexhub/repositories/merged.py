@@ -10,13 +10,13 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hexhub.domain import upstream_names
+from hexhub.domain.rules import upstream_names
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
 from hexhub.repositories import SignedResource, signing
 from hexhub.repositories.file_cache import CacheResult
+from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.mirror import Mirror
-from hexhub.repositories.own import Own
 from hexhub.repositories.signing import Signed, SignedMemo
 from hexhub.schema import PUBLIC
 
@@ -37,7 +37,9 @@ class MergedFile:
 
 
 class MergedRepository:
-    def __init__(self, own: Own, mirror: Mirror, store: Store, key: RSAPrivateKey) -> None:
+    def __init__(
+        self, own: HostedRegistry, mirror: Mirror, store: Store, key: RSAPrivateKey
+    ) -> None:
         self._own = own
         self._mirror = mirror
         self._store = store
@@ -65,8 +67,8 @@ class MergedRepository:
         source: tuple[object, ...],
         now: datetime,
     ) -> Signed:
-        facts = self._mirror.active_rules.facts(PUBLIC, package)
-        left = signing.filtered(package, self._mirror.rules, now, facts)
+        facts = self._mirror.active_rules.with_advisories(PUBLIC, package)
+        left = signing.remove_blocked(package, self._mirror.rules, now, facts)
         if left.complete:
             # Reuse the upstream's payload to preserve unknown fields.
             payload = await self._mirror.verified.payload(copy.row)
@@ -115,7 +117,7 @@ class MergedRepository:
             for name in hidden:
                 merged.pop(name, None)
             if rules.rules:
-                merged = rules.thin(path, merged)
+                merged = rules.filter_index(path, merged)
             merged |= kept
             payload = wire.join((merged[name] for name in sorted(merged)), PUBLIC)
             return signing.sign(payload, self._key)

@@ -18,15 +18,16 @@ import structlog
 from cachetools import LRUCache
 
 from cluster import Change, Record
-from hexhub.domain import cached_files, upstream_names
-from hexhub.domain.release_rules import RuleSet
+from hexhub.domain.operations import cached_files
+from hexhub.domain.rules import upstream_names
+from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats import registry as wire, resource_path
 from hexhub.repositories import builds, installs
 from hexhub.repositories.active_rules import ActiveRules
 from hexhub.repositories.cache_index import CacheIndex
 from hexhub.repositories.fetch_coordinator import ValidatedFile
-from hexhub.repositories.file_cache import CacheResult, FileCache, Kind
+from hexhub.repositories.file_cache import CachePolicy, CacheResult, FileCache
 from hexhub.repositories.upstream import Fetched, Upstream
 from hexhub.repositories.upstream_licenses import UpstreamLicenses
 from hexhub.repositories.verified_files import DOCUMENT_SIZE_MAX, VerifiedFiles, checksum_of
@@ -50,7 +51,7 @@ NAMES: tuple[type[Record], ...] = (Package, ReservedName, AllowedName)
 """Tables that determine which names are withheld."""
 PACKAGE_NAME = re.compile(rf"[A-Za-z][A-Za-z0-9_]{{0,{resource_path.NAME_MAX - 1}}}")
 """Valid upstream package names. hex.pm used to allow uppercase letters."""
-MISSING_AGAIN = timedelta(seconds=5)
+REFETCH_INTERVAL = timedelta(seconds=5)
 """Minimum interval between refetches of a registry file that lacks a requested release."""
 
 
@@ -89,7 +90,7 @@ class Mirror:
     @property
     def rules(self) -> RuleSet:
         """The rules for upstream releases."""
-        return self.active_rules.of(PUBLIC)
+        return self.active_rules.for_repository(PUBLIC)
 
     def _changed(self, change: Change) -> None:
         records = {record for record, _ in change.keys} if change.keys is not None else set(NAMES)
@@ -118,17 +119,19 @@ class Mirror:
 
     # Access checks
 
-    def require_askable(self, name: str) -> None:
+    def require_public_name(self, name: str) -> None:
         """Raise NotFound for an invalid or withheld name, exactly as for an unknown package."""
         if not PACKAGE_NAME.fullmatch(name):
             raise NotFound
         with self._store.view() as view:
-            if upstream_names.withheld(view, name):
+            if upstream_names.is_withheld(view, name):
                 raise NotFound
 
-    def require_free(self, name: str, version: str, package: wire.RegistryPackage | None) -> None:
+    def require_unblocked(
+        self, name: str, version: str, package: wire.RegistryPackage | None
+    ) -> None:
         """Raise RefusedByRule for a release of the upstream that a rule blocks."""
-        self.active_rules.require_free(PUBLIC, name, version, package)
+        self.active_rules.require_unblocked(PUBLIC, name, version, package)
 
     @property
     def preferred(self) -> frozenset[str]:
@@ -147,23 +150,23 @@ class Mirror:
     async def entries(self, path: str) -> tuple[CacheResult, dict[str, bytes]]:
         """`names` or `versions` and its encoded entries by package."""
         return await self.mirrored.read(
-            lambda: self.listing(path), lambda copy: self.verified.list_of(copy.row)
+            lambda: self.listing(path), lambda copy: self.verified.read_list(copy.row)
         )
 
     async def package(
         self, name: str, *, newer_than: datetime | None = None
     ) -> tuple[CacheResult, wire.RegistryPackage]:
         """A package as the upstream signed it, and its decoded content."""
-        self.require_askable(name)
+        self.require_public_name(name)
         path = f"packages/{name}"
         return await self.mirrored.read(
             lambda: self.mirrored.get(path, self.verified.package, newer_than=newer_than),
-            lambda copy: self.verified.package_of(copy.row),
+            lambda copy: self.verified.read_package(copy.row),
         )
 
     async def tarball(self, name: str, version: str) -> CacheResult:
         """Return a tarball verified against the signed registry. Raises RefusedByRule."""
-        self.require_askable(name)
+        self.require_public_name(name)
         path = f"tarballs/{name}-{version}.tar"
         package = None
         kept = self.copies.get(path)
@@ -171,7 +174,7 @@ class Mirror:
             package = await self._package_with(name, version)
             if self.rules.asks_for_licenses:
                 package = await self.licenses.require(package, version)
-        self.require_free(name, version, package)
+        self.require_unblocked(name, version, package)
         try:
             return await self.mirrored.get(path, self.verified.tarball)
         except BadUpstreamResponse:
@@ -180,14 +183,14 @@ class Mirror:
             _, package = await self.package(name, newer_than=self.now())
             if checksum_of(package, version) == before:
                 raise
-        self.mirrored.forgive(path)
+        self.mirrored.clear_failure(path)
         return await self.mirrored.get(path, self.verified.tarball)
 
     async def _package_with(self, name: str, version: str) -> wire.RegistryPackage:
         """The package, fetched again when it lacks this release. Raises NotFound."""
         package = (await self.package(name))[1]
         if not _has(package, version):
-            again = self.now() - MISSING_AGAIN
+            again = self.now() - REFETCH_INTERVAL
             package = (await self.package(name, newer_than=again))[1]
         # A cached tarball is served even after its removal, since lock files refer to it.
         if not _has(package, version) and self.copies.get(f"tarballs/{name}-{version}.tar") is None:
@@ -196,19 +199,19 @@ class Mirror:
 
     async def docs(self, name: str, version: str) -> CacheResult:
         """The docs archive of a release."""
-        self.require_askable(name)
+        self.require_public_name(name)
         return await self.mirrored.get(f"docs/{name}-{version}.tar.gz", self.verified.docs)
 
     async def document(self, name: str, path: str) -> CacheResult:
         """Return an upstream API response about a package. `path` is relative to the API URL."""
-        self.require_askable(name)
+        self.require_public_name(name)
         return await self.mirrored.get(f"api/{path}", self.verified.document, at=path)
 
-    async def install(self, file: str) -> CacheResult:
+    async def installer_file(self, file: str) -> CacheResult:
         """A file below `installs/`: a list of builds, its signature, or a build."""
         return await installs.get(self.verified, file)
 
-    async def tells_a_name(self, text: str) -> bool:
+    async def leaks_private_name(self, text: str) -> bool:
         """Whether forwarding a search would leak a hosted package name or an organization name.
 
         Substrings of hosted names count, unless they also occur in an upstream name.
@@ -216,9 +219,9 @@ class Mirror:
         text = text.lower()
         words = set(re.findall("[a-z0-9_]+", text))
         with self._store.view() as view:
-            if any(upstream_names.withheld(view, word) for word in words):
+            if any(upstream_names.is_withheld(view, word) for word in words):
                 return True
-            named = [row.name for row in view.scan(Organization) if _names(text, row.name)]
+            named = [row.name for row in view.scan(Organization) if _mentions(text, row.name)]
         parts = [word for word in words if any(word in name for name in self.own_names)]
         if not named and not parts:
             return False
@@ -227,7 +230,7 @@ class Mirror:
                 copy = await self.mirrored.get(
                     "names", self.verified.listing, newer_than=newer_than
                 )
-                theirs = await self.verified.list_of(copy.row)
+                theirs = await self.verified.read_list(copy.row)
             except (HubError, TimeoutError):
                 return True
             if all(name in theirs for name in named) and all(
@@ -268,25 +271,25 @@ class Mirror:
         )
         return [package for package in found or () if isinstance(package.get("name"), str)]
 
-    async def knows(self, name: str) -> bool:
+    async def may_have_package(self, name: str) -> bool:
         """Whether a package may exist upstream, using `names` so that the name is never sent.
 
         True if the upstream has no valid list. A stale list is authoritative only in offline mode,
         because otherwise a missing package may simply be new.
         """
-        self.require_askable(name)
+        self.require_public_name(name)
         try:
             copy, entries = await self.entries("names")
             return name in entries or (copy.failed and not self.upstream.settings.offline)
         except (NotFound, BadUpstreamResponse):
             return True
 
-    async def kind_of(self, path: str) -> Kind:
+    async def cache_policy(self, path: str) -> CachePolicy:
         """Return the cache policy of a path. Raises NotFound if the path is not mirrored."""
         if path.startswith("installs/"):
-            return await installs.kind(self.verified, path.removeprefix("installs/"))
+            return await installs.cache_policy(self.verified, path.removeprefix("installs/"))
         if path.startswith("builds/"):
-            return await builds.kind(self.verified, path.removeprefix("builds/"))
+            return await builds.cache_policy(self.verified, path.removeprefix("builds/"))
         resource = resource_path.parse(path)
         if resource is None:
             raise NotFound(f"{path} is not a repository path")
@@ -300,30 +303,30 @@ class Mirror:
         if resource.kind not in kinds:
             raise NotFound(f"{path} is not mirrored")
         if resource.name:
-            self.require_askable(resource.name)
+            self.require_public_name(resource.name)
         return kinds[resource.kind]
 
-    async def vouch(self, path: str, newer_than: datetime | None) -> ValidatedFile:
+    async def fetch_for_peer(self, path: str, newer_than: datetime | None) -> ValidatedFile:
         """Get a file for another member of the cluster."""
-        kind = await self.kind_of(path)
+        kind = await self.cache_policy(path)
         if kind is self.verified.tarball:
             name, _, rest = path.removeprefix("tarballs/").partition("-")
             await self._package_with(name, rest.removesuffix(".tar"))
-        return await self.mirrored.vouch(path, kind, newer_than)
+        return await self.mirrored.fetch_for_peer(path, kind, newer_than)
 
     async def repair(self, path: str) -> None:
         """Download a cached file whose object is missing or corrupt."""
         if path.startswith("api/"):
-            self.require_askable(path.removeprefix("api/packages/").partition("/")[0])
+            self.require_public_name(path.removeprefix("api/packages/").partition("/")[0])
             kind = self.verified.document
         else:
-            kind = await self.kind_of(path)
+            kind = await self.cache_policy(path)
         await self.mirrored.repair(path, kind, path.removeprefix("api/"))
         await self.copies.flush()
 
     # Private names
 
-    async def clash(self, name: str) -> str:
+    async def check_collision(self, name: str) -> str:
         """Check the upstream's `names` for a collision: `exists`, `none` or `unchecked`."""
         try:
             async with asyncio.timeout(self.upstream.settings.wait_s):
@@ -332,7 +335,7 @@ class Mirror:
             return "unchecked"
         return "exists" if name in entries else "none"
 
-    async def lacks(self, names: set[str]) -> frozenset[str]:
+    async def missing_names(self, names: set[str]) -> frozenset[str]:
         """Return the names that are absent upstream or withheld; empty if the lookup fails."""
         if not names:
             return frozenset()
@@ -359,7 +362,9 @@ class Mirror:
                 mine += [each for each in view.find(Package, "name", name) if each.clash == "none"]
         for package in mine:
             clash = "exists" if package.name in entries else "none"
-            await self._store.transact(upstream_names.note, package.repository, package.name, clash)
+            await self._store.transact(
+                upstream_names.record_clash, package.repository, package.name, clash
+            )
             if clash == "exists":
                 structlog.get_logger().warning(
                     "hosted package name also exists upstream",
@@ -369,7 +374,7 @@ class Mirror:
 
     # Maintenance
 
-    async def over_quota(self, quota: int) -> list[CachedFile]:
+    async def files_to_evict(self, quota: int) -> list[CachedFile]:
         """Return the files to evict to meet a quota, least recently used first."""
         copies = []
         for number, row in enumerate(self.copies.all()):
@@ -381,18 +386,18 @@ class Mirror:
     def evict(self, rows: Iterable[CachedFile]) -> None:
         """Evict files. Garbage collection deletes their objects."""
         for row in rows:
-            self.mirrored.forget(row.path)
+            self.mirrored.evict(row.path)
 
     def tasks(self) -> Iterable[Task]:
         """Load upstream removals, check for name collisions, and enforce the cache quota."""
         interval_s = UPKEEP_EVERY_S * random.uniform(0.8, 1.2)  # members do not run in step
-        yield Task("mirror_survey", self.copies.survey, interval_s, initial_delay_s=0)
+        yield Task("mirror_survey", self.copies.load_removed, interval_s, initial_delay_s=0)
         yield Task("mirror_names", self.check_names, interval_s)
         yield Task("mirror_quota", self._enforce_quota, interval_s)
 
     async def _enforce_quota(self) -> None:
         if self.quota:
-            self.evict(await self.over_quota(self.quota))
+            self.evict(await self.files_to_evict(self.quota))
 
     async def close(self) -> None:
         await self.mirrored.close()
@@ -405,6 +410,6 @@ def _has(package: wire.RegistryPackage, version: str) -> bool:
     return any(release.version == version for release in package.releases)
 
 
-def _names(text: str, organization: str) -> bool:
+def _mentions(text: str, organization: str) -> bool:
     """Whether a lower-case text contains this name, alone or separated by a `_`."""
     return re.search(rf"(?<![a-z0-9]){re.escape(organization)}(?![a-z0-9])", text) is not None

@@ -6,8 +6,8 @@ from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from cluster import Change
-from hexhub.domain import mirror_settings
-from hexhub.domain.mirror_settings import MIRROR, MirrorSettings
+from hexhub.domain.operations import mirror_settings
+from hexhub.domain.operations.mirror_settings import MIRROR, MirrorSettings
 from hexhub.schema import Setting
 
 if TYPE_CHECKING:

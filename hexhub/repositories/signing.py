@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 
 from cachetools import LRUCache
 
-from hexhub.domain.release_rules import RuleSet
+from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import RefusedByRule
 from hexhub.formats import registry as wire
 from hexhub.repositories import SignedResource
@@ -58,7 +58,7 @@ class Filtered:
     until: datetime | None
 
 
-def filtered(
+def remove_blocked(
     package: wire.RegistryPackage,
     rules: RuleSet,
     now: datetime,
@@ -69,7 +69,7 @@ def filtered(
     Raises RefusedByRule when no release is left.
     """
     verdicts = [
-        (release, rules.judge(package.name, release.version, facts or package, now))
+        (release, rules.evaluate(package.name, release.version, facts or package, now))
         for release in package.releases
     ]
     left = tuple(release for release, verdict in verdicts if not verdict.refused)

@@ -61,7 +61,7 @@ GONE = frozenset({403, 404, 410})
 
 
 KEY_UNKNOWN = "the upstream's public key is not set, so its files cannot be verified"
-KEY_LINE = "hexhub mirror key SHA256:…"
+KEY_COMMAND = "hexhub mirror key SHA256:…"
 """The command that fetches and pins the key, given the fingerprint from the upstream's operator."""
 
 
@@ -168,7 +168,7 @@ class Upstream:
             why = "an administrator paused it" if self.settings.paused else "OFFLINE=true"
             raise Unreachable(f"the mirror is in offline mode ({why})", 3600)
         if self.settings.key_unknown:
-            raise Unreachable(f"{KEY_UNKNOWN}: {KEY_LINE}", 3600)
+            raise Unreachable(f"{KEY_UNKNOWN}: {KEY_COMMAND}", 3600)
         headers = {"Accept": accept} if accept else {}
         if etag is not None:
             headers["If-None-Match"] = etag
@@ -178,7 +178,7 @@ class Upstream:
             try:
                 async with AsyncExitStack() as stack:
                     fetched = await self._attempt(site, path, stack, size_max, headers)
-                    return await self._taken(fetched, take) if fetched else None
+                    return await self._consume(fetched, take) if fetched else None
             except _Failed as failed:
                 self.results["failed"] += 1
                 pause = self._pause(attempt, failed, time.monotonic() - began)
@@ -187,7 +187,9 @@ class Upstream:
                         self.circuits[site].open(str(failed), failed.after_s)
                     raise Unreachable(
                         f"the upstream cannot be reached: {failed}",
-                        self.circuits[site].again_in(failed.after_s or self.settings.retry_delay_s),
+                        self.circuits[site].retry_after_s(
+                            failed.after_s or self.settings.retry_delay_s
+                        ),
                     ) from None
             attempt += 1
             await asyncio.sleep(pause)
@@ -227,7 +229,7 @@ class Upstream:
             return None
         return pause
 
-    async def _taken(self, fetched: Fetched, take: Callable[[Fetched], Awaitable[T]]) -> T:
+    async def _consume(self, fetched: Fetched, take: Callable[[Fetched], Awaitable[T]]) -> T:
         try:
             return await take(fetched)
         except BadUpstreamResponse:
@@ -244,9 +246,9 @@ class Upstream:
     ) -> Fetched | None:
         """The response body, until the stack closes; None when it is unchanged."""
         async with self._slots:
-            return await self._judged(site, path, stack, size_max, headers)
+            return await self._tracked_request(site, path, stack, size_max, headers)
 
-    async def _judged(
+    async def _tracked_request(
         self,
         site: Site,
         path: str,
@@ -258,7 +260,7 @@ class Upstream:
         self.circuits[site].enter()
         try:
             with tracing.span(f"upstream {site}", tracing.CLIENT, {"url.path": path}):
-                headers = headers | tracing.carried_outside()
+                headers = headers | tracing.external_context_headers()
                 result = await self._request(site, path, stack, size_max, headers)
         except _Failed as failed:
             self.circuits[site].failed(str(failed))
@@ -310,11 +312,11 @@ class Upstream:
         except TooLarge:
             raise BadUpstreamResponse(f"the upstream sent more than {size_max} bytes") from None
         except (ClientConnectorError, ConnectionTimeoutError) as error:
-            raise _Failed(_words(error), connecting=True) from None
+            raise _Failed(_describe_error(error), connecting=True) from None
         except TooManyRedirects:
             raise BadUpstreamResponse("the upstream sent too many redirects") from None
         except (ClientConnectionError, ClientError, TimeoutError) as error:
-            raise _Failed(_words(error)) from None
+            raise _Failed(_describe_error(error)) from None
 
     async def _small(self, response: ClientResponse, size_max: int) -> bytes:
         """The body, or its first part when there is more. Raises TooLarge."""
@@ -383,5 +385,5 @@ async def _pieces(response: ClientResponse, first: bytes) -> AsyncIterator[bytes
         yield piece
 
 
-def _words(error: Exception) -> str:
+def _describe_error(error: Exception) -> str:
     return (str(error) or type(error).__name__).splitlines()[0][:200]

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from hexhub.domain import upstream_names
+from hexhub.domain.rules import upstream_names
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats import registry_chunks, signing_key
 from hexhub.repositories import verification
@@ -39,7 +39,7 @@ class CheckResult:
     size: int = 0
 
 
-async def ask(mirror: Mirror, store: Store) -> list[CheckResult]:
+async def run_checks(mirror: Mirror, store: Store) -> list[CheckResult]:
     """Test `names`, one package, the API and the Hex build list.
 
     The first request bypasses an open circuit. The package is chosen from the upstream's own list,
@@ -53,7 +53,7 @@ async def ask(mirror: Mirror, store: Store) -> list[CheckResult]:
         entries = await mirror.verified.on_thread(lambda: _names(mirror, fetched))
         with store.view() as view:
             names.extend(
-                name for name in list(entries)[:200] if not upstream_names.withheld(view, name)
+                name for name in list(entries)[:200] if not upstream_names.is_withheld(view, name)
             )
         return f"{len(entries):,} names, {_signed(mirror)}"
 
@@ -61,16 +61,16 @@ async def ask(mirror: Mirror, store: Store) -> list[CheckResult]:
         count = await mirror.verified.on_thread(lambda: _releases(mirror, fetched, names[0]))
         return f"{count:,} releases, {_signed(mirror)}"
 
-    trials = [await _tried(mirror, "Names", "repo", "names", listed)]
+    trials = [await _run_check(mirror, "Names", "repo", "names", listed)]
     if names:
         path = f"packages/{names[0]}"
-        trials.append(await _tried(mirror, "Package", "repo", path, package))
-        trials.append(await _tried(mirror, "API", "api", path, _document))
-    trials.append(await _tried(mirror, "Hex builds", "builds", "installs/hex.csv", _builds))
+        trials.append(await _run_check(mirror, "Package", "repo", path, package))
+        trials.append(await _run_check(mirror, "API", "api", path, _document))
+    trials.append(await _run_check(mirror, "Hex builds", "builds", "installs/hex.csv", _builds))
     return trials
 
 
-async def _tried(
+async def _run_check(
     mirror: Mirror,
     what: str,
     site: Site,
@@ -111,15 +111,15 @@ def _signed(mirror: Mirror) -> str:
 
 
 def _names(mirror: Mirror, fetched: Fetched) -> dict[str, bytes]:
-    payload = verification.payload(fetched.read(), mirror.verified.public_key)
+    payload = verification.verify_signature(fetched.read(), mirror.verified.public_key)
     repository, entries = registry_chunks.split(payload)
-    verification.repository(repository)
+    verification.verify_repository(repository)
     return entries
 
 
 def _releases(mirror: Mirror, fetched: Fetched, name: str) -> int:
-    payload = verification.payload(fetched.read(), mirror.verified.public_key)
-    return len(verification.package(payload, name).releases)
+    payload = verification.verify_signature(fetched.read(), mirror.verified.public_key)
+    return len(verification.verify_package(payload, name).releases)
 
 
 async def _document(fetched: Fetched) -> str:

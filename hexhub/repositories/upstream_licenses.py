@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 from cachetools import LRUCache
 
-from hexhub.domain import license_rules
+from hexhub.domain.rules import license_rules
 from hexhub.errors import BadUpstreamResponse, HubError, Malformed, NotFound
 from hexhub.formats import registry as wire, tarball
 from hexhub.formats.version import is_stable
@@ -67,7 +67,7 @@ class UpstreamLicenses:
 
         Raises the upstream's or the storage's error if that failure would otherwise become a 403.
         """
-        rules, name = self._rules.of(PUBLIC), package.name
+        rules, name = self._rules.for_repository(PUBLIC), package.name
         versions = [version] if version else [each.version for each in package.releases]
         affected = next((each for each in versions if rules.needs_licenses(name, each)), None)
         if affected is None:
@@ -80,7 +80,7 @@ class UpstreamLicenses:
             final = package.licenses is not None and (
                 version is not None or self._upstream.settings.offline
             )
-            rule = rules.judge(name, affected, package, self._rules.now()).rule
+            rule = rules.evaluate(name, affected, package, self._rules.now()).rule
             if not final and rule is not None and rule.kind == license_rules.KIND:
                 raise
             return package

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from hexhub.repositories.cache_index import CacheIndex
     from hexhub.repositories.file_cache import FileCache
 
-LISTS_AGAIN = timedelta(seconds=5)
+LIST_MAX_AGE = timedelta(seconds=5)
 """Lists validated within this time are not fetched again."""
 
 
@@ -46,7 +46,7 @@ class UpstreamRemovals:
         except HubError:
             return False
 
-    def follow(self, old: wire.RegistryPackage, new: wire.RegistryPackage) -> None:
+    def record_changes(self, old: wire.RegistryPackage, new: wire.RegistryPackage) -> None:
         """Mark releases that are missing from `new` as removed, and unmark restored ones."""
         before = {release.version for release in old.releases}
         after = {release.version for release in new.releases}
@@ -56,7 +56,7 @@ class UpstreamRemovals:
             if row is not None and row.removed_at is not None:
                 self._copies.put(msgspec.structs.replace(row, removed_at=None))
 
-    async def of_file(self, row: CachedFile) -> bool:
+    async def evict_if_removed(self, row: CachedFile) -> bool:
         """Whether the signed lists confirm an upstream 404 for a package or API response.
 
         If so, evict the file. If the whole package was removed, evict its registry entry too.
@@ -70,11 +70,11 @@ class UpstreamRemovals:
         if listed and (kind != "releases" or about.partition("/")[0] in listed):
             return False
         if not listed:
-            await self._package_went(name)
-        self._mirrored.forget(row.path)
+            await self._evict_package(name)
+        self._mirrored.evict(row.path)
         return True
 
-    async def _package_went(self, name: str) -> None:
+    async def _evict_package(self, name: str) -> None:
         row = self._copies.get(f"packages/{name}")
         if row is None:
             return
@@ -84,7 +84,7 @@ class UpstreamRemovals:
             structlog.get_logger().warning("package removed upstream", package=name)
         else:
             self._mark(name, {release.version for release in package.releases})
-        self._mirrored.forget(row.path)
+        self._mirrored.evict(row.path)
 
     def _mark(self, name: str, versions: Iterable[str]) -> None:
         """Mark cached tarballs as removed, and evict docs, which lock files do not refer to."""
@@ -94,7 +94,7 @@ class UpstreamRemovals:
                 self._copies.put(msgspec.structs.replace(row, removed_at=self._mirrored.now()))
             docs = f"docs/{name}-{version}.tar.gz"
             if self._copies.get(docs) is not None:
-                self._mirrored.forget(docs)
+                self._mirrored.evict(docs)
             structlog.get_logger().warning(
                 "release removed upstream", package=name, version=version, kept=row is not None
             )
@@ -113,7 +113,7 @@ class UpstreamRemovals:
         return set(entry.versions)
 
     async def _entries(self, path: str) -> dict[str, bytes]:
-        return await self._fetch_list(path, self._mirrored.now() - LISTS_AGAIN)
+        return await self._fetch_list(path, self._mirrored.now() - LIST_MAX_AGE)
 
 
 def _tarball(name: str, version: str) -> str:

@@ -8,7 +8,7 @@ from hexhub.formats import registry as wire
 from hexhub.schema import PUBLIC, Release, Requirement, Retirement
 
 
-def release(
+def to_release_row(
     package: str, given: wire.RegistryRelease, docs_checksum: bytes | None, now: datetime
 ) -> Release:
     """Build a row from a registry release. A missing publication time defaults to `now`."""

@@ -61,7 +61,7 @@ def public_key(path: Path | None) -> RSAPublicKey:
         raise CannotStart(f"UPSTREAM_PUBLIC_KEY_FILE: {path}: {error}") from None
 
 
-def payload(body: bytes, key: RSAPublicKey) -> bytes:
+def verify_signature(body: bytes, key: RSAPublicKey) -> bytes:
     """Verify a resource's signature and return its payload. Raises BadUpstreamResponse."""
     try:
         return wire.unseal(body, key, size_max=PAYLOAD_SIZE_MAX)
@@ -69,7 +69,7 @@ def payload(body: bytes, key: RSAPublicKey) -> bytes:
         raise BadUpstreamResponse(str(error)) from None
 
 
-def package(payload: bytes, name: str) -> wire.RegistryPackage:
+def verify_package(payload: bytes, name: str) -> wire.RegistryPackage:
     """Decode a package and check its name and repository. Raises BadUpstreamResponse."""
     try:
         found = wire.decode_package(payload)
@@ -80,7 +80,7 @@ def package(payload: bytes, name: str) -> wire.RegistryPackage:
     return found
 
 
-def repository(found: str) -> None:
+def verify_repository(found: str) -> None:
     """Check the repository's name in `names` or `versions`. Raises BadUpstreamResponse."""
     _check("repository", found, PUBLIC)
 
@@ -92,7 +92,7 @@ def _check(what: str, found: str, wanted: str) -> None:
         )
 
 
-def archive(body: bytes) -> None:
+def verify_archive(body: bytes) -> None:
     """Check that an unsigned file is a complete gzip of a tar. Raises BadUpstreamResponse.
 
     The content is not checked: upstream archives are served unchanged, and extraction has its own
@@ -149,7 +149,7 @@ def refuse_rollback(
         )
 
 
-def no_older_list(old: dict[str, bytes], new: dict[str, bytes], *, dated: bool) -> None:
+def refuse_list_rollback(old: dict[str, bytes], new: dict[str, bytes], *, dated: bool) -> None:
     """Raise BadUpstreamResponse if `new` is a replay of an older `names` or `versions`.
 
     `names` is `dated`: no timestamp may decrease, and missing entries then count as removals.

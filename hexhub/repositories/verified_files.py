@@ -20,7 +20,7 @@ from hexhub.formats.docs_archive import ARCHIVE_SIZE_MAX
 from hexhub.formats.tarball import TARBALL_SIZE_MAX
 from hexhub.repositories import verification
 from hexhub.repositories.cache_index import CacheIndex
-from hexhub.repositories.file_cache import FileCache, Kind
+from hexhub.repositories.file_cache import CachePolicy, FileCache
 from hexhub.repositories.upstream import Fetched
 from hexhub.repositories.upstream_removals import UpstreamRemovals
 from hexhub.schema import CachedFile
@@ -58,25 +58,25 @@ class VerifiedFiles:
         self._executor = ThreadPoolExecutor(1, "mirror")
         self._decoded: LRUCache[bytes, wire.RegistryPackage] = LRUCache(DECODED_MAX)
         self._lists: dict[str, tuple[bytes, dict[str, bytes]]] = {}
-        self._removals = UpstreamRemovals(copies, mirrored, self.package_of, self._fetch_list)
-        self.package = Kind(
+        self._removals = UpstreamRemovals(copies, mirrored, self.read_package, self._fetch_list)
+        self.package = CachePolicy(
             site="repo",
             size_max=verification.RESOURCE_SIZE_MAX,
             verify=self._verify_package,
-            removed=self._removals.of_file,
+            removed=self._removals.evict_if_removed,
             early=True,
         )
-        self.listing = Kind(
+        self.listing = CachePolicy(
             site="repo", size_max=verification.RESOURCE_SIZE_MAX, verify=self._verify_list
         )
-        self.tarball = Kind(
+        self.tarball = CachePolicy(
             site="repo",
             size_max=TARBALL_SIZE_MAX,
             verify=self._verify_tarball,
             fresh=None,
             early=True,
         )
-        self.docs = Kind(
+        self.docs = CachePolicy(
             site="repo",
             size_max=ARCHIVE_SIZE_MAX,
             verify=self._verify_docs,
@@ -84,12 +84,12 @@ class VerifiedFiles:
             stale=timedelta(days=1),
             absent=timedelta(minutes=5),
         )
-        self.document = Kind(
+        self.document = CachePolicy(
             site="api",
             size_max=DOCUMENT_SIZE_MAX,
             verify=self._verify_document,
             accept="application/json",
-            removed=self._removals.of_file,
+            removed=self._removals.evict_if_removed,
         )
 
     async def _verify_package(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
@@ -97,17 +97,19 @@ class VerifiedFiles:
 
         def check() -> wire.RegistryPackage:
             body = fetched.read()
-            return verification.package(verification.payload(body, self.public_key), name)
+            return verification.verify_package(
+                verification.verify_signature(body, self.public_key), name
+            )
 
         new = await self._if_large(check, fetched.size)
         if old is not None and old.checksum != fetched.checksum:
-            await self._follows(path, old, new)
+            await self._apply_update(path, old, new)
         self._remember(fetched.checksum, new)
 
-    async def _follows(self, path: str, old: CachedFile, new: wire.RegistryPackage) -> None:
+    async def _apply_update(self, path: str, old: CachedFile, new: wire.RegistryPackage) -> None:
         """Reject a rollback, record removals, and evict republished tarballs."""
         try:
-            before = await self.package_of(old)
+            before = await self.read_package(old)
         except HubError:
             return  # the cached bytes are lost, so there is nothing to compare with
         try:
@@ -115,37 +117,37 @@ class VerifiedFiles:
         except verification.RolledBack:
             if not await self._removals.confirm(new):
                 raise
-        self._removals.follow(before, new)
+        self._removals.record_changes(before, new)
         after = {release.version: release.outer_checksum for release in new.releases}
         for release in before.releases:
             tarball = f"tarballs/{new.name}-{release.version}.tar"
             replaced = after.get(release.version, release.outer_checksum) != release.outer_checksum
             if replaced and self.index.get(tarball) is not None:
-                self.cache.forget(tarball)
+                self.cache.evict(tarball)
 
     async def _verify_list(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
         def check() -> dict[str, bytes]:
             body = fetched.read()
-            return _split(verification.payload(body, self.public_key))
+            return _split(verification.verify_signature(body, self.public_key))
 
         new = await self._if_large(check, fetched.size)
         if old is not None and old.checksum != fetched.checksum:
             try:
-                before = await self.list_of(old)
+                before = await self.read_list(old)
                 names = self.index.get("names") if path == "versions" else None
                 if names is not None:
                     # Packages that `names` no longer lists are confirmed removals.
-                    listed = await self.list_of(names)
+                    listed = await self.read_list(names)
                     before = {name: entry for name, entry in before.items() if name in listed}
             except HubError:
                 before = {}
-            verification.no_older_list(before, new, dated=path == "names")
+            verification.refuse_list_rollback(before, new, dated=path == "names")
         self._lists[path] = (fetched.checksum, new)
 
     async def _verify_tarball(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
         name, _, rest = path.removeprefix("tarballs/").partition("-")
         row = self.index.get(f"packages/{name}")
-        package = await self.package_of(row) if row is not None else None
+        package = await self.read_package(row) if row is not None else None
         wanted = checksum_of(package, rest.removesuffix(".tar"))
         if wanted is None:
             raise BadUpstreamResponse(f"{path}: there is no signed checksum for it")
@@ -156,7 +158,7 @@ class VerifiedFiles:
         """Docs are unsigned, so check the format to avoid caching a captive portal's page."""
 
         def check() -> None:
-            verification.archive(fetched.read())
+            verification.verify_archive(fetched.read())
 
         await self.on_thread(check)
 
@@ -178,15 +180,19 @@ class VerifiedFiles:
     async def payload(self, row: CachedFile) -> bytes:
         """The signed payload of a cached registry file."""
         body = await self.read(row)
-        return await self._if_large(lambda: verification.payload(body, self.public_key), len(body))
+        return await self._if_large(
+            lambda: verification.verify_signature(body, self.public_key), len(body)
+        )
 
-    async def package_of(self, row: CachedFile) -> wire.RegistryPackage:
+    async def read_package(self, row: CachedFile) -> wire.RegistryPackage:
         known = self._decoded.get(row.checksum)
         if known is not None:
             return known
         payload = await self.payload(row)
         name = row.path.removeprefix("packages/")
-        package = await self._if_large(lambda: verification.package(payload, name), len(payload))
+        package = await self._if_large(
+            lambda: verification.verify_package(payload, name), len(payload)
+        )
         self._remember(row.checksum, package)
         return package
 
@@ -195,9 +201,9 @@ class VerifiedFiles:
 
     async def _fetch_list(self, path: str, newer_than: datetime) -> dict[str, bytes]:
         copy = await self.cache.get(path, self.listing, newer_than=newer_than)
-        return await self.list_of(copy.row)
+        return await self.read_list(copy.row)
 
-    async def list_of(self, row: CachedFile) -> dict[str, bytes]:
+    async def read_list(self, row: CachedFile) -> dict[str, bytes]:
         """Return the encoded entries of a cached `names` or `versions`, by package."""
         known = self._lists.get(row.path)
         if known is not None and known[0] == row.checksum:
@@ -223,7 +229,7 @@ def _split(payload: bytes) -> dict[str, bytes]:
         repository, entries = registry_chunks.split(payload)
     except HubError as error:
         raise BadUpstreamResponse(str(error)) from None
-    verification.repository(repository)
+    verification.verify_repository(repository)
     return entries
 
 

@@ -5,9 +5,9 @@ Both are derived from tables and stored archives on each node, and can be rebuil
 
 from __future__ import annotations
 
-from hexhub.search.catalogue import Catalogue, Listed, Published
+from hexhub.search.catalogue import Catalogue, PackageSummary, PublishedRelease
 from hexhub.search.docs import DocsSearch
 from hexhub.search.index import Hit
 from hexhub.search.query import Query
 
-__all__ = ["Catalogue", "DocsSearch", "Hit", "Listed", "Published", "Query"]
+__all__ = ["Catalogue", "DocsSearch", "Hit", "PackageSummary", "PublishedRelease", "Query"]

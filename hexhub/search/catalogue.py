@@ -19,12 +19,13 @@ from msgspec.structs import replace
 from cluster import Change
 from hexhub.derived.package_values import Name, PerPackage
 from hexhub.derived.saved_values import Basis, SavedValues
-from hexhub.domain import downloads, packages, users
+from hexhub.domain.accounts import users
+from hexhub.domain.catalog import downloads, packages
 from hexhub.schema import PUBLIC, Downloads, Package, Release
 from hexhub.search import query as language
 from hexhub.search.orders import Order, Recent, sort_key
 from hexhub.search.query import Query
-from hexhub.search.words import Holders, Words
+from hexhub.search.words import InvertedIndex, TextIndex
 
 if TYPE_CHECKING:
     from cluster import Store, View
@@ -40,10 +41,10 @@ EVERYTHING = Query()
 REMEMBERED_MAX = 64
 """Cached search results; they are dropped when a package changes."""
 
-Asked = tuple[frozenset[str], Query, str]
+SearchKey = tuple[frozenset[str], Query, str]
 
 
-class Published(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class PublishedRelease(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A release with its publisher and publication time."""
 
     repository: str
@@ -53,7 +54,7 @@ class Published(msgspec.Struct, frozen=True, array_like=True, gc=False):
     at: datetime
 
 
-class Listed(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class PackageSummary(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A package summary. `requires` has the dependencies of all releases as `repository/package`."""
 
     repository: str
@@ -73,7 +74,7 @@ class Listed(msgspec.Struct, frozen=True, array_like=True, gc=False):
     requires: frozenset[str]
     recent_downloads: int
     total_downloads: int
-    published: tuple[Published, ...]
+    published: tuple[PublishedRelease, ...]
 
     @property
     def key(self) -> Name:
@@ -85,15 +86,17 @@ class Catalogue:
 
     def __init__(self, store: Store) -> None:
         self._store = store
-        self._packages: PerPackage[Listed] = PerPackage(store, self._make, changed=self._moved)
+        self._packages: PerPackage[PackageSummary] = PerPackage(
+            store, self._make, changed=self._update_indexes
+        )
         self._day: date | None = None
         self._counted: set[Name] = set()
         """Packages that were downloaded today; these downloads count from tomorrow."""
-        self._words = Words()
-        self._requiring = Holders()
-        self._orders: dict[str, Order[Listed]] = {}
-        self._recent: Recent[Published] | None = None
-        self._found: LRUCache[Asked, list[Listed]] = LRUCache(REMEMBERED_MAX)
+        self._words = TextIndex()
+        self._requiring = InvertedIndex()
+        self._orders: dict[str, Order[PackageSummary]] = {}
+        self._recent: Recent[PublishedRelease] | None = None
+        self._found: LRUCache[SearchKey, list[PackageSummary]] = LRUCache(REMEMBERED_MAX)
         self._totals: dict[str, tuple[int, int, int]] = {}
         self.made: dict[str, Any] = {}
         """Cache for values that callers derive from all packages. Cleared on any change."""
@@ -101,18 +104,18 @@ class Catalogue:
 
     def _changed(self, change: Change) -> None:
         if change.keys is None:
-            self._packages.forget()
+            self._packages.invalidate_all()
             return
         today = self._day.isoformat() if self._day else ""
         for record, key in change.keys:
             if record is Downloads and key[3] >= today:
                 self._counted.add((key[0], key[1]))
             elif record in (Package, Release, Downloads):
-                self._packages.stale((key[0], key[1]))
+                self._packages.invalidate((key[0], key[1]))
 
-    def keep_in(self, path: Path) -> None:
+    def persist_to(self, path: Path) -> None:
         """Persist the catalog in this file, and reuse entries saved before a restart."""
-        self._packages.keep_in(SavedValues(path, Listed, _shared), self._basis)
+        self._packages.persist_to(SavedValues(path, PackageSummary, _intern_strings), self._basis)
 
     async def save(self) -> None:
         """Save the catalog to disk to speed up the next start."""
@@ -131,36 +134,40 @@ class Catalogue:
             day,
         )
 
-    async def ready(self, today: date) -> None:
+    async def refresh(self, today: date) -> None:
         """Load new and changed packages. Once a day, also reload those with downloads."""
         if self._day != today:
             self._day = today
             counted = {key for key, each in self.listed.items() if each.total_downloads}
             for key in counted | self._counted:
-                self._packages.stale(key)
+                self._packages.invalidate(key)
             self._counted.clear()
-        await self._packages.fresh()
+        await self._packages.refresh()
 
     @property
-    def listed(self) -> dict[Name, Listed]:
+    def listed(self) -> dict[Name, PackageSummary]:
         return self._packages.values
 
-    def _make(self, view: View, package: Package) -> Listed:
+    def _make(self, view: View, package: Package) -> PackageSummary:
         assert self._day is not None
-        return _listed(view, package, self._day)
+        return _summarize(view, package, self._day)
 
-    def _moved(self, key: Name, before: Listed | None, after: Listed | None) -> None:
+    def _update_indexes(
+        self, key: Name, before: PackageSummary | None, after: PackageSummary | None
+    ) -> None:
         self._found.clear()
         self.made.clear()
-        self._words.move(key, before.words if before else None, after.words if after else None)
+        self._words.update(key, before.words if before else None, after.words if after else None)
         nothing = frozenset[str]()
-        self._requiring.move(
+        self._requiring.update(
             key, before.requires if before else nothing, after.requires if after else nothing
         )
         for order in self._orders.values():
-            order.move(before, after)
+            order.update(before, after)
         if self._recent is not None:
-            self._recent.move(before.published if before else (), after.published if after else ())
+            self._recent.update(
+                before.published if before else (), after.published if after else ()
+            )
         counts = self._totals.get(key[0], (0, 0, 0))
         for each, sign in ((before, -1), (after, 1)):
             if each is not None:
@@ -174,9 +181,9 @@ class Catalogue:
 
     async def find(
         self, repositories: Iterable[str], query: Query, sort: str, today: date
-    ) -> Sequence[Listed]:
+    ) -> Sequence[PackageSummary]:
         """The matching packages of these repositories, by relevance or by `sort`."""
-        await self.ready(today)
+        await self.refresh(today)
         wanted = frozenset(repositories)
         asked = (wanted, query, sort)
         found = self._found.get(asked)
@@ -187,7 +194,7 @@ class Catalogue:
             self._found[asked] = found
         return found
 
-    def _find(self, wanted: frozenset[str], query: Query, sort: str) -> list[Listed]:
+    def _find(self, wanted: frozenset[str], query: Query, sort: str) -> list[PackageSummary]:
         if query == EVERYTHING:
             return [each for each in self._in_order(sort) if each.repository in wanted]
         order = "updated_after" if query.updated_after is not None else sort
@@ -196,7 +203,9 @@ class Catalogue:
             keys = (key for key in self._words.matching(query.text) if key[0] in wanted)
             listed = sorted((self.listed[key] for key in keys), key=sort_key(by))
         elif query.depends is not None:
-            keys = (key for key in self._requiring.of(_required(query.depends)) if key[0] in wanted)
+            keys = (
+                key for key in self._requiring.lookup(_required(query.depends)) if key[0] in wanted
+            )
             listed = sorted((self.listed[key] for key in keys), key=sort_key(by))
         else:
             listed = [each for each in self._in_order(by) if each.repository in wanted]
@@ -211,14 +220,16 @@ class Catalogue:
             found.sort(key=lambda each: _rank(each, joined, words))
         return found
 
-    def _in_order(self, sort: str) -> list[Listed]:
+    def _in_order(self, sort: str) -> list[PackageSummary]:
         if sort not in self._orders:
             self._orders[sort] = Order(self.listed.values(), sort_key(sort))
         return self._orders[sort].values
 
-    async def recent(self, repositories: Iterable[str], count: int, today: date) -> list[Published]:
+    async def recent(
+        self, repositories: Iterable[str], count: int, today: date
+    ) -> list[PublishedRelease]:
         """The newest publishes in these repositories."""
-        await self.ready(today)
+        await self.refresh(today)
         if self._recent is None or self._recent.exhausted:
             all_of = (each for listed in self.listed.values() for each in listed.published)
             self._recent = Recent(all_of, lambda each: each.at)
@@ -234,7 +245,7 @@ class Catalogue:
             shown = heapq.nlargest(count, own, key=lambda each: each.at)
         return shown[:count]
 
-    def get(self, repository: str, name: str) -> Listed | None:
+    def get(self, repository: str, name: str) -> PackageSummary | None:
         """Return a package as last loaded. Call after `refresh`, `find` or `recent`."""
         return self.listed.get((repository, name))
 
@@ -244,12 +255,12 @@ class Catalogue:
         return sum(one[0] for one in each), sum(one[1] for one in each), sum(one[2] for one in each)
 
 
-def _listed(view: View, package: Package, today: date) -> Listed:
+def _summarize(view: View, package: Package, today: date) -> PackageSummary:
     releases = packages.releases(view, package)
     latest, stable = packages.latest(releases), packages.latest_stable(releases)
     counted = downloads.of_package(view, package.repository, package.name, today)
     newest = heapq.nlargest(PUBLISHED_MAX, releases, key=lambda release: release.created_at)
-    listed = Listed(
+    listed = PackageSummary(
         repository=package.repository,
         name=package.name,
         description=package.meta.description or "",
@@ -268,14 +279,16 @@ def _listed(view: View, package: Package, today: date) -> Listed:
         recent_downloads=counted.get("recent", 0),
         total_downloads=counted.get("all", 0),
         published=tuple(
-            Published(each.repository, each.package, each.version, each.publisher, each.created_at)
+            PublishedRelease(
+                each.repository, each.package, each.version, each.publisher, each.created_at
+            )
             for each in newest
         ),
     )
-    return _shared(listed)
+    return _intern_strings(listed)
 
 
-def _shared(listed: Listed) -> Listed:
+def _intern_strings(listed: PackageSummary) -> PackageSummary:
     """Intern the strings that many packages share, to save memory."""
     intern = sys.intern
     return replace(
@@ -289,7 +302,7 @@ def _shared(listed: Listed) -> Listed:
         build_tools=frozenset(map(intern, listed.build_tools)),
         requires=frozenset(map(intern, listed.requires)),
         published=tuple(
-            Published(
+            PublishedRelease(
                 intern(each.repository),
                 intern(each.package),
                 intern(each.version),
@@ -301,7 +314,7 @@ def _shared(listed: Listed) -> Listed:
     )
 
 
-def _matching(listed: list[Listed], query: Query) -> list[Listed]:
+def _matching(listed: list[PackageSummary], query: Query) -> list[PackageSummary]:
     """The packages that match every filter but the text, in the same order."""
     if query.name is not None:
         matches, name = language.pattern_matches, query.name
@@ -334,7 +347,7 @@ def _required(depends: str) -> str:
     return f"{repository or PUBLIC}/{name}"
 
 
-def _rank(each: Listed, text: str, words: list[str]) -> tuple[int, int, int]:
+def _rank(each: PackageSummary, text: str, words: list[str]) -> tuple[int, int, int]:
     """Rank by name match (exact, prefix, substring, all words, none), then by popularity."""
     name = each.name.lower()
     order = 0 if name == text else 1 if name.startswith(text) else 2 if text in name else 4

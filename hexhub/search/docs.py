@@ -18,13 +18,15 @@ import structlog
 from cluster import Change, Record
 from hexhub.derived import table_scans
 from hexhub.derived.package_values import Name
-from hexhub.domain import cached_files, docs, upstream_names
+from hexhub.domain.operations import cached_files
+from hexhub.domain.publishing import docs
+from hexhub.domain.rules import upstream_names
 from hexhub.errors import HubError
 from hexhub.schema import PUBLIC, AllowedName, CachedFile, Package, Release, ReservedName
 from hexhub.search import sources
 from hexhub.search.index import Hit, Index
+from hexhub.storage.unpacked import PackCache
 from hexhub.task_runner import Task
-from hexhub.unpacked import Unpacked
 
 if TYPE_CHECKING:
     from cluster import Store
@@ -54,7 +56,7 @@ class DocsSearch:
     """The index of a node, and the task that keeps it up to date."""
 
     def __init__(
-        self, store: Store, unpacked: Unpacked, path: Path, *, upstream: bool = False
+        self, store: Store, unpacked: PackCache, path: Path, *, upstream: bool = False
     ) -> None:
         """With `upstream`, cached upstream documentation is indexed too."""
         self._store = store
@@ -97,15 +99,15 @@ class DocsSearch:
             elif record is CachedFile and (name := cached_files.docs_name(key[0])):
                 found.add((PUBLIC, name))
             elif record in (AllowedName, ReservedName):
-                found |= self._kept_names()
+                found |= self._cached_packages()
         return found
 
-    def _kept_names(self) -> set[tuple[str, str]]:
+    def _cached_packages(self) -> set[tuple[str, str]]:
         """The upstream packages with cached documentation."""
         if not self._upstream:
             return set()
         with self._store.view() as view:
-            return {(PUBLIC, name) for name in cached_files.documented(view)}
+            return {(PUBLIC, name) for name in cached_files.packages_with_docs(view)}
 
     async def find(
         self,
@@ -129,7 +131,7 @@ class DocsSearch:
         finally:
             self._waiting -= 1
 
-    async def settled(self) -> None:
+    async def wait_until_indexed(self) -> None:
         """Wait until all earlier changes are indexed."""
         await self._idle.wait()
 
@@ -149,7 +151,7 @@ class DocsSearch:
             known = await self._run(lambda index: index.sources())
             self._all = False
             self._indexed = set(known)
-            self._stale |= self._kept_names()
+            self._stale |= self._cached_packages()
             self._stale |= set(known)
             async for rows in table_scans.rows(self._store, Release):
                 self._stale |= {(row.repository, row.package) for row in rows if row.has_docs}
@@ -182,7 +184,11 @@ class DocsSearch:
             release = docs.latest_with_docs(view, repository, package)
             if release is not None and release.docs_checksum is not None:
                 return _Source(repository, package, release.version, release.docs_checksum)
-            if not self._upstream or repository != PUBLIC or upstream_names.withheld(view, package):
+            if (
+                not self._upstream
+                or repository != PUBLIC
+                or upstream_names.is_withheld(view, package)
+            ):
                 return None
             newest = cached_files.newest_docs(view, package)
         if newest is None:
@@ -205,7 +211,7 @@ class DocsSearch:
                     "docs not indexed", package=source.package, error="the index is full"
                 )
                 return
-            found = sources.items(pack)
+            found = sources.extract_items(pack)
             checksum = source.checksum.hex()
             index.put(source.repository, source.package, source.version, checksum, found)
 

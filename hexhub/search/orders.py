@@ -62,7 +62,7 @@ class Order(Generic[T]):
         self.values = sorted(values, key=key)
         self._keys = [key(each) for each in self.values]
 
-    def move(self, before: T | None, after: T | None) -> None:
+    def update(self, before: T | None, after: T | None) -> None:
         """Replace a value. Pass None as `before` to insert, or as `after` to delete."""
         if before is not None:
             at = bisect_left(self._keys, self._key(before))
@@ -88,7 +88,7 @@ class Recent(Generic[T]):
         """Whether removals have left a truncated list too short."""
         return not self.complete and len(self.values) < RECENT_MIN
 
-    def move(self, before: Sequence[T], after: Sequence[T]) -> None:
+    def update(self, before: Sequence[T], after: Sequence[T]) -> None:
         """Replace some values by others."""
         oldest = None if self.complete or not self.values else self._moment(self.values[-1])
         gone = set(before)

@@ -13,7 +13,7 @@ import msgspec
 
 from hexhub.errors import TooLarge
 from hexhub.formats import bounded_json, html_text
-from hexhub.unpacked import Pack
+from hexhub.storage.unpacked import Pack
 
 ITEMS_MAX = 20_000
 TEXT_MAX = 4_000
@@ -42,7 +42,7 @@ class Item:
     text: str
 
 
-def items(pack: Pack) -> Iterator[Item]:
+def extract_items(pack: Pack) -> Iterator[Item]:
     """The entries of an archive, at most ITEMS_MAX."""
     found = list(_search_data(pack))
     yield from (found or list(_pages(pack)))[:ITEMS_MAX]

@@ -11,7 +11,7 @@ LENGTH_MIN = 4
 FOUND_MAX = 5
 
 
-def close(typed: str, names: Iterable[str]) -> list[str]:
+def suggest_names(typed: str, names: Iterable[str]) -> list[str]:
     """Return up to five names similar to the input, best match first.
 
     Comparison is slow, so only names with the same first letter or ending are considered.

@@ -15,13 +15,13 @@ from hexhub.search import query as language
 END = "\n"
 
 
-class Holders:
+class InvertedIndex:
     """Maps each term to the packages that have it."""
 
     def __init__(self) -> None:
         self._keys: defaultdict[str, set[Name]] = defaultdict(set)
 
-    def move(self, key: Name, was: frozenset[str], is_now: frozenset[str]) -> None:
+    def update(self, key: Name, was: frozenset[str], is_now: frozenset[str]) -> None:
         """Replace a package's terms."""
         for text in is_now - was:
             self._keys[text].add(key)
@@ -30,29 +30,31 @@ class Holders:
             if not self._keys[text]:
                 del self._keys[text]
 
-    def of(self, text: str) -> Collection[Name]:
+    def lookup(self, text: str) -> Collection[Name]:
         """Return the packages that have a term."""
         return self._keys.get(text, ())
 
 
-class Words:
+class TextIndex:
     """Indexes packages by lowercase name and by the stems in their description."""
 
     def __init__(self) -> None:
         self._by_name: dict[str, tuple[Name, ...]] = {}
-        self._by_word = Holders()
+        self._by_word = InvertedIndex()
         self._names: str | None = END
         """All names with END before and after each; None when it has to be built again."""
         self._new: list[str] = []
         """New names, which are appended before the next search."""
 
-    def move(self, key: Name, before: frozenset[str] | None, after: frozenset[str] | None) -> None:
+    def update(
+        self, key: Name, before: frozenset[str] | None, after: frozenset[str] | None
+    ) -> None:
         """Update a package's stems. `before` is None for a new one, `after` for a deleted one."""
         if before is None:
             self._add_name(key)
         elif after is None:
             self._remove_name(key)
-        self._by_word.move(key, before or frozenset(), after or frozenset())
+        self._by_word.update(key, before or frozenset(), after or frozenset())
 
     def _add_name(self, key: Name) -> None:
         folded = key[1].lower()
@@ -75,28 +77,28 @@ class Words:
 
         Several words also match a name that contains all of them, as in `nimble parsec`.
         """
-        found = self.having(language.stems(text)) | self.named(text)
+        found = self.find_by_stems(language.stems(text)) | self.find_by_name(text)
         words = text.split()
         longest = max(words, key=len, default="")
         if len(words) > 1 and len(longest) >= language.ANYWHERE_MIN:
-            having = self.holding(longest)
+            having = self.find_by_substring(longest)
             found.update(key for key in having if all(word in key[1].lower() for word in words))
         repository, slash, name = text.partition("/")
         if slash:
-            found.update(key for key in self.named(name) if key[0] == repository)
+            found.update(key for key in self.find_by_name(name) if key[0] == repository)
         return found
 
-    def having(self, stems: Iterable[str]) -> set[Name]:
+    def find_by_stems(self, stems: Iterable[str]) -> set[Name]:
         """Return packages whose description has any of these stems."""
-        return set().union(*(self._by_word.of(stem) for stem in stems))
+        return set().union(*(self._by_word.lookup(stem) for stem in stems))
 
-    def named(self, text: str) -> set[Name]:
+    def find_by_name(self, text: str) -> set[Name]:
         """Match names by substring, or exactly if the text is shorter than ANYWHERE_MIN."""
         if len(text) < language.ANYWHERE_MIN:
             return set(self._by_name.get(text, ()))
-        return self.holding(text)
+        return self.find_by_substring(text)
 
-    def holding(self, text: str) -> set[Name]:
+    def find_by_substring(self, text: str) -> set[Name]:
         """Return packages whose lowercase name contains the text."""
         found: set[Name] = set()
         if END in text:

@@ -8,10 +8,11 @@ import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
-from hexhub.domain import permissions, upstream_names
-from hexhub.domain.actors import Actor
+from hexhub.domain.accounts import permissions
+from hexhub.domain.core.actors import Actor
+from hexhub.domain.rules import upstream_names
 from hexhub.errors import BadRequest, Forbidden, HubError, Unauthenticated
-from hexhub.formats import addresses
+from hexhub.formats import ip_addresses
 from hexhub.http import auth, otp, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
@@ -68,11 +69,11 @@ async def read(call: Call) -> StreamResponse:
 @routes.get("/health/ready", allow=ANYONE)
 async def ready(call: Call) -> StreamResponse:
     """Readiness check: this node accepts writes."""
-    missing = await _missing_for_writes(call.hub)
+    missing = await _not_ready_reason(call.hub)
     return _json({"status": missing or "ok"}, 503 if missing else 200)
 
 
-async def _missing_for_writes(hub: Hub) -> str | None:
+async def _not_ready_reason(hub: Hub) -> str | None:
     """Return the reason why this node cannot accept writes, or None."""
     if reason := cluster_members.out_of_service(hub):
         return reason
@@ -110,7 +111,7 @@ def _upstream(hub: Hub) -> dict[str, object]:
 async def health(call: Call) -> StreamResponse:
     """Return the health of each component."""
     state = call.hub.node.status()
-    missing = await _missing_for_writes(call.hub)
+    missing = await _not_ready_reason(call.hub)
     writable = await call.hub.storage.writable()
     room = state.disk_free >= call.hub.node.settings.disk_reserve and not state.disk_read_only
     return _json(
@@ -122,7 +123,11 @@ async def health(call: Call) -> StreamResponse:
                 "cluster": {
                     "ok": state.quorum and not call.hub.node.former_member,
                     "role": state.role,
-                    **({"refused": cluster_members.refusals(state)} if state.refused else {}),
+                    **(
+                        {"refused": cluster_members.describe_rejected_peers(state)}
+                        if state.refused
+                        else {}
+                    ),
                 },
                 "tables": {"ok": room, "applied": state.applied},
                 "storage": {
@@ -130,7 +135,7 @@ async def health(call: Call) -> StreamResponse:
                     "writable": writable,
                     "damaged": call.hub.storage.damaged,
                     "missing": call.hub.storage.damage.missing,
-                    "ownership": call.hub.collector.ownership.status.state,
+                    "ownership": call.hub.files.collector.ownership.status.state,
                     "behind": call.hub.storage.behind,
                 },
                 **_upstream(call.hub),
@@ -177,12 +182,12 @@ async def _require_administrator(call: Call) -> None:
 
 async def _is_administrator(call: Call) -> bool:
     try:
-        return _may_look(await auth.authenticate(call))
+        return _is_admin_reader(await auth.authenticate(call))
     except Unauthenticated:
         return False
 
 
-def _may_look(actor: Actor) -> bool:
+def _is_admin_reader(actor: Actor) -> bool:
     """Whether the actor is an administrator with API read permission."""
     administers = actor.user is not None and actor.user.admin
     return administers and permissions.allows(actor, "api", "read")
@@ -195,7 +200,7 @@ async def _is_scraper(call: Call) -> bool:
     leader is not consulted, so that a partitioned node still serves its metrics.
     """
     try:
-        return _may_look(await auth.repository_actor(call))
+        return _is_admin_reader(await auth.repository_actor(call))
     except Unauthenticated:
         return False
 
@@ -207,13 +212,13 @@ def _require_scraper(call: Call, *, insider: bool) -> None:
         raise Unauthenticated(
             "HEXHUB_METRICS=token: send an administrator's API key", 'Bearer realm="hexhub"'
         )
-    if who == "loopback" and not _from_here(call):
+    if who == "loopback" and not _is_local_request(call):
         raise Forbidden("HEXHUB_METRICS=loopback: only this machine may read the metrics")
 
 
-def _from_here(call: Call) -> bool:
+def _is_local_request(call: Call) -> bool:
     """Whether the request originated on this machine, rather than passing a local proxy."""
-    address = addresses.parse(call.ip)
+    address = ip_addresses.parse(call.ip)
     unnamed_proxy = not call.hub.limits.proxies and any(
         name in call.request.headers for name in ("X-Forwarded-For", "Forwarded", "Via")
     )

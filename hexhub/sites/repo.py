@@ -12,8 +12,8 @@ from urllib.parse import quote
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
-from hexhub.domain import permissions
-from hexhub.domain.actors import Actor
+from hexhub.domain.accounts import permissions
+from hexhub.domain.core.actors import Actor
 from hexhub.errors import HubError, NotFound, Unauthenticated
 from hexhub.formats import resource_path
 from hexhub.http import auth, responses
@@ -86,7 +86,7 @@ async def _require_fetch(call: Call) -> None:
 async def _actor(call: Call) -> Actor:
     try:
         if auth.header(call) is not None:
-            await auth.current(call)
+            await auth.sync_permissions(call)
         return await auth.repository_actor(call)
     except auth.RevokedKey as error:
         # Only the key's holder receives this message; others get a plain 404.
@@ -108,17 +108,20 @@ async def registry(call: Call) -> StreamResponse:
     name = call.path.get("name")
     path = f"packages/{name}" if name else call.route.pattern.rpartition("/")[2]
     mirror = archives.mirror_of(call)
-    if mirror is not None and (name is None or not archives.is_ours(call, mirror, name)):
+    if mirror is not None and (name is None or not archives.is_hosted(call, mirror, name)):
         if call.route.pattern.startswith("/repo/"):
-            if name is None and not archives.sees_ours(call):
+            if name is None and not archives.may_read_hosted(call):
                 raise NotFound
-            return await repo_mirror.shelved(call, path, archives.scope(call))
-        return await repo_mirror.transparent(call, mirror, path, archives.scope(call))
+            return await repo_mirror.serve_merged(call, path, archives.cache_scope(call))
+        return await repo_mirror.serve_transparent(call, mirror, path, archives.cache_scope(call))
     archives.allow_caching(call, name or "")
-    with repo_mirror.telling(call):
-        signed = await call.hub.filtered.get(archives.repository(call), path)
-    headers = {"Content-Type": OCTETS, "Cache-Control": f"{archives.scope(call)}, {REVALIDATE}"}
-    return repo_mirror.signed(call, signed, headers)
+    with repo_mirror.report_refusals(call):
+        signed = await call.hub.registry.filtered.get(archives.repository(call), path)
+    headers = {
+        "Content-Type": OCTETS,
+        "Cache-Control": f"{archives.cache_scope(call)}, {REVALIDATE}",
+    }
+    return repo_mirror.serve_signed(call, signed, headers)
 
 
 @routes.get("/tarballs/{file}", allow=READER)
@@ -142,10 +145,10 @@ async def policy(call: Call) -> StreamResponse:
     public = found is not None and found.visibility == "public"
     if not public or call.hub.anonymous_read != "true":
         await _require_fetch(call)
-    signed = await call.hub.own.get(archives.repository(call), f"policies/{name}")
+    signed = await call.hub.registry.hosted.get(archives.repository(call), f"policies/{name}")
     age = "public, max-age=600" if public else "private, max-age=60"
     headers = {"Content-Type": OCTETS, "Cache-Control": age}
-    return repo_mirror.signed(call, signed, headers)
+    return repo_mirror.serve_signed(call, signed, headers)
 
 
 @open_routes.get("/public_key", allow=ANYONE)
@@ -153,7 +156,7 @@ async def policy(call: Call) -> StreamResponse:
 async def public_key(call: Call) -> StreamResponse:
     """Serve the hub's public key. Always succeeds: a failure corrupts a client's configuration."""
     return Response(
-        body=call.hub.public_key_pem,
+        body=call.hub.keys.public_key_pem,
         headers={"Content-Type": "application/x-pem-file", "Cache-Control": "public, max-age=3600"},
     )
 

@@ -28,13 +28,13 @@ REVALIDATE = "max-age=0, must-revalidate"
 FOR_A_MINUTE = "max-age=60"
 FOR_A_WEEK = "max-age=604800"
 FOR_AN_HOUR = "max-age=3600"
-BRIEFLY_S = 1.0
+SHORT_TTL_S = 1.0
 """Lifetime of a cached response that also depends on time or other files, as rules do."""
 CACHED_MAX_S = 60.0
 """Bounds every other lifetime, so that the last use of a mirrored file is recorded."""
 
 
-def headers(copy: CacheResult, scope: str, age: str) -> dict[str, str]:
+def cache_headers(copy: CacheResult, scope: str, age: str) -> dict[str, str]:
     """Return the cache status and freshness headers of a mirrored file."""
     stale = copy.state == "stale"
     fields = {
@@ -50,7 +50,7 @@ def headers(copy: CacheResult, scope: str, age: str) -> dict[str, str]:
     return fields
 
 
-async def transparent(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
+async def serve_transparent(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
     """`names`, `versions` or `packages/NAME` as the upstream signed it."""
 
     async def find() -> CacheResult:
@@ -59,28 +59,28 @@ async def transparent(call: Call, mirror: Mirror, path: str, scope: str) -> Stre
         return (await mirror.package(_name(path)))[0]
 
     topic = path.removeprefix("packages/") if "/" in path else ""
-    return await _answer(call, mirror, find, scope, FOR_A_MINUTE, _stamp(call, topic, path))
+    return await _serve(call, mirror, find, scope, FOR_A_MINUTE, _stamp(call, topic, path))
 
 
-async def shelved(call: Call, path: str, scope: str) -> StreamResponse:
+async def serve_merged(call: Call, path: str, scope: str) -> StreamResponse:
     """Serve a registry resource that this hub has merged, filtered and signed."""
-    merged, mirror = call.hub.merged, call.hub.mirror
+    merged, mirror = call.hub.registry.merged, call.hub.mirror
     assert merged is not None
     assert mirror is not None
     stamp = _stamp(call, path.removeprefix("packages/") if "/" in path else "", path)
     if path in ("names", "versions"):
         found = await merged.list(path)
     else:
-        with telling(call):
+        with report_refusals(call):
             found = await merged.package(_name(path))
     fields = {"Content-Type": OCTETS, "Cache-Control": f"{scope}, {REVALIDATE}"}
     if found.copy is not None:
         _allow_caching(call, mirror, found.copy, stamp)
-        fields = headers(found.copy, scope, FOR_A_MINUTE)
-    return signed(call, found.signed, fields)
+        fields = cache_headers(found.copy, scope, FOR_A_MINUTE)
+    return serve_signed(call, found.signed, fields)
 
 
-def signed(call: Call, resource: SignedResource, headers: dict[str, str]) -> StreamResponse:
+def serve_signed(call: Call, resource: SignedResource, headers: dict[str, str]) -> StreamResponse:
     """Serve a signed registry resource, or a 304."""
     headers = headers | {"ETag": resource.etag}
     if is_fresh(call.request, resource.etag):
@@ -93,8 +93,8 @@ async def tarball(call: Call, mirror: Mirror, path: str, scope: str) -> StreamRe
     wanted = _archive(path)
     # With rules, downstream caches must revalidate so that a new rule takes effect.
     age = REVALIDATE if mirror.rules.rules else FOR_A_WEEK
-    with telling(call):
-        return await _answer(
+    with report_refusals(call):
+        return await _serve(
             call,
             mirror,
             lambda: mirror.tarball(wanted.name, wanted.version),
@@ -107,24 +107,24 @@ async def tarball(call: Call, mirror: Mirror, path: str, scope: str) -> StreamRe
 async def docs_archive(call: Call, mirror: Mirror, path: str, scope: str) -> StreamResponse:
     """A docs archive of the upstream, byte for byte."""
     wanted = _archive(path)
-    return await _answer(
+    return await _serve(
         call, mirror, lambda: mirror.docs(wanted.name, wanted.version), scope, FOR_AN_HOUR
     )
 
 
 async def install(call: Call, mirror: Mirror, file: str) -> StreamResponse:
     """A file below `installs/`."""
-    return await _answer(call, mirror, lambda: mirror.install(file), "public", FOR_A_MINUTE)
+    return await _serve(call, mirror, lambda: mirror.installer_file(file), "public", FOR_A_MINUTE)
 
 
 async def build(call: Call, mirror: Mirror, file: str) -> StreamResponse:
     """A file below `builds/`."""
-    return await _answer(
+    return await _serve(
         call, mirror, lambda: builds.get(mirror.verified, file), "public", FOR_A_MINUTE
     )
 
 
-async def _answer(
+async def _serve(
     call: Call,
     mirror: Mirror,
     find: Callable[[], Awaitable[CacheResult]],
@@ -137,7 +137,7 @@ async def _answer(
     async def respond(copy: CacheResult) -> StreamResponse:
         if stamp is not None:
             _allow_caching(call, mirror, copy, stamp)
-        return await _of(call, copy, scope, age)
+        return await _serve_blob(call, copy, scope, age)
 
     return (await mirror.mirrored.read(find, respond))[1]
 
@@ -149,7 +149,7 @@ def has_permanent_files(call: Call) -> bool:
 
 def _stamp(call: Call, package: str, path: str) -> Stamp:
     # Publishing `pine` here also withholds the upstream's `Pine`.
-    return call.hub.topics.stamp((PUBLIC, package.lower()), invalidation.of_file(path))
+    return call.hub.topics.stamp((PUBLIC, package.lower()), invalidation.file_slot(path))
 
 
 def _allow_caching(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp) -> None:
@@ -157,7 +157,7 @@ def _allow_caching(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp) 
     if copy.state != "hit":
         return
     is_list = "/" not in copy.row.path
-    seconds = BRIEFLY_S if is_list or mirror.rules.rules else CACHED_MAX_S
+    seconds = SHORT_TTL_S if is_list or mirror.rules.rules else CACHED_MAX_S
     if copy.fresh_for is not None:
         seconds = min(seconds, copy.fresh_for.total_seconds())
     now = call.now.timestamp()
@@ -170,19 +170,19 @@ def _allow_caching(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp) 
     )
 
 
-async def _of(call: Call, copy: CacheResult, scope: str, age: str) -> StreamResponse:
+async def _serve_blob(call: Call, copy: CacheResult, scope: str, age: str) -> StreamResponse:
     hub = call.hub
-    return await blobs.answer(
+    return await blobs.serve(
         call.request,
         hub.storage,
-        hub.small_blobs,
+        hub.files.small_blobs,
         copy.row.checksum,
-        headers(copy, scope, age),
+        cache_headers(copy, scope, age),
     )
 
 
 @contextmanager
-def telling(call: Call) -> Iterator[None]:
+def report_refusals(call: Call) -> Iterator[None]:
     """Report a refusal by a release rule to the client in `x-hex-message`."""
     try:
         yield

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hexhub.formats.shell import word
+from hexhub.formats.shell import quote_argument
 from hexhub.snippets.target import KEY_PLACEHOLDER, Target
 
 INSTALL_HEX = "mix local.hex --force && mix local.rebar --force"
@@ -14,7 +14,9 @@ def _with_api(target: Target, command: str) -> str:
 
 def mix_task(target: Target, task: str) -> str:
     """A Hex task in the target's repository. Without `--organization` it acts on the public one."""
-    return f"mix {task}" + (f" --organization {word(target.repository)}" if target.private else "")
+    return f"mix {task}" + (
+        f" --organization {quote_argument(target.repository)}" if target.private else ""
+    )
 
 
 def mix_repository(target: Target) -> str:
@@ -41,17 +43,21 @@ def mix_publish_docs(target: Target) -> str:
 
 
 def mix_revert(target: Target) -> str:
-    return _with_api(target, mix_task(target, f"hex.publish --revert {word(target.version)}"))
+    return _with_api(
+        target, mix_task(target, f"hex.publish --revert {quote_argument(target.version)}")
+    )
 
 
 def mix_retire(target: Target) -> str:
-    release = f"{word(target.package)} {word(target.version)}"
+    release = f"{quote_argument(target.package)} {quote_argument(target.version)}"
     task = f"hex.retire {release} invalid --message 'Use a later version'"
     return _with_api(target, mix_task(target, task))
 
 
 def mix_policy(target: Target) -> str:
-    return f"mix hex.config policy {word(target.repository)}/{word(target.policy)}"
+    return (
+        f"mix hex.config policy {quote_argument(target.repository)}/{quote_argument(target.policy)}"
+    )
 
 
 def rebar3_environment(target: Target) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 
-from hexhub.domain import snippets as dependencies
+from hexhub.domain.catalog import snippets as dependencies
 from hexhub.snippets import commands
 from hexhub.snippets.target import Target
 

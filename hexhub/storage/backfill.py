@@ -15,9 +15,9 @@ from hexhub.task_runner import Task
 
 SETTLE_S = 0.5
 """Delay before fetching a new object, which the publishing node is probably already sending."""
-AGAIN_S = 2.0
-AGAIN_MOST_S = 60.0
-LOOK_EVERY_S = 600.0
+RETRY_S = 2.0
+RETRY_MAX_S = 60.0
+FULL_SCAN_INTERVAL_S = 600.0
 """Interval of the full comparison, which detects objects that were lost locally."""
 
 
@@ -43,7 +43,7 @@ class Backfill:
         self._pointed_to = pointed_to
         self._new: dict[bytes, None] = {}
         self._everything = True
-        self._retry_s = AGAIN_S
+        self._retry_s = RETRY_S
         self._compare_at = 0.0
         self._wake = asyncio.Event()
         store.subscribe(self._changed)
@@ -65,7 +65,7 @@ class Backfill:
         return Task(
             "storage_backfill",
             self._step,
-            AGAIN_S,
+            RETRY_S,
             initial_delay_s=0,
             wake=self._wake,
             debounce_s=SETTLE_S,
@@ -82,8 +82,8 @@ class Backfill:
         await self._fetch()
         left = self._storage.behind
         stalled = left and left >= before
-        self._retry_s = min(self._retry_s * 2, AGAIN_MOST_S) if stalled else AGAIN_S
-        self._compare_at = time.monotonic() + (self._retry_s if left else LOOK_EVERY_S)
+        self._retry_s = min(self._retry_s * 2, RETRY_MAX_S) if stalled else RETRY_S
+        self._compare_at = time.monotonic() + (self._retry_s if left else FULL_SCAN_INTERVAL_S)
 
     async def _note_missing(self) -> None:
         wanted, self._new = self._new, {}

@@ -9,7 +9,7 @@ from pathlib import Path
 _libc = ctypes.CDLL(None, use_errno=True)
 _syncfs = getattr(_libc, "syncfs", None)  # Linux only
 
-WHOLE = {
+SYNCFS_TYPES = {
     0x01021994: "tmpfs",
     0x2FC12FC1: "zfs",
     0x58465342: "xfs",
@@ -29,7 +29,7 @@ class FileSystem:
     def __init__(self, folder: Path) -> None:
         # Kept open: the kernel reports a write error only to descriptors opened before it.
         self._descriptor = os.open(folder, os.O_RDONLY | os.O_CLOEXEC)
-        self.syncs_as_a_whole = _syncfs is not None and _kind(self._descriptor) in WHOLE
+        self.syncs_as_a_whole = _syncfs is not None and _kind(self._descriptor) in SYNCFS_TYPES
 
     def sync(self) -> None:
         """Block until all written data is durable.

@@ -27,16 +27,16 @@ from hexhub.storage.journal import Journal
 
 OBJECT_MAX = 256 * 1024
 """Larger objects take longer to write twice than to sync."""
-TOGETHER_MAX = 4 << 20
+BATCH_BYTES_MAX = 4 << 20
 JOURNAL_MAX = 16 << 20
 JOURNAL_OBJECTS_MAX = 2000
 """At most two journals exist: the active one and one being checkpointed. Replaying both after a
 crash takes about a second."""
-REST_S = 5.0
+IDLE_S = 5.0
 
 
 @dataclass(frozen=True, slots=True)
-class _Arrival:
+class _QueuedObject:
     checksum: bytes
     data: bytes
     stored: asyncio.Future[None]
@@ -60,13 +60,13 @@ class GroupCommit:
         lost: Callable[[bytes], None],
     ) -> None:
         journals.mkdir(parents=True, exist_ok=True, mode=0o700)
-        self._held = lock.take(journals)
+        self._held = lock.acquire_lock(journals)
         self._folder = journals
         self._place = place
         self._sound = sound
         self._lost = lost
         self._log = structlog.get_logger()
-        self._arrivals: SimpleQueue[_Arrival | None] = SimpleQueue()
+        self._arrivals: SimpleQueue[_QueuedObject | None] = SimpleQueue()
         self._journal: Journal | None = None
         self._emptying: Future[None] | None = None
         self._emptier = ThreadPoolExecutor(1, "journal")
@@ -76,22 +76,22 @@ class GroupCommit:
         left = self._journals()
         self._names = itertools.count(int(left[-1].name) + 1 if left else 1)
         for path in left:
-            self._empty_after_crash(path)
+            self._recover(path)
         self._thread = Thread(target=self._work, name="small objects", daemon=True)
         self._thread.start()
 
     @property
     def accepts(self) -> bool:
         """Whether to journal a new object. While both journals are full, it is synced on its own."""
-        return self.works and not (self._journal_is_full() and self._is_emptying())
+        return self.works and not (self._journal_is_full() and self._is_checkpointing())
 
-    def _is_emptying(self) -> bool:
+    def _is_checkpointing(self) -> bool:
         return self._emptying is not None and not self._emptying.done()
 
     async def put(self, checksum: bytes, data: bytes) -> None:
         """Return when this object is durable and has its file. Raises OSError."""
         stored = asyncio.get_running_loop().create_future()
-        self._arrivals.put(_Arrival(checksum, data, stored))
+        self._arrivals.put(_QueuedObject(checksum, data, stored))
         await stored
 
     def erase(self, checksum: bytes) -> None:
@@ -115,15 +115,15 @@ class GroupCommit:
         ended = False
         while not ended:
             try:
-                first = self._arrivals.get(timeout=REST_S if self._journal else None)
+                first = self._arrivals.get(timeout=IDLE_S if self._journal else None)
             except Empty:
-                self._begin_emptying()
+                self._start_checkpoint()
                 continue
             together, size = [], 0
             while first is not None:
                 together.append(first)
                 size += len(first.data)
-                if size > TOGETHER_MAX:
+                if size > BATCH_BYTES_MAX:
                     break
                 try:
                     first = self._arrivals.get_nowait()
@@ -131,8 +131,8 @@ class GroupCommit:
                     break
             ended = first is None
             if together and (not self._store(together) or self._journal_is_full()):
-                self._begin_emptying()  # also frees space on a full disk
-        self._begin_emptying(closing=True)
+                self._start_checkpoint()  # also frees space on a full disk
+        self._start_checkpoint(closing=True)
 
     def _journal_is_full(self) -> bool:
         written = self._journal
@@ -140,7 +140,7 @@ class GroupCommit:
             written.size > JOURNAL_MAX or written.objects > JOURNAL_OBJECTS_MAX
         )
 
-    def _store(self, together: list[_Arrival]) -> bool:
+    def _store(self, together: list[_QueuedObject]) -> bool:
         """Store a batch and resolve all of its futures. Returns whether every object was stored."""
         objects = {arrival.checksum: arrival.data for arrival in together}
         outcomes: dict[bytes, Exception | None] = {}
@@ -158,19 +158,19 @@ class GroupCommit:
                     # Recovery may restore the object; garbage collection then deletes it.
                     outcomes[checksum] = error
         with suppress(RuntimeError):  # the event loop is closed
-            together[0].stored.get_loop().call_soon_threadsafe(_tell, together, outcomes)
+            together[0].stored.get_loop().call_soon_threadsafe(_resolve_futures, together, outcomes)
         return not outcomes
 
-    def _begin_emptying(self, *, closing: bool = False) -> None:
+    def _start_checkpoint(self, *, closing: bool = False) -> None:
         full = self._journal
         # Never wait for the previous sync: it also flushes the writes of every other program.
-        if full is None or (self._is_emptying() and not closing):
+        if full is None or (self._is_checkpointing() and not closing):
             return
         self._journal = None
         full.close()
-        self._emptying = self._emptier.submit(self._empty, full.path)
+        self._emptying = self._emptier.submit(self._checkpoint, full.path)
 
-    def _empty(self, path: Path) -> None:
+    def _checkpoint(self, path: Path) -> None:
         """Sync the file system and delete the journal. The journal is retained if that fails."""
         try:
             try:
@@ -182,9 +182,9 @@ class GroupCommit:
                 self._file_system.sync()
             path.unlink(missing_ok=True)
         except OSError as error:
-            self._give_up(path, error)
+            self._disable(path, error)
 
-    def _empty_after_crash(self, path: Path) -> None:
+    def _recover(self, path: Path) -> None:
         """Replay a journal left by a crash, then checkpoint it.
 
         Every object is rewritten: after a failed sync, a file can be readable from the page cache
@@ -195,9 +195,9 @@ class GroupCommit:
         try:
             self._restore(path)
         except OSError as error:
-            self._give_up(path, error)
+            self._disable(path, error)
         else:
-            self._empty(path)
+            self._checkpoint(path)
 
     def _restore(self, path: Path) -> None:
         for record in journal.read(path):
@@ -212,7 +212,7 @@ class GroupCommit:
                 )
                 self._lost(checksum)
 
-    def _give_up(self, path: Path, error: OSError) -> None:
+    def _disable(self, path: Path, error: OSError) -> None:
         self.works = False
         self._log.error(
             "object journal checkpoint failed; the journal is retained for the next start, and "
@@ -222,7 +222,9 @@ class GroupCommit:
         )
 
 
-def _tell(together: list[_Arrival], outcomes: dict[bytes, Exception | None]) -> None:
+def _resolve_futures(
+    together: list[_QueuedObject], outcomes: dict[bytes, Exception | None]
+) -> None:
     for arrival in together:
         if arrival.stored.done():
             continue  # the caller was canceled

@@ -30,11 +30,11 @@ class HybridStorage:
         self.hits = 0
         self.misses = 0
 
-    async def begin(self) -> None:
+    async def load_cache(self) -> None:
         """Index the objects cached by an earlier run, oldest first."""
         there = sorted([each async for each in self._local.names()], key=lambda each: each[2])
         for checksum, size, _ in there:
-            self._note(checksum, size)
+            self._mark_used(checksum, size)
         await self._evict()
 
     @property
@@ -66,13 +66,13 @@ class HybridStorage:
             blob = await self._local.open(checksum)
         except (NotFound, Damaged):
             self.misses += 1
-            return await self._brought(checksum)
+            return await self._open_uncached(checksum)
         self.hits += 1
-        self._note(checksum, blob.size)
+        self._mark_used(checksum, blob.size)
         await self._local.renew(checksum, blob.size)
         return blob
 
-    async def _brought(self, checksum: bytes) -> Blob:
+    async def _open_uncached(self, checksum: bytes) -> Blob:
         """Fill the cache with one shared download. Read from the bucket if it does not fit."""
         task = self._fetching.get(checksum)
         if task is None:
@@ -91,7 +91,7 @@ class HybridStorage:
             raise StorageFull("the object is too large for the cache")
         async with self._spool.take(blob.chunks(0, blob.size), blob.size) as spooled:
             await self._local.put(spooled)
-        self._note(checksum, blob.size)
+        self._mark_used(checksum, blob.size)
         await self._evict()
 
     async def upload_cached(self, checksum: bytes) -> None:
@@ -106,10 +106,10 @@ class HybridStorage:
             await self._local.put(spooled)
         except (OSError, StorageFull):
             return
-        self._note(spooled.checksum, spooled.size)
+        self._mark_used(spooled.checksum, spooled.size)
         await self._evict()
 
-    def _note(self, checksum: bytes, size: int) -> None:
+    def _mark_used(self, checksum: bytes, size: int) -> None:
         self._size += size - self._used.pop(checksum, 0)
         self._used[checksum] = size
 

@@ -100,7 +100,7 @@ class LocalStorage:
                     journals,
                     folder,
                     place=self._place,
-                    sound=lambda checksum: self._sound(self._path(checksum), checksum),
+                    sound=lambda checksum: self._is_intact(self._path(checksum), checksum),
                     lost=lambda checksum: self.damage.record(checksum, "missing"),
                 )
 
@@ -121,7 +121,7 @@ class LocalStorage:
             else:
                 await together.put(spooled.checksum, data)
         except OSError as error:
-            raise full_or(error) from error
+            raise translate_write_error(error) from error
 
     async def keep(self, spooled: Spooled) -> None:
         await self.put(spooled)
@@ -135,7 +135,7 @@ class LocalStorage:
         if checksum in self._moving:
             return False
         path = self._path(checksum)
-        return self._touch(path, size) and self._sound(path, checksum)
+        return self._touch(path, size) and self._is_intact(path, checksum)
 
     async def missing(self, checksums: Iterable[bytes]) -> list[bytes]:
         """Return the checksums that are not stored locally."""
@@ -171,7 +171,7 @@ class LocalStorage:
         except OSError as error:
             if error.errno != errno.EXDEV:
                 raise
-            self._rename(_copied(path, target), target)
+            self._rename(_copy_beside(path, target), target)
             path.unlink()
 
     def _rename(self, path: str | Path, target: str | Path) -> None:
@@ -225,7 +225,7 @@ class LocalStorage:
         self._verified.pop(checksum, None)
         return (await self.open(checksum)).size
 
-    def _sound(self, path: Path, checksum: bytes) -> bool:
+    def _is_intact(self, path: Path, checksum: bytes) -> bool:
         """Whether the file exists and matches its checksum."""
         try:
             if checksum not in self._verified:
@@ -384,7 +384,7 @@ def _write(path: str | Path, data: bytes, flags: int) -> None:
         os.close(descriptor)
 
 
-def _copied(path: Path, target: Path) -> Path:
+def _copy_beside(path: Path, target: Path) -> Path:
     """Copy a file next to `target`. STORAGE_PATH and DATA_DIR may be on different file systems."""
     copy = target.with_name(target.name + PARTIAL)
     try:
@@ -405,7 +405,7 @@ def sync_folder(folder: Path) -> None:
         os.close(descriptor)
 
 
-def full_or(error: OSError) -> Exception:
+def translate_write_error(error: OSError) -> Exception:
     """Map a full disk to StorageFull and a read-only disk to Unavailable."""
     if error.errno in (errno.ENOSPC, errno.EDQUOT, errno.EFBIG):
         return StorageFull("no space left on the server's disk")

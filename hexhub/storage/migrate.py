@@ -15,7 +15,7 @@ from hexhub.storage import Storage
 from hexhub.storage.spool import Spool
 
 
-class Asked(Storage, Protocol):
+class MigratableStorage(Storage, Protocol):
     """A storage that can report which objects it is missing."""
 
     async def missing(self, checksums: Iterable[bytes]) -> list[bytes]:
@@ -35,8 +35,8 @@ class Report:
 
 
 async def migrate(
-    source: Asked,
-    target: Asked,
+    source: MigratableStorage,
+    target: MigratableStorage,
     spool: Spool,
     progress: Callable[[Report], None],
     *,

@@ -36,9 +36,9 @@ T = TypeVar("T")
 SERVICE = "objects"
 PIECE = 512 * 1024
 SIZE_MAX = 1 << 30
-STEP_S = 4.0
+FRAME_TIMEOUT_S = 4.0
 """The timeout for sending or receiving one frame."""
-EARLY_READ_S = 7.0
+FETCH_WAIT_S = 7.0
 """How long a read waits for an object to be fetched from a peer."""
 
 HAVE, SEND, KEPT, FULL = b"have", b"send", b"kept", b"full"
@@ -148,23 +148,23 @@ class PeerStorage:
 
         async def offered(reader: FrameReader, writer: FrameWriter) -> bytes:
             data = spooled.data or b""
-            offer = Put(spooled.checksum, spooled.size, tracing.carried(), data)
-            await _soon(writer.write(msgspec.msgpack.encode(offer)))
-            answer = await _soon(reader.read())
+            offer = Put(spooled.checksum, spooled.size, tracing.context_headers(), data)
+            await _with_timeout(writer.write(msgspec.msgpack.encode(offer)))
+            answer = await _with_timeout(reader.read())
             if answer == SEND:
                 if spooled.data is None:
-                    await _pour(await self._local.open(spooled.checksum), writer)
+                    await _send_chunks(await self._local.open(spooled.checksum), writer)
                 elif data:  # an empty object has no chunks
-                    await _soon(writer.write(data))
-                answer = await _soon(reader.read())
+                    await _with_timeout(writer.write(data))
+                answer = await _with_timeout(reader.read())
             if answer not in (HAVE, KEPT, FULL):
                 raise ConnectionResetError("the member closed the connection")
             return answer
 
         try:
-            answer = await self._pool.talk(name, offered)
+            answer = await self._pool.run_exchange(name, offered)
         except (OSError, TimeoutError, ClusterError, NotFound, Damaged) as error:
-            self._log.info("object not sent", member=name, reason=_words(error))
+            self._log.info("object not sent", member=name, reason=_error_text(error))
             return False
         if answer == FULL:
             raise StorageFull(f"{name} has no space left to store the object")
@@ -179,14 +179,14 @@ class PeerStorage:
         except (NotFound, Damaged) as error:
             if not self._others():
                 raise
-            await self._early(checksum, error)
+            await self._fetch_for_read(checksum, error)
             if isinstance(error, Damaged):
                 self._log.warning("a damaged object was repaired", object=checksum.hex())
         return await self._local.open(checksum)
 
-    async def _early(self, checksum: bytes, error: HubError) -> None:
+    async def _fetch_for_read(self, checksum: bytes, error: HubError) -> None:
         try:
-            async with asyncio.timeout(EARLY_READ_S):
+            async with asyncio.timeout(FETCH_WAIT_S):
                 await asyncio.shield(self._fetch_once(checksum))
         except NotFound:
             raise error from None
@@ -219,17 +219,17 @@ class PeerStorage:
                 if await self._fetch_from(name, checksum):
                     return
             except (OSError, TimeoutError, ClusterError, Malformed) as error:
-                self._log.info("object not fetched", member=name, reason=_words(error))
+                self._log.info("object not fetched", member=name, reason=_error_text(error))
         raise NotFound("no reachable node has this object")
 
     async def _fetch_from(self, name: str, checksum: bytes) -> bool:
         async with self._streams.open(name, SERVICE) as (reader, writer):
-            asked = Get(checksum, tracing.carried())
-            await _soon(writer.write(msgspec.msgpack.encode(asked)))
-            size = _decoded(_size, await _soon(reader.read()))
+            asked = Get(checksum, tracing.context_headers())
+            await _with_timeout(writer.write(msgspec.msgpack.encode(asked)))
+            size = _decoded(_size, await _with_timeout(reader.read()))
             if not 0 <= size <= SIZE_MAX:
                 return False
-            async with self._spool.take(_pieces(reader, size), size) as spooled:
+            async with self._spool.take(_receive_chunks(reader, size), size) as spooled:
                 if spooled.checksum != checksum:
                     raise Malformed("the received object does not match its checksum")
                 await self._local.put(spooled)
@@ -283,18 +283,18 @@ class PeerStorage:
                     return  # the peer was removed after the handshake
                 greeted = False
                 request = _decoded(_request, frame)
-                with tracing.adopted(request.carried, "object for a peer"):
-                    self._note(peer.name, request)
+                with tracing.continue_trace(request.carried, "object for a peer"):
+                    self._log_transfer(peer.name, request)
                     if isinstance(request, Get):
-                        await self._give(request, writer)
+                        await self._serve_get(request, writer)
                     else:
-                        await self._take(request, reader, writer)
+                        await self._serve_put(request, reader, writer)
         except HubError as error:
-            self._log.warning("peer request failed", peer=peer.name, reason=_words(error))
+            self._log.warning("peer request failed", peer=peer.name, reason=_error_text(error))
         finally:
             self._serving.discard(task)
 
-    def _note(self, peer: str, request: Get | Put) -> None:
+    def _log_transfer(self, peer: str, request: Get | Put) -> None:
         """Log a transfer made for a client request, so that its ID appears on both nodes."""
         if tracing.request_id():
             event = "peer requested object" if isinstance(request, Get) else "peer offered object"
@@ -303,26 +303,26 @@ class PeerStorage:
     def _is_member(self, name: str) -> bool:
         return any(member.name == name for member in self._members())
 
-    async def _give(self, request: Get, writer: FrameWriter) -> None:
+    async def _serve_get(self, request: Get, writer: FrameWriter) -> None:
         try:
             blob = await self._local.open(request.checksum)
         except (NotFound, Damaged):
-            await _soon(writer.write(msgspec.msgpack.encode(-1)))
+            await _with_timeout(writer.write(msgspec.msgpack.encode(-1)))
             return
-        await _soon(writer.write(msgspec.msgpack.encode(blob.size)))
-        await _pour(blob, writer)
+        await _with_timeout(writer.write(msgspec.msgpack.encode(blob.size)))
+        await _send_chunks(blob, writer)
 
-    async def _take(self, request: Put, reader: FrameReader, writer: FrameWriter) -> None:
+    async def _serve_put(self, request: Put, reader: FrameReader, writer: FrameWriter) -> None:
         if not 0 <= request.size <= SIZE_MAX or len(request.checksum) != 32:
             raise Malformed(f"invalid checksum or object size ({request.size} bytes)")
         if request.data:
-            await self._take_whole(request, writer)
+            await self._serve_inline_put(request, writer)
             return
         if await self._local.renew(request.checksum, request.size):
-            await _soon(writer.write(HAVE))
+            await _with_timeout(writer.write(HAVE))
             return
-        await _soon(writer.write(SEND))
-        pieces = _pieces(reader, request.size)
+        await _with_timeout(writer.write(SEND))
+        pieces = _receive_chunks(reader, request.size)
         try:
             async with self._spool.take(pieces, request.size) as spooled:
                 if spooled.checksum != request.checksum:
@@ -331,12 +331,12 @@ class PeerStorage:
         except StorageFull:
             async for _ in pieces:  # the sender reads the response only after its last chunk
                 pass
-            await _soon(writer.write(FULL))
+            await _with_timeout(writer.write(FULL))
             return
         self.wanted.pop(request.checksum, None)
-        await _soon(writer.write(KEPT))
+        await _with_timeout(writer.write(KEPT))
 
-    async def _take_whole(self, request: Put, writer: FrameWriter) -> None:
+    async def _serve_inline_put(self, request: Put, writer: FrameWriter) -> None:
         """Store an object that was sent inline."""
         spooled = self._spool.small(request.data)
         if spooled.checksum != request.checksum or spooled.size != request.size:
@@ -344,33 +344,33 @@ class PeerStorage:
         try:
             await self._local.put(spooled)
         except StorageFull:
-            await _soon(writer.write(FULL))
+            await _with_timeout(writer.write(FULL))
             return
         self.wanted.pop(request.checksum, None)
-        await _soon(writer.write(KEPT))
+        await _with_timeout(writer.write(KEPT))
 
     def _others(self) -> list[str]:
         return [m.name for m in self._members() if m.name != self._me and m.reachable]
 
 
-async def _pour(blob: LocalBlob, writer: FrameWriter) -> None:
+async def _send_chunks(blob: LocalBlob, writer: FrameWriter) -> None:
     async for chunk in blob.chunks(0, blob.size):
         for start in range(0, len(chunk), PIECE):
-            await _soon(writer.write(chunk[start : start + PIECE]))
+            await _with_timeout(writer.write(chunk[start : start + PIECE]))
 
 
-async def _pieces(reader: FrameReader, size: int) -> AsyncGenerator[bytes, None]:
+async def _receive_chunks(reader: FrameReader, size: int) -> AsyncGenerator[bytes, None]:
     """Yield chunks that total `size` bytes. Raises Malformed for any other length."""
     while size > 0:
-        piece = await _soon(reader.read())
+        piece = await _with_timeout(reader.read())
         if not piece or len(piece) > size:
             raise Malformed("the received object does not have the declared size")
         size -= len(piece)
         yield piece
 
 
-async def _soon(step: Awaitable[T]) -> T:
-    async with asyncio.timeout(STEP_S):
+async def _with_timeout(step: Awaitable[T]) -> T:
+    async with asyncio.timeout(FRAME_TIMEOUT_S):
         return await step
 
 
@@ -381,5 +381,5 @@ def _decoded(decoder: msgspec.msgpack.Decoder[T], frame: bytes | None) -> T:
         raise Malformed(str(error)) from None
 
 
-def _words(error: BaseException) -> str:
+def _error_text(error: BaseException) -> str:
     return str(error) or type(error).__name__

@@ -45,14 +45,14 @@ async def probe(storage: Storage, spool: Spool) -> list[Step]:
 async def _round_trip(real: Storage, spool: Spool, body: bytes) -> list[Step]:
     steps: list[Step] = []
     try:
-        async with spool.take(_whole(body), SIZE) as spooled:
+        async with spool.take(_as_stream(body), SIZE) as spooled:
             checksum = spooled.checksum
-            if not await _tried(steps, "written", real.put(spooled)):
+            if not await _run_step(steps, "written", real.put(spooled)):
                 return steps
     except (HubError, OSError) as error:
-        return [Step("written", 0.0, _words(error))]
-    await _tried(steps, "read back", _read(real, checksum, body))
-    await _tried(steps, "deleted", real.erase(checksum))
+        return [Step("written", 0.0, _error_text(error))]
+    await _run_step(steps, "read back", _read(real, checksum, body))
+    await _run_step(steps, "deleted", real.erase(checksum))
     return steps
 
 
@@ -62,7 +62,7 @@ async def _read(storage: Storage, checksum: bytes, body: bytes) -> None:
         raise HubError("the data read back differs from the data written")
 
 
-async def _tried(steps: list[Step], name: str, work: Awaitable[None]) -> bool:
+async def _run_step(steps: list[Step], name: str, work: Awaitable[None]) -> bool:
     began = time.monotonic()
     wrong = None
     try:
@@ -71,14 +71,14 @@ async def _tried(steps: list[Step], name: str, work: Awaitable[None]) -> bool:
     except TimeoutError:
         wrong = f"timed out after {STEP_S:.0f} seconds"
     except (HubError, ClusterError, OSError) as error:
-        wrong = _words(error)
+        wrong = _error_text(error)
     steps.append(Step(name, time.monotonic() - began, wrong))
     return wrong is None
 
 
-def _words(error: BaseException) -> str:
+def _error_text(error: BaseException) -> str:
     return str(error) or type(error).__name__
 
 
-async def _whole(body: bytes) -> AsyncIterator[bytes]:
+async def _as_stream(body: bytes) -> AsyncIterator[bytes]:
     yield body

@@ -21,7 +21,7 @@ from hexhub.storage import Spooled
 from hexhub.storage.damage import Damage, Damaged
 from hexhub.storage.guard import Guard
 from hexhub.storage.local import MARKERS, OBJECT_NAME
-from hexhub.storage.s3_client import HOPELESS, MISSING, Bucket, code_of, new_client
+from hexhub.storage.s3_client import MISSING, PERMANENT_ERRORS, Bucket, error_code, new_client
 from hexhub.storage.s3_versions import erase_versions, is_delete_marker
 
 __all__ = ["Bucket", "S3Blob", "S3Storage"]
@@ -34,17 +34,17 @@ PART = 8 << 20
 UPLOADS = 4
 """The maximum number of concurrent uploads. With PART, it limits their memory use."""
 READ_TRIES = 4
-LOOK_AGAIN_S, LOOK_S = 3.0, 2.0
+PROBE_INTERVAL_S, PROBE_TIMEOUT_S = 3.0, 2.0
 OUTAGE_WAIT_S = 4.0
 """During an outage, a load balancer can try three nodes within the 15 s that Hex waits."""
 RETRY_S = 0.2
-YOUNG = timedelta(minutes=30)
+REUPLOAD_AFTER = timedelta(minutes=30)
 """An older object is uploaded again, which restarts its garbage collection grace period."""
-URL_GOOD_FOR_S = 300
-DELETE_AT_ONCE = 100
+URL_LIFETIME_S = 300
+DELETE_BATCH_SIZE = 100
 """A sweep checks ownership again after this many objects."""
 WRITE_PROBE = "write-probe"
-NOBODYS = bytes(32)
+UNUSED_CHECKSUM = bytes(32)
 """A checksum that no object has."""
 
 
@@ -65,7 +65,7 @@ class S3Blob:
         """Stream [start, end). A corrupt full read raises Damaged before the last chunk."""
         whole = (start, end) == (0, self.size)
         digest, held = hashlib.sha256(), b""
-        async for chunk in self._storage.pieces(self._checksum, start, end):
+        async for chunk in self._storage.stream_range(self._checksum, start, end):
             if whole:
                 digest.update(chunk)
                 if held:
@@ -131,9 +131,11 @@ class S3Storage:
             step = "look for a missing object in"
             await self._check_missing()
         except Exception as error:
-            code = code_of(error)
-            if code in HOPELESS:
-                raise CannotStart(f"cannot {step} {where}: {HOPELESS[code]} ({code})") from None
+            code = error_code(error)
+            if code in PERMANENT_ERRORS:
+                raise CannotStart(
+                    f"cannot {step} {where}: {PERMANENT_ERRORS[code]} ({code})"
+                ) from None
             if type(error).__name__ in ("NoCredentialsError", "PartialCredentialsError"):
                 raise CannotStart(
                     f"cannot {step} {where}: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
@@ -149,9 +151,9 @@ class S3Storage:
     async def _check_missing(self) -> None:
         """Check that HEAD on a missing key returns 404. Without s3:ListBucket it returns 403."""
         try:
-            await self._client.head_object(**self._named(self._key(NOBODYS)))
+            await self._client.head_object(**self._named(self._key(UNUSED_CHECKSUM)))
         except Exception as error:
-            code = code_of(error)
+            code = error_code(error)
             if code == "403":
                 raise CannotStart(
                     f"the credentials lack s3:ListBucket on the bucket {self._bucket.name}, "
@@ -185,7 +187,7 @@ class S3Storage:
         if (
             head is not None
             and head["ContentLength"] == spooled.size
-            and datetime.now(UTC) - head["LastModified"] < YOUNG  # noqa: TID251 - S3's clock
+            and datetime.now(UTC) - head["LastModified"] < REUPLOAD_AFTER  # noqa: TID251 - S3's clock
             and spooled.checksum not in self.damage
         ):
             return
@@ -207,7 +209,7 @@ class S3Storage:
 
     async def _put_whole(self, spooled: Spooled) -> None:
         body = await asyncio.to_thread(spooled.read)
-        await self._do(
+        await self._request(
             lambda: self._client.put_object(
                 **self._named(self._key(spooled.checksum)),
                 Body=body,
@@ -220,7 +222,7 @@ class S3Storage:
     async def _put_parts(self, spooled: Spooled, before: dict[str, Any] | None) -> None:
         """Run a multipart upload. `before` is the key's previous HEAD response."""
         named = self._named(self._key(spooled.checksum))
-        begun = await self._do(
+        begun = await self._request(
             lambda: self._client.create_multipart_upload(
                 **named, ContentType="application/octet-stream", **self._encryption()
             )
@@ -230,10 +232,10 @@ class S3Storage:
             parts = []
             for number, start in enumerate(range(0, spooled.size, PART), start=1):
                 body = await asyncio.to_thread(_slice, spooled.path, start, PART)
-                done = await self._do(self._part(upload, number, body))
+                done = await self._request(self._part(upload, number, body))
                 parts.append({"ETag": done["ETag"], "PartNumber": number})
             try:
-                await self._do(
+                await self._request(
                     lambda: self._client.complete_multipart_upload(
                         **upload, MultipartUpload={"Parts": parts}
                     )
@@ -286,7 +288,7 @@ class S3Storage:
             pass
         return blob.size
 
-    async def pieces(self, checksum: bytes, start: int, end: int) -> AsyncIterator[bytes]:
+    async def stream_range(self, checksum: bytes, start: int, end: int) -> AsyncIterator[bytes]:
         """Stream a byte range, resuming after connection failures. Raises Unavailable."""
         failed = 0
         while start < end:
@@ -305,11 +307,11 @@ class S3Storage:
             except (NotFound, Damaged, GeneratorExit, asyncio.CancelledError):
                 raise
             except Exception as error:
-                if code_of(error) in MISSING:
+                if error_code(error) in MISSING:
                     self.damage.record(checksum, "missing")
                     raise Damaged(f"{checksum.hex()} is missing from the bucket") from None
                 failed += 1
-                if failed >= READ_TRIES or code_of(error) in HOPELESS:
+                if failed >= READ_TRIES or error_code(error) in PERMANENT_ERRORS:
                     raise self._error(error) from error
                 await asyncio.sleep(RETRY_S * 2**failed)
         self.last_error = None
@@ -321,7 +323,7 @@ class S3Storage:
         url: str = await self._client.generate_presigned_url(
             "get_object",
             Params=self._named(self._key(checksum)),
-            ExpiresIn=URL_GOOD_FOR_S,
+            ExpiresIn=URL_LIFETIME_S,
         )
         return url
 
@@ -343,7 +345,7 @@ class S3Storage:
     async def _list(self, prefix: str) -> AsyncGenerator[dict[str, Any]]:
         start: dict[str, str] = {}
         while True:
-            page = await self._do(
+            page = await self._request(
                 lambda start=start: self._client.list_objects_v2(  # type: ignore[misc]
                     Bucket=self._bucket.name, Prefix=prefix, **start
                 )
@@ -366,20 +368,22 @@ class S3Storage:
             found = await self._client.get_object(**self._named(self._marker_key(name)))
             return bytes(await found["Body"].read())
         except Exception as error:
-            if code_of(error) in MISSING:
+            if error_code(error) in MISSING:
                 return None
             raise self._error(error) from error
 
     async def write_marker(self, name: str, content: bytes) -> None:
         named = self._named(self._marker_key(name))
-        await self._do(
+        await self._request(
             lambda: self._client.put_object(
                 **named, Body=content, ContentMD5=_md5(content), **self._encryption()
             )
         )
 
     async def delete_marker(self, name: str) -> None:
-        await self._do(lambda: self._client.delete_object(**self._named(self._marker_key(name))))
+        await self._request(
+            lambda: self._client.delete_object(**self._named(self._marker_key(name)))
+        )
 
     def _marker_key(self, name: str) -> str:
         return self._key_of(f"{MARKERS}/{name}")
@@ -397,9 +401,9 @@ class S3Storage:
             if checksum not in kept and moment < oldest
         ]
         deleted = 0
-        for start in range(0, len(stale), DELETE_AT_ONCE):
+        for start in range(0, len(stale), DELETE_BATCH_SIZE):
             await self.guard.before_sweep()
-            for checksum in stale[start : start + DELETE_AT_ONCE]:
+            for checksum in stale[start : start + DELETE_BATCH_SIZE]:
                 # A large listing takes minutes, and the object may have been published again since.
                 times = [item["LastModified"] async for item in self._list(self._key(checksum))]
                 if times and max(times) < oldest:
@@ -410,7 +414,7 @@ class S3Storage:
     async def _delete(self, checksum: bytes) -> dict[str, Any]:
         """Delete an object. A versioned bucket retains it as a noncurrent version."""
         named = self._named(self._key(checksum))
-        deleted: dict[str, Any] = await self._do(lambda: self._client.delete_object(**named))
+        deleted: dict[str, Any] = await self._request(lambda: self._client.delete_object(**named))
         self.damage.discard(checksum)
         return deleted
 
@@ -421,7 +425,7 @@ class S3Storage:
         try:
             await self._client.head_object(**self._named(key))
         except Exception as error:
-            if code_of(error) not in MISSING:
+            if error_code(error) not in MISSING:
                 raise self._error(error) from error
             marked = is_delete_marker(error)  # deleting again would add another marker
         else:
@@ -432,10 +436,10 @@ class S3Storage:
     async def writable(self) -> bool:
         """Probe the bucket at most every few seconds, so that recovery needs no client traffic."""
         now = time.monotonic()
-        if now - self._looked_at > LOOK_AGAIN_S:
+        if now - self._looked_at > PROBE_INTERVAL_S:
             self._looked_at = now
             try:
-                async with asyncio.timeout(LOOK_S):
+                async with asyncio.timeout(PROBE_TIMEOUT_S):
                     await self._probe()
             except TimeoutError:
                 self.last_error = "TimeoutError"
@@ -449,7 +453,7 @@ class S3Storage:
             return
         try:
             async with asyncio.timeout(OUTAGE_WAIT_S):
-                await self._head(NOBODYS)
+                await self._head(UNUSED_CHECKSUM)
         except TimeoutError as error:
             raise self._error(error) from error
 
@@ -458,7 +462,7 @@ class S3Storage:
             await self.write_marker(WRITE_PROBE, b"hexhub")
             self._write_failed = False
         else:
-            await self._head(NOBODYS)
+            await self._head(UNUSED_CHECKSUM)
 
     async def close(self) -> None:
         await self._stack.aclose()
@@ -471,14 +475,14 @@ class S3Storage:
                 **self._named(self._key(checksum))
             )
         except Exception as error:
-            if code_of(error) in MISSING:
+            if error_code(error) in MISSING:
                 self.last_error = None
                 return None
             raise self._error(error) from error
         self.last_error = None
         return found
 
-    async def _do(self, request: Callable[[], Awaitable[T]]) -> T:
+    async def _request(self, request: Callable[[], Awaitable[T]]) -> T:
         try:
             result = await request()
         except Exception as error:
@@ -498,7 +502,7 @@ class S3Storage:
         """Translate an SDK error. Only its code is used, because its text may contain secrets."""
         if isinstance(error, (NotFound, Unavailable, CannotStart)):
             return error
-        self.last_error = code_of(error) or type(error).__name__
+        self.last_error = error_code(error) or type(error).__name__
         return Unavailable(f"the bucket is unavailable ({self.last_error})", 5)
 
     @property

@@ -15,7 +15,7 @@ from hexhub.errors import CannotStart
 TRIES = 5
 CONNECT_S, READ_S = 3.0, 20.0
 MISSING = frozenset({"404", "NoSuchKey", "NotFound"})
-HOPELESS = {
+PERMANENT_ERRORS = {
     "403": "the credentials do not allow it",
     "AccessDenied": "the credentials do not allow it",
     "InvalidAccessKeyId": "AWS_ACCESS_KEY_ID is not known to the server",
@@ -107,7 +107,7 @@ def _session() -> Any:
     return get_session()
 
 
-def code_of(error: Exception) -> str:
+def error_code(error: Exception) -> str:
     """The S3 error code of an exception; empty if the server did not respond."""
     response = getattr(error, "response", None)
     return str(response.get("Error", {}).get("Code", "")) if isinstance(response, dict) else ""

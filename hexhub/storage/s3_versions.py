@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from hexhub.errors import CannotStart
-from hexhub.storage.s3_client import HOPELESS, code_of
+from hexhub.storage.s3_client import PERMANENT_ERRORS, error_code
 
 
 def is_delete_marker(error: Exception) -> bool:
@@ -34,7 +34,7 @@ async def erase_versions(client: Any, bucket: str, key: str) -> None:
                 "VersionIdMarker": page["NextVersionIdMarker"],
             }
     except Exception as error:
-        if code_of(error) not in HOPELESS:
+        if error_code(error) not in PERMANENT_ERRORS:
             raise
         raise CannotStart(
             f"the bucket {bucket} keeps older versions of removed objects, and they cannot be "

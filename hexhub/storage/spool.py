@@ -16,12 +16,12 @@ from pathlib import Path
 from hexhub.errors import TooLarge, Unavailable
 from hexhub.formats.checksum import sha256
 from hexhub.storage import Spooled
-from hexhub.storage.local import full_or
+from hexhub.storage.local import translate_write_error
 
 FLUSH_AT = 1 << 20
-TAKEN_MAX = 128
+UPLOADS_MAX = 128
 """The limit on concurrent uploads. Each may use 1 MB of memory and 20 MB of disk."""
-TAKEN_FROM_ONE_MAX = 32
+UPLOADS_PER_SENDER_MAX = 32
 """The limit per sender, so that one slow client cannot block all others."""
 
 
@@ -56,9 +56,9 @@ class Spool:
         above `size_max` bytes, StorageFull without room, Unavailable when there are too many
         uploads, in all or from this sender.
         """
-        if self._taken >= TAKEN_MAX:
+        if self._taken >= UPLOADS_MAX:
             raise Unavailable("too many uploads in progress")
-        if sender is not None and self._taken_from[sender] >= TAKEN_FROM_ONE_MAX:
+        if sender is not None and self._taken_from[sender] >= UPLOADS_PER_SENDER_MAX:
             raise Unavailable(f"too many uploads in progress for {sender}")
         self._taken += 1
         if sender is not None:
@@ -76,10 +76,10 @@ class Spool:
             path = self._folder / f"{next(self._names):x}"
             descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
             with os.fdopen(descriptor, "wb", buffering=0) as file:
-                size, checksum = await _write(_behind(bytes(first), chunks), file, size_max)
+                size, checksum = await _write(_prepend(bytes(first), chunks), file, size_max)
             yield Spooled(path, size, checksum)
         except OSError as error:
-            raise full_or(error) from error
+            raise translate_write_error(error) from error
         finally:
             self._taken -= 1
             if sender is not None:
@@ -91,7 +91,7 @@ class Spool:
                     os.unlink(path)
 
 
-async def _behind(first: bytes, chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+async def _prepend(first: bytes, chunks: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
     yield first
     async for chunk in chunks:
         yield chunk
@@ -115,13 +115,13 @@ async def _write(
             raise TooLarge
         waiting += chunk
         if len(waiting) >= FLUSH_AT:
-            await _to_the_end(flush, waiting)
+            await _run_to_completion(flush, waiting)
             waiting = bytearray()
-    await _to_the_end(flush, waiting)
+    await _run_to_completion(flush, waiting)
     return size, digest.digest()
 
 
-async def _to_the_end(work: Callable[[bytearray], None], data: bytearray) -> None:
+async def _run_to_completion(work: Callable[[bytearray], None], data: bytearray) -> None:
     """Run work on a thread, and wait for it even when cancelled.
 
     The file is closed next, and its descriptor may belong to another upload before the thread

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 T = TypeVar("T")
 
-KEPT_MAX = 8
+IDLE_MAX = 8
 """The maximum number of idle streams per member."""
 
 
@@ -34,7 +34,7 @@ class StreamPool:
         self._idle: dict[str, list[_Stream]] = {}
         self._closed = False
 
-    async def talk(
+    async def run_exchange(
         self, name: str, exchange: Callable[[FrameReader, FrameWriter], Awaitable[T]]
     ) -> T:
         """Run `exchange` on a pooled stream to a member. The stream is reused unless it raises.
@@ -46,7 +46,7 @@ class StreamPool:
             try:
                 return await self._use(name, idle.pop(), exchange)
             except (OSError, TimeoutError, ClusterError):
-                await self._end(name)
+                await self._close_idle(name)
         return await self._use(name, await self._open(name), exchange)
 
     async def _open(self, name: str) -> _Stream:
@@ -65,7 +65,7 @@ class StreamPool:
         keep = False
         try:
             result = await exchange(stream.reader, stream.writer)
-            keep = not self._closed and len(self._idle[name]) < KEPT_MAX
+            keep = not self._closed and len(self._idle[name]) < IDLE_MAX
             return result
         finally:
             if keep:
@@ -73,7 +73,7 @@ class StreamPool:
             else:
                 await stream.opened.aclose()
 
-    async def _end(self, name: str) -> None:
+    async def _close_idle(self, name: str) -> None:
         """Close the idle streams to a member: one of them was dead."""
         idle, self._idle[name] = self._idle[name], []
         for stream in idle:
@@ -83,4 +83,4 @@ class StreamPool:
         """Close all idle streams and stop pooling."""
         self._closed = True
         for name in self._idle:
-            await self._end(name)
+            await self._close_idle(name)

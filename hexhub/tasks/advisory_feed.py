@@ -13,7 +13,8 @@ import structlog
 from yarl import URL
 
 from hexhub import __version__, outbound
-from hexhub.domain import advisories, audit
+from hexhub.domain.catalog import advisories
+from hexhub.domain.core import audit
 from hexhub.errors import Malformed, Unavailable
 from hexhub.formats import osv
 from hexhub.task_runner import Task, describe

@@ -1,13 +1,13 @@
 """Appends audit records to the hash chain, about a second after they are written.
 
-domain/audit.py explains why the transactions that write them do not do this.
+domain/core/audit.py explains why the transactions that write them do not do this.
 """
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from hexhub.domain import audit
+from hexhub.domain.core import audit
 from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
@@ -21,7 +21,7 @@ async def seal_waiting(store: Store) -> int:
     sealed = 0
     while True:
         with store.view() as view:
-            keys = audit.waiting(view)
+            keys = audit.unsealed_keys(view)
         if not keys:
             return sealed
         sealed += await store.transact(audit.seal, keys)

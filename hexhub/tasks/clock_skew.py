@@ -40,7 +40,7 @@ class ClockSkew:
         self._now = now
         streams.serve(SERVICE, self._answer)
 
-    async def ahead(self) -> dict[str, float | None]:
+    async def measure_offsets(self) -> dict[str, float | None]:
         """Return how many seconds each peer's clock is ahead; None if it does not respond."""
         names = [member.name for member in self._members() if member.name != self._me]
         return dict(zip(names, await asyncio.gather(*map(self._ask, names)), strict=True))

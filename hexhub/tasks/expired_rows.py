@@ -10,7 +10,8 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hexhub.domain import expiry, staging
+from hexhub.domain.auth import expiry
+from hexhub.domain.publishing import approvals
 from hexhub.task_runner import Batch, Task
 from hexhub.tasks.retention import purge
 
@@ -22,17 +23,17 @@ CHUNK = 500
 """Rows per read and per delete transaction."""
 
 
-async def forget_ended(store: Store, now: datetime) -> int:
+async def delete_expired(store: Store, now: datetime) -> int:
     """Delete expired credentials and return their number."""
     gone = 0
     for kind in expiry.KINDS:
         after, more = "", True
         while more:
             with store.view() as view:
-                rows = expiry.chunk(view, kind, after, CHUNK)
-            keys = [expiry.key_of(row) for row in rows if expiry.ended(row, now)]
+                rows = expiry.next_batch(view, kind, after, CHUNK)
+            keys = [expiry.key_of(row) for row in rows if expiry.is_deletable(row, now)]
             if keys:
-                gone += await store.transact(expiry.forget, kind, keys, now)
+                gone += await store.transact(expiry.delete_expired, kind, keys, now)
             more = len(rows) == CHUNK
             after = expiry.key_of(rows[-1]) if rows else ""
             await asyncio.sleep(0)
@@ -45,9 +46,9 @@ def task(store: Store, now: Callable[[], datetime]) -> Task:
     async def step() -> None:
         with Batch() as batch:
             with batch.item("credentials"):
-                await forget_ended(store, now())
+                await delete_expired(store, now())
             with batch.item("staged releases"):
-                while await store.transact(staging.forget_old, now()):
+                while await store.transact(approvals.delete_expired, now()):
                     pass
             with batch.item("expired releases"):
                 await purge(store, now())

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import TYPE_CHECKING
 
-from hexhub.domain import expiring_keys
+from hexhub.domain.auth import expiring_keys
 from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
@@ -18,14 +18,14 @@ EVERY_S = 3600.0
 CHUNK = 500
 
 
-async def tell_due(store: Store, now: datetime) -> int:
+async def send_reminders(store: Store, now: datetime) -> int:
     """Queue reminders for keys that expire within a week, and return the number of keys."""
     after, more, due = "", True, []
     with store.view() as view:
-        told = expiring_keys.told_until(view, now)
+        told = expiring_keys.notified_until(view, now)
     while more:
         with store.view() as view:
-            rows = expiring_keys.chunk(view, after, CHUNK)
+            rows = expiring_keys.next_batch(view, after, CHUNK)
         due += [key for key in rows if expiring_keys.is_due(key, told, now)]
         more = len(rows) == CHUNK
         after = rows[-1].lookup if rows else ""
@@ -35,7 +35,7 @@ async def tell_due(store: Store, now: datetime) -> int:
         until = batch[-1].revoke_at
         assert until is not None
         lookups = [key.lookup for key in batch]
-        count += await store.transact(expiring_keys.tell, lookups, until, now)
+        count += await store.transact(expiring_keys.notify_owners, lookups, until, now)
     return count
 
 
@@ -43,7 +43,7 @@ def task(store: Store, now: Callable[[], datetime]) -> Task:
     """Send expiry reminders every hour."""
     return Task(
         "key_expiry_reminders",
-        lambda: tell_due(store, now()),
+        lambda: send_reminders(store, now()),
         EVERY_S,
         initial_delay_s=FIRST_AFTER_S,
         leader_only=True,

@@ -69,7 +69,7 @@ class GarbageCollector:
 
     async def plan(self, older_than_s: float) -> Plan:
         cutoff = time.time() - older_than_s
-        keep = await table_scans.pointed_to(self._node.store)
+        keep = await table_scans.referenced_objects(self._node.store)
         applied = self._node.store.applied
         stored = in_use = 0
         garbage = []

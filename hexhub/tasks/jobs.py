@@ -16,8 +16,8 @@ import msgspec
 import structlog
 
 from cluster import Change, ClusterError
-from hexhub.domain import jobs
-from hexhub.domain.audit import Origin
+from hexhub.domain.core.audit import Origin
+from hexhub.domain.operations import jobs
 from hexhub.errors import HubError, StateConflict
 from hexhub.schema import Job
 
@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 
 WRITE_EVERY_S = 0.5
 BEAT_EVERY_S = 15.0
-LAST_WORD_S = 3.0
+FINAL_WRITE_TIMEOUT_S = 3.0
 AT_ONCE_MAX = 4
 
 
@@ -46,7 +46,7 @@ class Progress:
         )
         self.moved.set()
 
-    def expect(self, total: int) -> None:
+    def set_total(self, total: int) -> None:
         """Report the total."""
         self.job = msgspec.structs.replace(self.job, total=total)
         self.moved.set()
@@ -100,7 +100,7 @@ class Jobs:
         return job.id
 
     async def _run(self, progress: Progress, work: Work) -> None:
-        writing = asyncio.create_task(self._write_along(progress))
+        writing = asyncio.create_task(self._write_progress(progress))
         state = "failed"
         try:
             said = await work(progress)
@@ -120,10 +120,10 @@ class Jobs:
             progress.job, state=state, said=said, seen_at=now, ended_at=now
         )
         with suppress(TimeoutError):
-            async with asyncio.timeout(LAST_WORD_S):
+            async with asyncio.timeout(FINAL_WRITE_TIMEOUT_S):
                 await self._write(progress.job)
 
-    async def _write_along(self, progress: Progress) -> None:
+    async def _write_progress(self, progress: Progress) -> None:
         while True:
             with suppress(TimeoutError):
                 async with asyncio.timeout(BEAT_EVERY_S):
@@ -135,7 +135,7 @@ class Jobs:
 
     async def _write(self, job: Job) -> None:
         try:
-            await self._store.transact(jobs.write, job)
+            await self._store.transact(jobs.save_progress, job)
         except ClusterError as error:  # progress is cumulative, so the next write covers this one
             structlog.get_logger().warning("failed to record job progress", reason=str(error))
 

@@ -47,7 +47,7 @@ class Eraser:
         wanted -= self._done
         if wanted:
             await self._store.barrier()  # stale tables lack the newest references
-            wanted -= await table_scans.pointed_to(self._store)
+            wanted -= await table_scans.referenced_objects(self._store)
         refused = None
         with Batch() as batch:
             for checksum in wanted:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, TypeAlias
 import structlog
 
 from cluster import ClusterError, Conflict, TooLarge
-from hexhub.domain import retention
+from hexhub.domain.lifecycle import retention
 from hexhub.schema import Package, Retention
 from hexhub.task_runner import Batch, Task
 
@@ -45,7 +45,7 @@ async def preview(store: Store, row: Retention, now: datetime) -> Gone:
 async def purge(store: Store, now: datetime) -> int:
     """Permanently delete releases that were not restored in time. Returns their number."""
     total = 0
-    while purged := await store.transact_in_thread(retention.forget_old, now):
+    while purged := await store.transact_in_thread(retention.purge_expired, now):
         total += purged
     return total
 
@@ -88,7 +88,7 @@ async def apply(store: Store, row: Retention, now: datetime) -> Gone:
             failure = error
             if not isinstance(error, Conflict | TooLarge):
                 break  # The store is unavailable for every package.
-    await store.transact(retention.ran, row, gone, now, complete=failure is None)
+    await store.transact(retention.record_run, row, gone, now, complete=failure is None)
     if failure is not None:
         raise failure
     return gone
@@ -99,7 +99,7 @@ def task(store: Store, now: Callable[[], datetime]) -> Task:
 
     async def step() -> None:
         with store.view() as view:
-            due = [row for row in view.scan(Retention) if retention.due(row, now())]
+            due = [row for row in view.scan(Retention) if retention.is_due(row, now())]
         with Batch() as batch:
             for row in due:
                 with batch.item(f"{row.repository}/{row.package}"):

@@ -12,16 +12,17 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from hexhub.derived import table_scans
-from hexhub.domain import publishing_rules, secret_scans
+from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.publishing import secret_scans
 from hexhub.errors import HubError
+from hexhub.sandbox.secret_scan import Finding
 from hexhub.schema import Key, Release, SecretFinding, SecretScan
-from hexhub.secret_scan import Finding
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
     from cluster import Store
-    from hexhub.secret_scan import Pieces, Scanned, SecretSearch
+    from hexhub.sandbox.secret_scan import Pieces, ScanResult, SecretScanner
     from hexhub.storage import Blob, Storage
     from hexhub.tasks.jobs import Progress, Work
 
@@ -31,8 +32,8 @@ LIVE_KEYS_MAX = 100
 
 
 async def with_live_keys(
-    store: Store, secret_hash: Callable[[str], str], scanned: Scanned, now: datetime
-) -> Scanned:
+    store: Store, secret_hash: Callable[[str], str], scanned: ScanResult, now: datetime
+) -> ScanResult:
     """Replace a scan's key candidates with findings for those that are active keys, listed first."""
     if not scanned.candidates:
         return scanned
@@ -58,7 +59,7 @@ async def with_live_keys(
     return replace(scanned, found=(*keys, *others), candidates={})
 
 
-def row_of(release: Release, result: Scanned, now: datetime) -> SecretScan:
+def row_of(release: Release, result: ScanResult, now: datetime) -> SecretScan:
     """Build the row that stores a release's scan result."""
     return with_result(
         SecretScan(
@@ -73,7 +74,7 @@ def row_of(release: Release, result: Scanned, now: datetime) -> SecretScan:
     )
 
 
-def with_result(row: SecretScan, result: Scanned, now: datetime) -> SecretScan:
+def with_result(row: SecretScan, result: ScanResult, now: datetime) -> SecretScan:
     """Return a copy of the row with a new scan result."""
     return msgspec.structs.replace(
         row,
@@ -88,10 +89,10 @@ def with_result(row: SecretScan, result: Scanned, now: datetime) -> SecretScan:
     )
 
 
-def scanning(
+def rescan_job(
     store: Store,
     storage: Storage,
-    search: SecretSearch,
+    search: SecretScanner,
     secret_hash: Callable[[str], str],
     now: Callable[[], datetime],
     repository: str | None,
@@ -110,7 +111,7 @@ def scanning(
                 for row in rows
                 if repository in (None, row.repository) and package in (None, row.package)
             ]
-        progress.expect(len(wanted))
+        progress.set_total(len(wanted))
         marked = undone = 0
         pending: list[SecretScan] = []
         for release in wanted:
@@ -128,13 +129,13 @@ def scanning(
             scanned = await search.scan(blob.size, _pieces(blob), release.repository, ignore)
             row = row_of(release, await with_live_keys(store, secret_hash, scanned, now()), now())
             marked, undone = marked + bool(row.found), undone + bool(row.why_not)
-            note = f"{name}: {secret_scans.sentence(row.found)}" if row.found else ""
+            note = f"{name}: {secret_scans.summarize(row.found)}" if row.found else ""
             progress.step(failed=row.why_not is not None, note=note)
             pending.append(row)
             if len(pending) >= ROWS_AT_ONCE:
-                await store.transact(secret_scans.keep, pending)
+                await store.transact(secret_scans.save_results, pending)
                 pending = []
-        await store.transact(secret_scans.keep, pending)
+        await store.transact(secret_scans.save_results, pending)
         words = f"Scanned {len(wanted):,}; {marked:,} with possible secrets"
         return f"{words}; {undone:,} could not be scanned." if undone else f"{words}."
 

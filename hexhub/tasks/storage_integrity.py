@@ -15,7 +15,7 @@ import structlog
 
 from cluster import Node, Record
 from hexhub.derived import table_scans
-from hexhub.domain import objects
+from hexhub.domain.core import objects
 from hexhub.errors import HubError, NotFound, Unavailable
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage
@@ -120,7 +120,7 @@ class StorageIntegrity:
         self, report: Report, should_hash: Callable[[bytes], bool], *, throttled: bool
     ) -> set[bytes]:
         """Return the objects that appear damaged. One listing replaces a request per object."""
-        unseen = await table_scans.pointed_to(self._node.store, settle_s=0)
+        unseen = await table_scans.referenced_objects(self._node.store, settle_s=0)
         report.total = len(unseen)
         suspects = set(self._damage.snapshot())
         async for checksum, size, _ in self._backend.names():
@@ -165,10 +165,10 @@ class StorageIntegrity:
 
     async def _references(self, checksums: set[bytes]) -> dict[bytes, list[Record]]:
         found = defaultdict(list)
-        for carrier in objects.CARRIERS:
+        for carrier in objects.REFERENCING_TABLES:
             async for rows in table_scans.rows(self._node.store, carrier):
                 for row in rows:
-                    for checksum in checksums.intersection(objects.of(row)):
+                    for checksum in checksums.intersection(objects.checksums_of(row)):
                         found[checksum].append(row)
         return found
 
@@ -200,7 +200,7 @@ class StorageIntegrity:
         with self._node.store.view() as view:
             return all(
                 isinstance(row, CachedFile)
-                and checksum not in objects.of(view.get(CachedFile, row.path))
+                and checksum not in objects.checksums_of(view.get(CachedFile, row.path))
                 for row in rows
             )
 

@@ -14,7 +14,9 @@ from typing import TYPE_CHECKING
 import structlog
 
 from cluster import ClusterError
-from hexhub.domain import downloads, keys, sessions
+from hexhub.domain.accounts import sessions
+from hexhub.domain.auth import keys
+from hexhub.domain.catalog import downloads
 from hexhub.schema import Key, KeyUse, Release, SessionUse
 from hexhub.task_runner import Task
 

@@ -26,7 +26,7 @@ class LogFile:
         """Append lines, ignoring errors such as a full disk: logging must not fail a request."""
         data = memoryview(text.encode("utf-8", "replace"))
         with suppress(OSError):
-            self._turn_over()
+            self._rotate()
             while data:
                 data = data[os.write(self._descriptor, data) :]
         return len(text)
@@ -43,7 +43,7 @@ class LogFile:
     def _open(self) -> int:
         return os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o640)
 
-    def _turn_over(self) -> None:
+    def _rotate(self) -> None:
         """Switch to a new file if this one is full, renamed or deleted."""
         old = os.fstat(self._descriptor)
         if old.st_size < self._size_max and self._is_named(old):

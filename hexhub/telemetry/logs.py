@@ -27,8 +27,8 @@ def configure(
     """Configure logging for the process and return a logger."""
     pretty = is_pretty(format, file)
     # `logging.shutdown` flushes this buffer at exit.
-    Leveled.lines = None if pretty else LineBuffer(file or StandardError(), _later)
-    out: Any = Leveled.lines or file or sys.stderr
+    DynamicLevelLogger.lines = None if pretty else LineBuffer(file or StandardError(), _later)
+    out: Any = DynamicLevelLogger.lines or file or sys.stderr
     shared: list[structlog.typing.Processor] = [
         structlog.contextvars.merge_contextvars,
         add_request,
@@ -37,8 +37,8 @@ def configure(
     ]
     set_level(level)
     structlog.configure(
-        processors=[drop_quiet, *shared, *_rendering(pretty)],
-        wrapper_class=Leveled,
+        processors=[filter_by_level, *shared, *_rendering(pretty)],
+        wrapper_class=DynamicLevelLogger,
         logger_factory=structlog.WriteLoggerFactory(file=out),
         cache_logger_on_first_use=True,
     )
@@ -70,7 +70,7 @@ class _Level:
     least = LEVELS["info"]
 
 
-class Leveled(structlog.make_filtering_bound_logger(LEVELS["debug"])):  # type: ignore[misc]
+class DynamicLevelLogger(structlog.make_filtering_bound_logger(LEVELS["debug"])):  # type: ignore[misc]
     """A logger whose level may change while the process runs."""
 
     lines: ClassVar[LineBuffer | None] = None
@@ -86,7 +86,7 @@ def set_level(level: str) -> None:
     _Level.least = LEVELS[level]
 
 
-def drop_quiet(logger: Any, method: str, event: EventDict) -> EventDict:
+def filter_by_level(logger: Any, method: str, event: EventDict) -> EventDict:
     """Processor that drops events below the current level."""
     if LEVELS.get(method, LEVELS["error"]) < _Level.least:
         raise structlog.DropEvent

@@ -71,7 +71,7 @@ class Spans:
                 span.set_status(Status(StatusCode.ERROR, type(error).__name__))
                 raise
 
-    def note(self, name: str, attributes: Mapping[str, str | int]) -> None:
+    def update_span(self, name: str, attributes: Mapping[str, str | int]) -> None:
         """Rename the current span, and add attributes."""
         span = trace.get_current_span()
         span.update_name(name)
@@ -79,7 +79,7 @@ class Spans:
         if int(attributes.get("http.response.status_code", 0)) >= 500:
             span.set_status(Status(StatusCode.ERROR))
 
-    def carried(self) -> dict[str, str]:
+    def context_headers(self) -> dict[str, str]:
         """The current span as `traceparent`."""
         found: dict[str, str] = {}
         inject(found)
@@ -101,10 +101,10 @@ def start(endpoint: str, *, node: str, share: float) -> Callable[[], None]:
 
     exporter = OTLPSpanExporter(endpoint=f"{endpoint}/v1/traces", timeout=5)
     spans = Spans(BatchSpanProcessor(exporter), node=node, share=share)
-    tracing.record_with(spans)
+    tracing.set_recorder(spans)
 
     def stop() -> None:
-        tracing.record_with(None)
+        tracing.set_recorder(None)
         spans.close()
 
     return stop

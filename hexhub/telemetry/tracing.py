@@ -31,11 +31,11 @@ class Recorder(Protocol):
         """Open a span. `carried` may contain the parent's trace context."""
         ...
 
-    def note(self, name: str, attributes: Mapping[str, str | int]) -> None:
+    def update_span(self, name: str, attributes: Mapping[str, str | int]) -> None:
         """Rename the current span, and add attributes."""
         ...
 
-    def carried(self) -> dict[str, str]:
+    def context_headers(self) -> dict[str, str]:
         """Return the trace context headers of the current span."""
         ...
 
@@ -48,7 +48,7 @@ class _Recording:
     by: Recorder | None = None
 
 
-def record_with(recorder: Recorder | None) -> None:
+def set_recorder(recorder: Recorder | None) -> None:
     """Set the recorder of this process, or remove it."""
     _Recording.by = recorder
 
@@ -67,17 +67,17 @@ def trace_id() -> str:
     return "" if _Recording.by is None else _Recording.by.trace_id()
 
 
-def carried() -> dict[str, str]:
+def context_headers() -> dict[str, str]:
     """Return the request ID and trace context to send to another member."""
-    found = {} if _Recording.by is None else _Recording.by.carried()
+    found = {} if _Recording.by is None else _Recording.by.context_headers()
     if given := _request_id.get():
         found[REQUEST_ID_HEADER] = given
     return found
 
 
-def carried_outside() -> dict[str, str]:
+def external_context_headers() -> dict[str, str]:
     """Return context headers for external servers, omitting free-form client request IDs."""
-    found = carried()
+    found = context_headers()
     if _ID_OF_A_PROGRAM.fullmatch(found.get(REQUEST_ID_HEADER, "")) is None:
         found.pop(REQUEST_ID_HEADER, None)
     return found
@@ -92,10 +92,10 @@ def span(
     return _Recording.by.span(name, kind, {}, attributes or {})
 
 
-def note(name: str, attributes: Mapping[str, str | int]) -> None:
+def update_span(name: str, attributes: Mapping[str, str | int]) -> None:
     """Rename the current span, and add attributes."""
     if _Recording.by is not None:
-        _Recording.by.note(name, attributes)
+        _Recording.by.update_span(name, attributes)
 
 
 class request:
@@ -123,7 +123,7 @@ class request:
 
 
 @contextmanager
-def adopted(given: Mapping[str, str], name: str) -> Iterator[None]:
+def continue_trace(given: Mapping[str, str], name: str) -> Iterator[None]:
     """Run a block under the request ID and trace context received from another member."""
     known = {key: text for key, text in given.items() if len(text) <= CARRIED_MAX}
     token = _request_id.set(known.get(REQUEST_ID_HEADER, ""))

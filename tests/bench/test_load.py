@@ -7,7 +7,7 @@ from pathlib import Path
 from random import Random
 
 from bench import load
-from hexhub.domain import packages
+from hexhub.domain.catalog import packages
 from hexhub.formats.version import Version
 from hexhub.schema import PUBLIC, Package, Release
 from tests.hexhub import hubs

@@ -43,8 +43,8 @@ async def members(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncItera
     """Several that may be one cluster. A write waits for whoever is slow for as long as it takes:
     a second, as a program has it, would test this machine.
     """
-    monkeypatch.setattr(store, "SHOW_SECONDS", SECONDS)
-    monkeypatch.setattr(connection_manager, "SECOND_SECONDS", 0.1)  # nobody is far away
+    monkeypatch.setattr(store, "VISIBILITY_SECONDS", SECONDS)
+    monkeypatch.setattr(connection_manager, "PASSIVE_WAIT_SECONDS", 0.1)  # nobody is far away
     monkeypatch.setattr(membership, "RETRY_SECONDS", 0.05)
     made = Members(tmp_path)
     yield made

@@ -6,7 +6,7 @@ import pytest
 
 from cluster import Node, NoLeader, forming, recovery
 from cluster.discovery import Discovery
-from cluster.promises import keep_promise, promised
+from cluster.promises import load_promise, save_promise
 from tests.cluster.members import Members, Seen, get, known, peers_of, until
 from tests.cluster.tables import Counter, increment
 
@@ -62,13 +62,13 @@ async def test_who_has_promised_to_one_promises_to_no_other(members: Members) ->
     """Kept across a restart; without it two nodes could form with the same third."""
     seen = Seen()
     c = await fresh(members, "c", seen)
-    keep_promise(c.settings.directory, "a")
+    save_promise(c.settings.directory, "a")
     c = await members.reopen("c", clustering=True, expect=3, discovery=seen)
     b = await fresh(members, "b", seen, expect=2)
     seen.found = peers_of(b, c)
     await until(lambda: "promises" in b.status().waits_for)
     await seen.rounds(6)
-    assert promised(c.settings.directory) == "a"
+    assert load_promise(c.settings.directory) == "a"
     assert b.status().role == c.status().role == "joining"
 
 

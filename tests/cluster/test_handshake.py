@@ -13,7 +13,14 @@ import pytest
 from hypothesis import given, strategies
 
 from cluster import LinkRefused, handshake
-from cluster.handshake import Address, Dialing, Hello, Link, answer, key_of
+from cluster.handshake import (
+    Address,
+    Hello,
+    InitiatorHandshake,
+    Link,
+    derive_key,
+    respond_to_handshake,
+)
 from cluster.streams import FRAME_BYTES_MAX, FrameReader, FrameWriter, StreamPeer, Streams
 
 SECRET = b"a secret of the whole cluster"
@@ -192,9 +199,9 @@ async def test_what_is_written_waits_for_a_reader() -> None:
     await one.close()
 
 
-def pair() -> tuple[handshake.Seal, handshake.Seal]:
-    dialing = Dialing(key_of(SECRET))
-    back, answering = answer(key_of(SECRET), dialing.first)
+def pair() -> tuple[handshake.FrameCipher, handshake.FrameCipher]:
+    dialing = InitiatorHandshake(derive_key(SECRET))
+    back, answering = respond_to_handshake(derive_key(SECRET), dialing.first)
     return dialing.finish(back), answering
 
 
@@ -228,23 +235,23 @@ def test_a_changed_frame_is_refused(content: bytes, at: int, change: int) -> Non
 @given(strategies.binary(max_size=100))
 def test_first_bytes_that_prove_nothing_are_refused(first: bytes) -> None:
     with pytest.raises(LinkRefused):
-        answer(key_of(SECRET), first)
+        respond_to_handshake(derive_key(SECRET), first)
 
 
 @given(strategies.integers(0, 67), strategies.integers(1, 255))
 def test_a_changed_handshake_is_refused(at: int, change: int) -> None:
-    dialing = Dialing(key_of(SECRET))
+    dialing = InitiatorHandshake(derive_key(SECRET))
     first = bytearray(dialing.first)
     first[at] ^= change
     with pytest.raises(LinkRefused):
-        answer(key_of(SECRET), bytes(first))
+        respond_to_handshake(derive_key(SECRET), bytes(first))
 
 
 def test_a_dialer_with_a_key_of_zeros_is_refused() -> None:
     head = handshake.MAGIC + bytes(32)
-    proof = handshake._proof(key_of(SECRET), b"dial", head)
+    proof = handshake._proof(derive_key(SECRET), b"dial", head)
     with pytest.raises(LinkRefused):
-        answer(key_of(SECRET), head + proof)
+        respond_to_handshake(derive_key(SECRET), head + proof)
 
 
 @pytest.mark.parametrize("greet", [lambda: b"", lambda: b"\xc1", lambda: msgspec.msgpack.encode(7)])
@@ -255,7 +262,7 @@ async def test_a_greeting_that_is_none_is_refused(
     with socket.socket() as raw:
         raw.setblocking(False)
         await loop.sock_connect(raw, served)
-        dialing = Dialing(key_of(SECRET))
+        dialing = InitiatorHandshake(derive_key(SECRET))
         await loop.sock_sendall(raw, dialing.first)
         received = await handshake._receive(raw, 64)
         assert received is not None

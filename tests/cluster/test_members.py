@@ -443,7 +443,7 @@ async def test_who_does_not_belong_is_refused_with_words(members: Members, chang
             await b.join(a.address)
     elif changed == "address":
         b = await members.open("b", advertise="localhost")
-        a._book.note({a.raft.member: b.address})
+        a._book.update({a.raft.member: b.address})
         with pytest.raises(NotJoined, match=r"b advertises .*, which a already uses"):
             await b.join(a.address)
     else:

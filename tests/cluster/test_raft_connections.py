@@ -9,10 +9,18 @@ from collections.abc import Iterator
 import pytest
 from pysyncobj.poller import createPoller
 
-from cluster.handshake import FRAME_BYTES_MAX, Dialing, Hello, Link, Seal, answer, key_of
+from cluster.handshake import (
+    FRAME_BYTES_MAX,
+    FrameCipher,
+    Hello,
+    InitiatorHandshake,
+    Link,
+    derive_key,
+    respond_to_handshake,
+)
 from cluster.raft_connections import Poller, RaftConnections
 
-KEY = key_of(b"a secret of the whole cluster")
+KEY = derive_key(b"a secret of the whole cluster")
 PEER = Hello(cluster="c", member="1/b", name="b", version="", schema=1, address=("", 0))
 
 
@@ -20,9 +28,9 @@ class Ends:
     """A wire, and the other end of it."""
 
     def __init__(self) -> None:
-        dialing = Dialing(KEY)
-        back, seal = answer(KEY, dialing.first)
-        self.theirs: Seal = dialing.finish(back)
+        dialing = InitiatorHandshake(KEY)
+        back, seal = respond_to_handshake(KEY, dialing.first)
+        self.theirs: FrameCipher = dialing.finish(back)
         mine, self.other = socket.socketpair()
         mine.setblocking(False)
         self.other.settimeout(5)

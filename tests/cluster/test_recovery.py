@@ -282,7 +282,7 @@ async def test_rows_from_another_member_are_checked_before_they_are_used(
     assert meta is not None
     directory = tmp_path / "joining"
     directory.mkdir()
-    copy = recovery.Copy(directory, meta, meta.members[0])
+    copy = recovery.JoinCopy(directory, meta, meta.members[0])
     copy.write(snapshot_file(data).read_bytes())
     copy.end()
     copy.finish()

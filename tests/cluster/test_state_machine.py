@@ -34,7 +34,7 @@ class Rows:
         )
 
 
-def entry(*words: log_entries.Word, first: int = 0) -> bytes:
+def entry(*words: log_entries.Command, first: int = 0) -> bytes:
     return log_entries.join(
         [
             log_entries.encode(Proposal((first + at).to_bytes(16, "big"), word))
@@ -164,7 +164,7 @@ words = st.one_of(
 
 @given(st.lists(st.tuples(st.binary(max_size=17), words), max_size=5))
 def test_no_data_makes_apply_raise_and_equal_entries_make_equal_rows(
-    proposals: list[tuple[bytes, log_entries.Word]],
+    proposals: list[tuple[bytes, log_entries.Command]],
 ) -> None:
     data = log_entries.join([log_entries.encode(Proposal(id_, word)) for id_, word in proposals])
     one, two = Rows(), Rows()

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, strategies as st
 
 from cluster import KeyInvalid, Record, Schema
-from cluster.table import after, bounded, pack, unpack
+from cluster.table import after, check_key_length, pack, unpack
 
 part = st.text(st.characters(exclude_characters="\x00", exclude_categories=["Cs"]), max_size=12)
 parts = st.lists(part, min_size=1, max_size=4).map(tuple)
@@ -44,9 +44,9 @@ def test_a_part_that_cannot_be_packed_is_refused(bad: str) -> None:
 
 
 def test_a_key_longer_than_lmdb_allows_is_refused() -> None:
-    assert bounded(b"k" * 511)
+    assert check_key_length(b"k" * 511)
     with pytest.raises(KeyInvalid):
-        bounded(b"k" * 512)
+        check_key_length(b"k" * 512)
 
 
 def test_a_declaration_that_cannot_work_is_refused() -> None:

@@ -12,8 +12,8 @@ import pytest
 import yaml
 
 from hexhub.config import describe, load
-from hexhub.domain import hub_parts
-from hexhub.formats import hub_file
+from hexhub.domain.hub_config import config_items
+from hexhub.formats import hub_config_file
 from tests.programs import cannot
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -158,7 +158,7 @@ def test_the_set_up_of_the_hub_is_among_the_values(tmp_path: Path) -> None:
     for value in made.values():
         kubernetes_validate.validate(value, RELEASES[-1], strict=True)
     text = made["ConfigMap", "hexhub-set-up"]["data"]["hub.yaml"]
-    assert hub_parts.plain(hub_file.read(text)) == hub
+    assert config_items.plain(hub_config_file.read(text)) == hub
     pod = made["StatefulSet", "hexhub"]["spec"]["template"]["spec"]
     (container,) = pod["containers"]
     (folder,) = [each["value"] for each in container["env"] if each["name"] == "HEXHUB_APPLY"]

@@ -12,7 +12,7 @@ import pytest
 import yaml
 
 from hexhub.config import Config, load
-from hexhub.formats import hub_file
+from hexhub.formats import hub_config_file
 from tests.deploy import kube_api
 from tests.deploy.test_chart import CHART, ROOT, SETS, egress
 from tests.programs import require
@@ -108,7 +108,7 @@ def test_numbers_and_off_survive_in_settings(render, tmp_path):
 def test_numbers_and_off_survive_in_the_hub_file(render):
     hub = "{organizations: {acme: {publishing: {secret_scan: off}, seats: 10000000}}}"
     text = render(f"hub: {hub}")["ConfigMap", "hexhub-set-up"]["data"]["hub.yaml"]
-    assert hub_file.read(text) == hub_file.read(hub)
+    assert hub_config_file.read(text) == hub_config_file.read(hub)
 
 
 def test_egress_covers_urls_in_the_hub_file(render):

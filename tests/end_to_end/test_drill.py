@@ -54,7 +54,9 @@ def wait_for_status(target, path, status):
 
 def sweep(node):
     folder = node.root / node.environment["DATA_DIR"]
-    return control_socket.ask(folder, "POST", "/storage/sweep", {"older_than_s": 0}, timeout_s=120)
+    return control_socket.request(
+        folder, "POST", "/storage/sweep", {"older_than_s": 0}, timeout_s=120
+    )
 
 
 class Drill:

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from hexhub.domain.resolver import Candidate, Resolver
+from hexhub.domain.catalog.resolver import Candidate, Resolver
 from tests.end_to_end.mix import Mix
 
 pytestmark = [pytest.mark.mix, pytest.mark.release]

@@ -215,10 +215,10 @@ def test_scheduled_backups_are_made_by_a_running_node_and_the_oldest_go(
     try:
         until(lambda: not old[0].exists(), "a backup in the place of the oldest")
         (made,) = set(folder.iterdir()) - {old[1]}
-        header, wrapped = read.beginning(made)
-        root = read.root_of(header, wrapped, phrase.read_text().strip())
+        header, wrapped = read.read_header(made)
+        root = read.decrypt_root_secret(header, wrapped, phrase.read_text().strip())
         assert root is not None
-        read.prove(header, root)
+        read.verify_root_secret(header, root)
         assert read.verify(made).header.fingerprint == node.fingerprint()
         metrics = node.request("GET", "/metrics").body.decode()
         assert "hexhub_backup_last_success_timestamp_seconds" in metrics

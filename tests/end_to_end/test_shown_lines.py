@@ -20,7 +20,7 @@ from tests.end_to_end.clean import Machine
 from tests.end_to_end.mix import hex_predates_oauth, mix_home, write_project
 from tests.end_to_end.person import Person
 from tests.end_to_end.rebar3 import require_rebar3
-from tests.hexhub.domain.test_ci_claims import GITHUB
+from tests.hexhub.domain.trusted_publishing.test_ci_claims import GITHUB
 from tests.support.issuer import issuing_beside
 from tests.support.node import PASSWORD, RunningNode
 from tests.support.packages import mix_project, rebar3_project, tarball
@@ -151,7 +151,7 @@ def test_a_release_is_retired_and_taken_back_as_the_mail_says(reader: Reader) ->
     project = write_project(reader.folder / "mail", "my_package", "1.2.0")
     machine = reader.machine("mail", project)
     values = {"package": "my_package", "version": "1.2.0", "publisher": "mara", "organization": ""}
-    mail = text.write("release_published", values, reader.node.url).text
+    mail = text.render_email("release_published", values, reader.node.url).text
     revert, retire = [line for line in mail.splitlines() if line.startswith(COMMANDS)]
     (publish, *_) = reader.lines("/help/docs" + PUBLIC)
 

@@ -44,19 +44,19 @@ def test_a_new_pair_is_taken_up_and_a_bad_one_is_not(tmp_path: Path) -> None:
     certificate, key = certificates.write(tmp_path, "hub.example.org")
     served = Certificates(certificate, key)
     first = presented(served.context, tmp_path)
-    assert not served.look()
+    assert not served.reload_if_changed()
     other, other_key = certificates.write(tmp_path, "hub.example.org", "other")
     shutil.copy(other, certificate)
     with pytest.raises(CannotStart):  # half a renewal
-        served.look()
+        served.reload_if_changed()
     assert presented(served.context, tmp_path) == first
-    assert not served.look()
+    assert not served.reload_if_changed()
     shutil.copy(other_key, key)
-    assert served.look()
+    assert served.reload_if_changed()
     assert presented(served.context, tmp_path) != first
     certificate.write_text("rubbish")
     with pytest.raises(CannotStart):
-        served.look()
+        served.reload_if_changed()
 
 
 @pytest.mark.parametrize("spoil", ["missing", "rubbish", "other"])

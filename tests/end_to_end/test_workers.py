@@ -37,7 +37,10 @@ def children(node: RunningNode) -> set[int]:
     for path in Path("/proc").glob("[0-9]*/cmdline"):
         try:
             stat = (path.parent / "stat").read_text().rpartition(")")[2].split()
-            if b"hexhub.readers.process" in path.read_bytes() and int(stat[1]) == node.process.pid:
+            if (
+                b"hexhub.http.readers.process" in path.read_bytes()
+                and int(stat[1]) == node.process.pid
+            ):
                 found.add(int(path.parent.name))
         except OSError:
             continue

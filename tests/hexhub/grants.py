@@ -8,8 +8,9 @@ from typing import Any
 
 import pyotp
 
-from hexhub.domain import device_codes, sessions, two_factor
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.accounts import sessions, two_factor
+from hexhub.domain.auth import device_codes
+from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats import sealed
 from hexhub.http import otp
 from tests.hexhub.hubs import Answer, Person, TestHub
@@ -32,8 +33,8 @@ async def device(hub: TestHub, scope: str = "api repositories", client: str = MI
 async def approve(hub: TestHub, name: str, user_code: str, *scopes: str) -> None:
     """The person agrees, to everything unless scopes are named."""
     with hub.hub.store.view() as view:
-        row = device_codes.waiting(view, user_code, hub.hub.now())
-    session = sessions.of_client(
+        row = device_codes.find_pending(view, user_code, hub.hub.now())
+    session = sessions.new_oauth_session(
         f"user:{name}", secrets.token_hex(16), row.client, row.name, "", "", hub.hub.now()
     )
     await hub.hub.store.transact(
@@ -96,7 +97,7 @@ async def refresh(hub: TestHub, token: object, client: str = MIX) -> Answer:
 async def second_factor(hub: TestHub, name: str) -> str:
     """Turn two-factor on for a user; the base32 secret."""
     secret = pyotp.random_base32()
-    wrapped = sealed.wrap(hub.hub.sealing_key, otp.PURPOSE, secret.encode(), os.urandom(12))
+    wrapped = sealed.wrap(hub.hub.keys.sealing_key, otp.PURPOSE, secret.encode(), os.urandom(12))
     now = hub.hub.now()
     await hub.hub.store.transact(two_factor.begin, name, wrapped, now)
     await hub.hub.store.transact(two_factor.confirm, OPERATOR, name, wrapped, (), now)

@@ -26,16 +26,18 @@ from aiohttp.web import ServerRunner, SockSite
 from argon2 import PasswordHasher
 
 from cluster import Transaction
-from hexhub import config, rendering
-from hexhub.domain import keys, organizations, users
-from hexhub.domain.audit import OPERATOR
+from hexhub import config
+from hexhub.domain.accounts import organizations, users
+from hexhub.domain.auth import keys
+from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats import erlang_external, signing_key
 from hexhub.http.listening import bind
+from hexhub.http.readers.supervisor import Readers
 from hexhub.hub import Hub, utc_now
 from hexhub.metrics.page import Metrics
 from hexhub.node import app, serving
-from hexhub.node.reloading import Reloading
-from hexhub.readers.supervisor import Readers
+from hexhub.node.reloading import SettingsReloader
+from hexhub.sandbox import rendering
 from hexhub.schema import AuditRecord, Membership, User
 from tests.hexhub.documented_events import undocumented
 
@@ -231,7 +233,7 @@ class TestHub:
 
         The address, NAME@example.org unless another is given, is shown to all if `public`.
         """
-        hashed = await self.hub.passwords.hash(password) if password else None
+        hashed = await self.hub.auth.passwords.hash(password) if password else None
         await self.hub.store.transact(
             users.create,
             OPERATOR,
@@ -333,16 +335,16 @@ async def running(folder: Path, *, face: str = "hot", **settings: str) -> AsyncI
     async with AsyncExitStack() as stack:
         hub = await stack.enter_async_context(app.open_hub(loaded, now=clock))
         if face == "readers":  # elsewhere, cached responses must expire by the test clock
-            clock.moved = hub.topics.forget_all
+            clock.moved = hub.topics.invalidate_all
         # As slow as a guesser deserves, passwords would be most of the time of a test run.
-        hub.passwords._hasher = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
+        hub.auth.passwords._hasher = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
         server = app.public_site(loaded, hub, metrics, log, hot=face != "cold")
         runner = ServerRunner(server)
         await runner.setup()
         stack.push_async_callback(runner.cleanup)
         sock = stack.enter_context(bind("127.0.0.1", 0))
-        listening = serving.Frontend(Reloading(loaded), sock, metrics, log)
-        readers = serving.readers_of(listening, hub, server)
+        listening = serving.Frontend(SettingsReloader(loaded), sock, metrics, log)
+        readers = serving.create_readers(listening, hub, server)
         if readers is None:
             await SockSite(runner, sock.dup()).start()
         else:

@@ -1,6 +1,6 @@
 """Finds rows whose declared parent does not exist."""
 
-from hexhub.domain.table_lifecycles import KEEP, LIFECYCLES, ChildOf, OfPackage
+from hexhub.domain.cascade.table_lifecycles import KEEP, LIFECYCLES, ChildOf, OfPackage
 from hexhub.schema import PUBLIC, Organization, Package, Publisher
 
 

@@ -478,7 +478,7 @@ async def test_a_signing_key_is_taken_once_and_never_changed(tmp_path: Path) -> 
     spki = golden.read("registry/public_key_spki.pem")
     async with hubs.running(tmp_path, signing_key_file=str(pkcs8)) as hub:
         assert (await hub.nobody.get("/public_key")).body == spki
-        assert hub.hub.fingerprint == golden.load("keys.json")["fingerprint"]
+        assert hub.hub.keys.fingerprint == golden.load("keys.json")["fingerprint"]
     for same in (str(pkcs8), str(hubs.SIGNING_KEY)):
         async with hubs.running(tmp_path, signing_key_file=same) as hub:
             assert (await hub.nobody.get("/public_key")).body == spki

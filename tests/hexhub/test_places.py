@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.config import check_data_dir, find_home, load, make_data_dir, places
+from hexhub.config import check_data_dir, data_directories, find_home, load, make_data_dir
 from hexhub.errors import CannotStart
 from tests.ports import free_port
 
@@ -17,13 +17,13 @@ from tests.ports import free_port
 @pytest.fixture
 def installed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """An empty current directory, of a program that was installed as a package."""
-    monkeypatch.setattr(places, "_ROOT", tmp_path / "site-packages")
+    monkeypatch.setattr(data_directories, "_ROOT", tmp_path / "site-packages")
     monkeypatch.chdir(tmp_path)
     return tmp_path
 
 
 def test_a_checkout_keeps_its_data_within() -> None:
-    assert find_home({"XDG_DATA_HOME": "/elsewhere"}) == places.find_checkout() / "data"
+    assert find_home({"XDG_DATA_HOME": "/elsewhere"}) == data_directories.find_checkout() / "data"
 
 
 @pytest.mark.parametrize(
@@ -83,7 +83,7 @@ def test_the_directory_of_another_user_is_one_line(tmp_path: Path, command: list
     plain = ["setpriv", "--bounding-set", "-dac_override,-dac_read_search"]
     done = subprocess.run(
         [*plain, sys.executable, "-m", "hexhub", *command],
-        cwd=places.find_checkout(),
+        cwd=data_directories.find_checkout(),
         env={"DATA_DIR": str(theirs), "PORT": str(free_port()), "PATH": os.environ["PATH"]},
         capture_output=True,
         text=True,

@@ -18,22 +18,22 @@ METHODS = {"match", "fullmatch", "search", "sub", "subn", "split", "findall", "f
 
 METHOD_OF = {
     "elixir_terms.py:_TOKEN": "match",
-    "hooks.py:HOSTS": "fullmatch",
+    "webhooks.py:HOSTS": "fullmatch",
     "lockfile.py:_ERLANG_TOKEN": "match",
-    "pictures.py:SIGNATURES": "match",
+    "image_proxy.py:SIGNATURES": "match",
     "version.py:_PESSIMISTIC": "fullmatch",
 }
 """How patterns are applied that are used under another name. The default is `search`."""
 REVIEWED = {
-    "clients.py:_matches": "an escaped host with one wildcard label",
+    "oauth_clients.py:_matches": "an escaped host with one wildcard label",
     "docs_entries.py:_element": "a tag name, without repetition",
     "form_errors.py:SENTENCES": "applied to the hub's own validation messages",
     "importing.py:ARCHIVE_NAME": "file names, in the operator's CLI process",
     "keys.py:_free_name": "an escaped name and at most nine digits",
-    "mirror.py:_names": "an escaped name",
+    "mirror.py:_mentions": "an escaped name",
     "projects.py:_SHORT": "the caller collapses whitespace first",
     "readme.py:_Diagrams": "runs in the rendering process, under its CPU limit",
-    "readme.py:_accessible": "runs in the rendering process, under its CPU limit",
+    "readme.py:_add_accessibility": "runs in the rendering process, under its CPU limit",
     "release_rules.py:RuleSet": "fnmatch.translate, which uses atomic groups",
     "request_matcher.py:_request_pattern": "anchored, and each line matches in one way",
     "rules.py:FILES": "one pass per segment of a path, in the secret scan's process",

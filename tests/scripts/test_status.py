@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from hexhub.local.nodes import Running
+from hexhub.local.nodes import RunningNode
 from scripts import nodes
 
 
-def _running(folder: Path, name: str) -> Running:
+def _running(folder: Path, name: str) -> RunningNode:
     (folder / name).mkdir()
-    return Running(name, 7, "127.0.0.1", 4000, "http://localhost:4000", str(folder / name))
+    return RunningNode(name, 7, "127.0.0.1", 4000, "http://localhost:4000", str(folder / name))
 
 
 def _member(name: str, *, reachable: bool) -> dict[str, Any]:

@@ -216,7 +216,7 @@ class RunningNode:
         deadline = time.monotonic() + START_S
         while True:
             try:
-                status, value = control_socket.ask(
+                status, value = control_socket.request(
                     folder, method, path, body or None, timeout_s=COMMAND_S
                 )
             except FileNotFoundError:

@@ -222,7 +222,7 @@ def _main() -> None:
     if job is not None:
         arguments, environment, show_seconds = job
         if show_seconds:
-            store.SHOW_SECONDS = show_seconds  # type: ignore[misc]
+            store.VISIBILITY_SECONDS = show_seconds  # type: ignore[misc]
         os.environ.clear()
         os.environ.update(environment)
         time.tzset()

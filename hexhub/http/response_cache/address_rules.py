@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from hexhub.derived.change_counters import NETWORKS, ChangeCounters
-from hexhub.formats import addresses
-from hexhub.formats.addresses import Network
+from hexhub.formats import ip_addresses
+from hexhub.formats.ip_addresses import Network
 
 if TYPE_CHECKING:
     from hexhub.limits.rate_limits import Limits
@@ -45,22 +45,22 @@ class AddressFilter:
         """The client's address: the peer's, or the one that a trusted proxy reports."""
         if not self._proxies:
             return peer
-        return addresses.client(peer, [forwarded] if forwarded else [], self._proxies)
+        return ip_addresses.client_ip(peer, [forwarded] if forwarded else [], self._proxies)
 
     def admits(self, ip: str, *, limited: bool) -> bool:
         """Whether this client may get a cached response. `limited`: the route is rate limited."""
         counted = limited and self.rules.limited
         if not self._blocked and not counted:
             return True
-        address = addresses.parse(ip)
+        address = ip_addresses.parse(ip)
         if address is None:
             return not counted
-        if addresses.within(address, self._blocked):
+        if ip_addresses.in_networks(address, self._blocked):
             return False
         if not counted:
             return True
         near = address.is_loopback and not self._proxies
-        return near or addresses.within(address, self._unlimited)
+        return near or ip_addresses.in_networks(address, self._unlimited)
 
 
 class CurrentAddressFilter:

@@ -100,7 +100,7 @@ class ResponseCache:
         """Store a response and the grant of its caller. Returns False if it is stale or too large."""
         entry = CacheEntry(response, body)
         cost = entry.cost
-        if not self.counters.holds(response.stamp) or cost > self._bytes_max // 8:
+        if not self.counters.is_current(response.stamp) or cost > self._bytes_max // 8:
             return False
         self.remove(response)
         self.entries[response.request, response.variant] = entry
@@ -119,7 +119,7 @@ class ResponseCache:
             self._bytes -= entry.cost
 
 
-def listed(tags: str, etag: str) -> bool:
+def etag_matches(tags: str, etag: str) -> bool:
     """Whether an `If-None-Match` value matches this ETag."""
     return tags in (etag, "*") or any(
         tag.strip().removeprefix("W/").strip('"') == etag.strip('"') for tag in tags.split(",")

@@ -6,22 +6,22 @@ from collections.abc import Callable, Mapping
 from typing import TypeAlias
 
 from hexhub.hub import Hub
-from hexhub.metrics.request_stats import Tallies
+from hexhub.metrics.request_stats import RequestStats
 from hexhub.schema import Release
 
-What: TypeAlias = tuple[str, ...]
+CounterKey: TypeAlias = tuple[str, ...]
 
 
-def download(release: Release) -> What:
+def download_key(release: Release) -> CounterKey:
     """Return the counter key for downloads of this release."""
     return ("download", release.repository, release.package, release.version)
 
 
-MIRRORED: What = ("mirrored",)
+MIRRORED: CounterKey = ("mirrored",)
 """The counter key for mirror hits."""
 
 
-def count(hub: Hub, hits: Mapping[What, int]) -> None:
+def count(hub: Hub, hits: Mapping[CounterKey, int]) -> None:
     """Add a batch of hits to the hub's counters."""
     for what, times in hits.items():
         match what:
@@ -31,11 +31,11 @@ def count(hub: Hub, hits: Mapping[What, int]) -> None:
                 hub.mirror.mirrored.answers["hit"] += times
 
 
-def counting(hub: Hub, tallies: Tallies) -> Callable[[What], None]:
+def create_counter(hub: Hub, tallies: RequestStats) -> Callable[[CounterKey], None]:
     """Return a callback that counts one hit. Downloads are batched until counters are flushed."""
     hub.counters.sources.append(lambda: count(hub, tallies.take_hits()))
 
-    def one(what: What) -> None:
+    def one(what: CounterKey) -> None:
         if what is MIRRORED and hub.mirror is not None:
             hub.mirror.mirrored.answers["hit"] += 1
         else:

@@ -17,7 +17,14 @@ from wsgiref.handlers import format_date_time
 
 from hexhub.derived.change_counters import NETWORKS
 from hexhub.http.response_cache import request_matcher
-from hexhub.http.response_cache.cache import AGE, DATE, CacheEntry, Grant, ResponseCache, listed
+from hexhub.http.response_cache.cache import (
+    AGE,
+    DATE,
+    CacheEntry,
+    Grant,
+    ResponseCache,
+    etag_matches,
+)
 from hexhub.http.response_cache.request_matcher import (
     HEAD_SIZE_MAX,
     PROFILE_START,
@@ -25,7 +32,7 @@ from hexhub.http.response_cache.request_matcher import (
     Profile,
     match_request,
 )
-from hexhub.metrics.request_stats import BOUNDS, Tallies
+from hexhub.metrics.request_stats import BOUNDS, RequestStats
 
 if TYPE_CHECKING:
     from hexhub.http.request_log import RequestLog
@@ -53,7 +60,7 @@ class CacheLookup:
         self,
         cache: ResponseCache,
         address_filter: Callable[[], AddressFilter | None],
-        tallies: Tallies,
+        tallies: RequestStats,
         count: Callable[[tuple[str, ...]], None],
         log: RequestLog | None,
         docs_host: str | None,
@@ -202,7 +209,7 @@ class CacheLookup:
 
 
 def _matches(tags: bytes, entry: CacheEntry) -> bool:
-    return bool(tags) and listed(tags.decode(), entry.response.etag.decode())
+    return bool(tags) and etag_matches(tags.decode(), entry.response.etag.decode())
 
 
 @lru_cache(1)

@@ -10,7 +10,7 @@ import hashlib
 import re
 from typing import NamedTuple
 
-from hexhub.http.link_previews import makes_previews
+from hexhub.http.link_previews import is_preview_bot
 
 HEAD_SIZE_MAX = 8000
 HEADERS_MAX = 64
@@ -92,7 +92,7 @@ def profile(values: tuple[bytes | None, ...], docs_host: bytes | None) -> Profil
         host is None,
         (host or b"").strip().lower() == docs_host,
         agent is None,
-        makes_previews(agent or b""),
+        is_preview_bot(agent or b""),
         authorization is None,
         b"gzip" in (encoding or b""),
         origin is None,

@@ -65,7 +65,7 @@ def _write_more(fd: int, data: bytes) -> int:
         sock.detach()
 
 
-class Sending:
+class FileTransfer:
     """A transfer of response headers and a file. Closes the file when complete."""
 
     def __init__(self, head: bytes, file: int, size: int) -> None:
@@ -74,7 +74,7 @@ class Sending:
         self._at = 0
         self._size = size
 
-    def go(self, fd: int) -> bool:
+    def send(self, fd: int) -> bool:
         """Send as much as the socket accepts. Returns whether the transfer is complete.
 
         Raises OSError if the client has disconnected.

@@ -10,11 +10,11 @@ from aiohttp.web import BaseRequest
 from hexhub.http import negotiation
 from hexhub.http.routes import Route
 from hexhub.sites.api import (
+    approvals,
     audit_logs,
     auth,
-    configuration,
     docs,
-    hooks,
+    hub_config,
     index,
     invitations,
     keys,
@@ -25,18 +25,18 @@ from hexhub.sites.api import (
     packages,
     policies,
     projects,
-    publishers,
     publishing,
     releases,
     repositories,
     retention,
     retirement,
     short_urls,
-    staged,
     testing,
     trusted_publishing,
+    trusted_publishing_settings,
     upstream,
     users,
+    webhooks,
 )
 
 RESOURCES = (
@@ -53,14 +53,14 @@ RESOURCES = (
     oauth,
     organizations,
     policies,
-    hooks,
+    webhooks,
     invitations,
     short_urls,
     repositories,
     projects,
-    publishers,
+    trusted_publishing_settings,
     publishing,
-    staged,
+    approvals,
     retention,
     trusted_publishing,
     upstream,
@@ -83,7 +83,7 @@ def routes() -> Iterator[Route]:
     for resource in RESOURCES:
         yield from resource.routes.under("/api")
     yield from openapi.routes.under("/api")
-    yield from configuration.routes.under("/api")
+    yield from hub_config.routes.under("/api")
     yield from testing.routes.under("/api")
     for resource in RESOURCES:
         if resource is index:

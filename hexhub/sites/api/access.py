@@ -12,7 +12,7 @@ OPEN = Access("anyone", verified=False)
 VISITOR = Access("anyone, where anonymous reads are on", verified=False)
 READER = Access("callers with read access", permission="read")
 ACCOUNT = Access("a user or organization", credentials=True, permission="read")
-KEY_MAKER = Access(
+KEY_CREATOR = Access(
     "the owner of the keys",
     credentials=True,
     permission="write",
@@ -46,7 +46,7 @@ PROJECT_WRITER = Access(
     project=True,
 )
 PROJECT_REMOVER = replace(PROJECT_WRITER, project=False)
-SET_UP = Access("hub administrators with a configuration key", credentials=True)
+HUB_CONFIG = Access("hub administrators with a configuration key", credentials=True)
 
 JOB_READS = re.compile(
     r"(/api)?(/users/me|/check|/repos/\{repository}/staged|(/repos/\{repository})?/packages"

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import audit, organizations, packages, permissions
+from hexhub.domain.accounts import organizations, permissions
+from hexhub.domain.catalog import packages
+from hexhub.domain.core import audit
 from hexhub.errors import NotFound
 from hexhub.http import responses
 from hexhub.http.call import Call
@@ -17,7 +19,7 @@ from hexhub.sites.api.pipeline import api, repository
 routes = Routes(api)
 
 
-def _answer(call: Call, records: list[AuditRecord]) -> StreamResponse:
+def _respond(call: Call, records: list[AuditRecord]) -> StreamResponse:
     """Render audit records without their dates, IP addresses and key names."""
     return responses.plain(
         call,
@@ -35,7 +37,7 @@ async def of_user(call: Call) -> StreamResponse:
     if user is None:
         raise NotFound
     with call.hub.store.view() as view:
-        return _answer(call, audit.of_user(view, user.username, page(call)))
+        return _respond(call, audit.of_user(view, user.username, page(call)))
 
 
 @routes.get("/orgs/{organization}/audit-logs", allow=access.READER)
@@ -45,7 +47,7 @@ async def of_organization(call: Call) -> StreamResponse:
         name = call.path["organization"]
         permissions.require_access(view, call.actor, name)
         organization = organizations.find(view, name)
-        return _answer(call, audit.of_organization(view, organization, page(call)))
+        return _respond(call, audit.of_organization(view, organization, page(call)))
 
 
 @routes.get("/packages/{name}/audit-logs", allow=access.READER)
@@ -54,4 +56,4 @@ async def of_package(call: Call) -> StreamResponse:
     """List a package's audit records, which are public for a public package."""
     with call.hub.store.view() as view:
         package = packages.find(view, call.actor, repository(call), call.path["name"])
-        return _answer(call, audit.of_package(view, package, page(call)))
+        return _respond(call, audit.of_package(view, package, page(call)))

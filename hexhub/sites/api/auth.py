@@ -5,8 +5,8 @@ from __future__ import annotations
 from aiohttp.web import StreamResponse
 
 from cluster import View
-from hexhub.domain import permissions
-from hexhub.domain.actors import Actor
+from hexhub.domain.accounts import permissions
+from hexhub.domain.core.actors import Actor
 from hexhub.errors import BadRequest, Forbidden, Unauthenticated
 from hexhub.formats.rate_limits import AUTH
 from hexhub.http import responses

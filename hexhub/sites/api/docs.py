@@ -6,7 +6,8 @@ from functools import partial
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain import permissions, releases, staging
+from hexhub.domain.accounts import permissions
+from hexhub.domain.publishing import approvals, releases
 from hexhub.errors import NotFound
 from hexhub.formats import docs_archive
 from hexhub.formats.rate_limits import PUBLISH
@@ -16,7 +17,7 @@ from hexhub.http.routes import Routes
 from hexhub.schema import StagedRelease
 from hexhub.sites.api import access, render
 from hexhub.sites.api.pipeline import api, repository
-from hexhub.sites.api.reading import in_unpacking
+from hexhub.sites.api.uploads import parse_in_thread
 
 routes = Routes(api)
 
@@ -47,12 +48,12 @@ async def publish(call: Call) -> StreamResponse:
     hub, path = call.hub, call.path
     with hub.store.view() as view:
         permissions.require_owner(view, call.actor, repository(call), path["name"], "maintainer")
-        staging.find_any(view, call.actor, repository(call), path["name"], path["version"])
-    async with bodies.upload(call) as spooled:
-        await in_unpacking(call, spooled, docs_archive.check)
+        approvals.find_any(view, call.actor, repository(call), path["name"], path["version"])
+    async with bodies.spool_upload(call) as spooled:
+        await parse_in_thread(call, spooled, docs_archive.check)
         release = await hub.store.transact_after(
             partial(hub.storage.put, spooled),
-            staging.publish_docs,
+            approvals.publish_docs,
             call.origin,
             repository(call),
             path["name"],
@@ -76,7 +77,7 @@ async def publish(call: Call) -> StreamResponse:
 async def delete(call: Call) -> StreamResponse:
     """Delete the documentation."""
     await call.hub.store.transact(
-        staging.delete_docs,
+        approvals.delete_docs,
         call.origin,
         repository(call),
         call.path["name"],

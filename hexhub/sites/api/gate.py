@@ -9,7 +9,7 @@ from typing import Any
 
 from aiohttp.web import Response
 
-from hexhub.domain.lock_findings import LEVELS
+from hexhub.domain.projects.lock_findings import LEVELS
 from hexhub.errors import BadRequest, Invalid
 from hexhub.http import parameters, responses
 from hexhub.http.call import Call
@@ -72,7 +72,7 @@ async def respond(
     if options.format == "json":
         value = (extra or {}) | await lock_reports.as_json(report, options.threshold)
         value |= {"status": status, "message": message} if message else {}
-        response = await responses.long_resource(call, value, status=status)
+        response = await responses.large_resource(call, value, status=status)
     elif options.format == "text":
         response = Response(
             status=status, text=await asyncio.to_thread(lock_reports.as_text, report)

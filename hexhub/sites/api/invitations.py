@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import invitations
+from hexhub.domain.accounts import invitations
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -22,7 +22,7 @@ async def index(call: Call) -> StreamResponse:
     """List pending invitations by email address."""
     with call.hub.store.view() as view:
         rows = invitations.pending(view, organization(view, call, "admin").name, call.now)
-    return responses.resource(call, [shared.shown(row) for row in rows])
+    return responses.resource(call, [shared.serialize(row) for row in rows])
 
 
 @routes.post(PATH, allow=access.ORGANIZATION_ADMIN)
@@ -32,7 +32,7 @@ async def invite(call: Call) -> StreamResponse:
         name = organization(view, call, "admin").name
     email, role = call.body.get("email"), call.body.get("role")
     row, link = await shared.invite(call, call.origin, name, email, role)
-    return responses.resource(call, shared.shown(row, link), status=201)
+    return responses.resource(call, shared.serialize(row, link), status=201)
 
 
 @routes.delete(PATH + "/{email}", allow=access.ORGANIZATION_ADMIN)

@@ -7,8 +7,9 @@ from datetime import UTC, datetime
 from aiohttp.web import StreamResponse
 
 from cluster import View
-from hexhub.derived import table_scans, turns
-from hexhub.domain import keys, organizations, permissions
+from hexhub.derived import table_scans, time_slices
+from hexhub.domain.accounts import organizations, permissions
+from hexhub.domain.auth import keys
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.rate_limits import AUTH
 from hexhub.http import responses
@@ -21,7 +22,7 @@ from hexhub.sites.api.pipeline import api
 routes = Routes(api)
 
 
-def _changed(call: Call, view: View) -> str:
+def _authorize_change(call: Call, view: View) -> str:
     """Authorize a change and return the keys' owner. An organization key needs the admin role."""
     return _owner(call, view, "admin" if call.actor.organization else "write")
 
@@ -45,13 +46,13 @@ async def index(call: Call) -> StreamResponse:
     hub = call.hub
     with hub.store.view() as view:
         owner = _owner(call, view, "read")
-    found = await table_scans.listed(hub.store, Key, owner, index="owner")
-    value = await turns.read(
+    found = await table_scans.collect_rows(hub.store, Key, owner, index="owner")
+    value = await time_slices.read(
         hub.store,
         (key for key in found if not key.revoked(call.now)),
         lambda view, key: render.key(hub, view, key, call.actor),
     )
-    return await responses.long_resource(call, value)
+    return await responses.large_resource(call, value)
 
 
 @routes.get("/keys/{key}", allow=access.KEY_READER)
@@ -64,13 +65,13 @@ async def show(call: Call) -> StreamResponse:
     return responses.resource(call, value, conditional=True, modified=key.updated_at)
 
 
-@routes.post("/keys", allow=access.KEY_MAKER, group=AUTH)
-@routes.post("/orgs/{organization}/keys", allow=access.KEY_MAKER, group=AUTH)
+@routes.post("/keys", allow=access.KEY_CREATOR, group=AUTH)
+@routes.post("/orgs/{organization}/keys", allow=access.KEY_CREATOR, group=AUTH)
 async def create(call: Call) -> StreamResponse:
     """Create a key; only this response contains its secret."""
     hub = call.hub
     with hub.store.view() as view:
-        owner = _changed(call, view)
+        owner = _authorize_change(call, view)
     secret = hub.new_secret()
     key = await hub.store.transact(
         keys.create,
@@ -78,7 +79,7 @@ async def create(call: Call) -> StreamResponse:
         owner,
         call.parameter("name"),
         call.parameter("permissions"),
-        _moment(call.parameter("revoke_at")),
+        _parse_expiry(call.parameter("revoke_at")),
         hub.secret_hash(secret),
         call.now,
     )
@@ -88,7 +89,7 @@ async def create(call: Call) -> StreamResponse:
     return responses.resource(call, value, status=201, location=location)
 
 
-def _moment(value: object) -> datetime | None:
+def _parse_expiry(value: object) -> datetime | None:
     if value in (None, ""):
         return None
     try:
@@ -105,7 +106,7 @@ async def delete(call: Call) -> StreamResponse:
     hub = call.hub
     with hub.store.view() as view:
         itself = call.actor.key is not None and call.actor.key.name == call.path["key"]
-        owner = _owner(call, view, "write") if itself else _changed(call, view)
+        owner = _owner(call, view, "write") if itself else _authorize_change(call, view)
     key = await hub.store.revoke(keys.revoke, call.origin, owner, call.path["key"], call.now)
     with hub.store.view() as view:
         value = render.key(hub, view, key, call.actor)
@@ -118,7 +119,7 @@ async def delete_all(call: Call) -> StreamResponse:
     """Revoke all keys. Returns the caller's key, or null if the caller used a password."""
     hub = call.hub
     with hub.store.view() as view:
-        owner = _changed(call, view)
+        owner = _authorize_change(call, view)
     revoked = await hub.store.revoke(keys.revoke_all, call.origin, owner, call.now)
     asking = call.actor.key
     mine = next((key for key in revoked if asking and key.lookup == asking.lookup), None)

@@ -10,9 +10,10 @@ from typing import TypeAlias
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain import authorization_codes, clients, device_codes, scopes, sessions, tokens
-from hexhub.domain.device_codes import Codes
-from hexhub.domain.tokens import Issued
+from hexhub.domain.accounts import scopes, sessions
+from hexhub.domain.auth import authorization_codes, device_codes, oauth_clients, tokens
+from hexhub.domain.auth.device_codes import Codes
+from hexhub.domain.auth.tokens import IssuedTokens
 from hexhub.errors import OauthRefused
 from hexhub.formats import sealed
 from hexhub.formats.rate_limits import AUTH
@@ -30,7 +31,7 @@ STATUSES = {"invalid_client": 401, "access_denied": 403, "server_error": 500}
 SHA256 = re.compile(r"[0-9a-fA-F]{64}")
 NO_STORE = {"Cache-Control": "no-store", "Pragma": "no-cache"}
 
-Grant: TypeAlias = Callable[[Call, OauthClient], Awaitable[Issued]]
+Grant: TypeAlias = Callable[[Call, OauthClient], Awaitable[IssuedTokens]]
 
 
 def _oauth(handler: Handler) -> Handler:
@@ -40,12 +41,12 @@ def _oauth(handler: Handler) -> Handler:
         try:
             return await handler(call)
         except OauthRefused as error:
-            return refusal(call, error)
+            return error_response(call, error)
 
     return wrapper
 
 
-def refusal(call: Call, error: OauthRefused) -> Response:
+def error_response(call: Call, error: OauthRefused) -> Response:
     """The error object, in the negotiated format."""
     response = responses.plain(
         call,
@@ -65,12 +66,12 @@ def _text(call: Call, name: str) -> str | None:
     return value.encode("utf-8", "replace").decode()
 
 
-def token_object(call: Call, issued: Issued) -> Response:
+def token_response(call: Call, issued: IssuedTokens) -> Response:
     """The response with a pair of tokens."""
     value: dict[str, object] = {
         "access_token": issued.access,
         "token_type": "bearer",
-        "expires_in": int(tokens.ACCESS_FOR.total_seconds()),
+        "expires_in": int(tokens.ACCESS_LIFETIME.total_seconds()),
         "scope": " ".join(issued.row.scopes),
     }
     if issued.refresh is not None:
@@ -82,7 +83,7 @@ def token_object(call: Call, issued: Issued) -> Response:
 
 def device_code(hub: Hub, nonce: str) -> str:
     """The device code for a nonce: 32 characters that cannot be guessed without the hub's secret."""
-    digest = bytes.fromhex(sealed.keyed_hash(hub.hashing_key, f"device code {nonce}"))
+    digest = bytes.fromhex(sealed.keyed_hash(hub.keys.hashing_key, f"device code {nonce}"))
     return base64.urlsafe_b64encode(digest[:24]).decode()
 
 
@@ -92,10 +93,10 @@ async def device_authorization(call: Call) -> StreamResponse:
     """Start the device flow. URLs are built from the settings, never from the request."""
     hub = call.hub
     with hub.store.view() as view:
-        client = clients.find(view, _text(call, "client_id"))
-    clients.require_grant(client, clients.DEVICE)
-    wanted = scopes.spelled_out(scopes.split(call.parameter("scope")))
-    clients.require_scopes(client, wanted)
+        client = oauth_clients.find(view, _text(call, "client_id"))
+    oauth_clients.require_grant(client, oauth_clients.DEVICE)
+    wanted = scopes.split_api_scope(scopes.split(call.parameter("scope")))
+    oauth_clients.require_scopes(client, wanted)
     nonce = secrets.token_hex(16)
     code = device_code(hub, nonce)
     row = await hub.store.transact(
@@ -114,7 +115,7 @@ async def device_authorization(call: Call) -> StreamResponse:
             "user_code": row.user_code,
             "verification_uri": uri,
             "verification_uri_complete": f"{uri}?user_code={row.user_code}",
-            "expires_in": int(device_codes.GOOD_FOR.total_seconds()),
+            "expires_in": int(device_codes.LIFETIME.total_seconds()),
             "interval": device_codes.INTERVAL_S,
         },
     )
@@ -133,20 +134,20 @@ async def token(call: Call) -> StreamResponse:
     """Issue tokens for the requested grant type."""
     name = _text(call, "grant_type") or ""
     if name == trusted_publishing.GRANT:  # a CI job is not a registered client, and has no id
-        return await trusted_publishing.by_token_exchange(call)
+        return await trusted_publishing.handle_token_exchange(call)
     grant = GRANTS.get(name)
     if grant is None:
         raise OauthRefused("unsupported_grant_type", "Unsupported grant type")
     with call.hub.store.view() as view:
-        client = clients.find(view, _text(call, "client_id"))
-    clients.require_grant(client, name)
-    if name != clients.KEY:
+        client = oauth_clients.find(view, _text(call, "client_id"))
+    oauth_clients.require_grant(client, name)
+    if name != oauth_clients.KEY:
         secret = _text(call, "client_secret")
-        clients.require_secret(client, call.hub.secret_hash(secret) if secret else None)
-    return token_object(call, await grant(call, client))
+        oauth_clients.require_secret(client, call.hub.secret_hash(secret) if secret else None)
+    return token_response(call, await grant(call, client))
 
 
-async def _by_device_code(call: Call, client: OauthClient) -> Issued:
+async def _by_device_code(call: Call, client: OauthClient) -> IssuedTokens:
     code = _text(call, "device_code")
     return await call.hub.store.revoke(  # revokes any earlier token pair
         device_codes.poll,
@@ -157,7 +158,7 @@ async def _by_device_code(call: Call, client: OauthClient) -> Issued:
     )
 
 
-async def _by_refresh_token(call: Call, client: OauthClient) -> Issued:
+async def _by_refresh_token(call: Call, client: OauthClient) -> IssuedTokens:
     presented = _text(call, "refresh_token")
     if presented is None:
         raise OauthRefused("invalid_grant", "Missing refresh token")
@@ -166,13 +167,13 @@ async def _by_refresh_token(call: Call, client: OauthClient) -> Issued:
     )
 
 
-async def _by_key(call: Call, client: OauthClient) -> Issued:
+async def _by_key(call: Call, client: OauthClient) -> IssuedTokens:
     """`client_secret` is the secret of an API key."""
     secret = _text(call, "client_secret")
     if secret is None:
         raise OauthRefused("invalid_request", "Missing or invalid client_secret")
     wanted = scopes.split(call.parameter("scope"))
-    key = auth.live_key(call, secret)
+    key = auth.find_active_key(call, secret)
     if key is None:
         raise OauthRefused("invalid_client", "Invalid API key")
     return await call.hub.store.transact(
@@ -180,7 +181,7 @@ async def _by_key(call: Call, client: OauthClient) -> Issued:
     )
 
 
-async def _by_authorization_code(call: Call, client: OauthClient) -> Issued:
+async def _by_authorization_code(call: Call, client: OauthClient) -> IssuedTokens:
     hub, code = call.hub, _text(call, "code")
     if code is None:
         raise OauthRefused("invalid_grant", "Missing authorization code")
@@ -198,16 +199,16 @@ async def _by_authorization_code(call: Call, client: OauthClient) -> Issued:
 
 
 def _session(call: Call, client: OauthClient) -> Session:
-    return sessions.of_client(
+    return sessions.new_oauth_session(
         "", secrets.token_hex(16), client.client_id, client.name, call.ip, call.user_agent, call.now
     )
 
 
 GRANTS: dict[str, Grant] = {
-    clients.DEVICE: _by_device_code,
-    clients.REFRESH: _by_refresh_token,
-    clients.KEY: _by_key,
-    clients.CODE: _by_authorization_code,
+    oauth_clients.DEVICE: _by_device_code,
+    oauth_clients.REFRESH: _by_refresh_token,
+    oauth_clients.KEY: _by_key,
+    oauth_clients.CODE: _by_authorization_code,
 }
 
 
@@ -217,7 +218,7 @@ async def revoke(call: Call) -> StreamResponse:
     presented, client_id = _text(call, "token"), _text(call, "client_id")
     if presented is not None and client_id is not None:
         await call.hub.store.revoke(
-            tokens.revoke_presented, call.hub.token_key, presented, client_id, call.now
+            tokens.revoke_presented, call.hub.keys.token_key, presented, client_id, call.now
         )
     return responses.empty(200, headers=NO_STORE)
 

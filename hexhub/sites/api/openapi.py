@@ -7,7 +7,7 @@ from importlib import resources
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.formats import hub_schema
+from hexhub.formats import hub_config_schema
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.sites.api import access
@@ -44,7 +44,7 @@ async def show(call: Call) -> StreamResponse:
 async def schema(call: Call) -> StreamResponse:
     """The schema of files for `hexhub apply`."""
     return Response(
-        text=hub_schema.text(),
+        text=hub_config_schema.text(),
         content_type="application/schema+json",
         charset="utf-8",
         headers={"Cache-Control": "public, max-age=3600", "Access-Control-Allow-Origin": "*"},

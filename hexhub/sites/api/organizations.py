@@ -5,15 +5,15 @@ from __future__ import annotations
 from aiohttp.web import StreamResponse
 
 from cluster import Transaction, View
-from hexhub.derived import table_scans, turns
-from hexhub.domain import organizations, permissions
-from hexhub.domain.audit import Origin
-from hexhub.domain.offboarding import Report
+from hexhub.derived import table_scans, time_slices
+from hexhub.domain.accounts import organizations, permissions
+from hexhub.domain.accounts.offboarding import Report
+from hexhub.domain.core.audit import Origin
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Membership, Organization
-from hexhub.sites.api import access, people, render
+from hexhub.sites.api import access, render, user_details
 from hexhub.sites.api.pipeline import api
 
 routes = Routes(api)
@@ -32,8 +32,8 @@ def _find(view: View, call: Call, role: str = "read") -> Organization:
 @routes.get("/orgs", allow=access.READER)
 async def index(call: Call) -> StreamResponse:
     """The caller's organizations by name."""
-    value = [render.organization(row) for row, _ in await people.organizations(call)]
-    return await responses.long_resource(call, value)
+    value = [render.organization(row) for row, _ in await user_details.organizations(call)]
+    return await responses.large_resource(call, value)
 
 
 @routes.get("/orgs/{organization}", allow=access.READER)
@@ -63,11 +63,11 @@ async def members(call: Call) -> StreamResponse:
     hub = call.hub
     with hub.store.view() as view:
         row = _find(view, call)
-    found = await table_scans.listed(hub.store, Membership, row.name)
-    value = await turns.read(
+    found = await table_scans.collect_rows(hub.store, Membership, row.name)
+    value = await time_slices.read(
         hub.store, found, lambda view, member: render.member(hub, view, member)
     )
-    return await responses.long_resource(call, value)
+    return await responses.large_resource(call, value)
 
 
 @routes.get("/orgs/{organization}/members/{who}", allow=access.READER)

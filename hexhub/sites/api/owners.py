@@ -7,8 +7,9 @@ from urllib.parse import unquote_plus
 from aiohttp.web import StreamResponse
 
 from cluster import View
-from hexhub.derived import table_scans, turns
-from hexhub.domain import owners, packages, users
+from hexhub.derived import table_scans, time_slices
+from hexhub.domain.accounts import users
+from hexhub.domain.catalog import owners, packages
 from hexhub.errors import NotFound
 from hexhub.http import responses
 from hexhub.http.call import Call
@@ -27,11 +28,11 @@ async def index(call: Call) -> StreamResponse:
     hub = call.hub
     with hub.store.view() as view:
         package = packages.find(view, call.actor, repository(call), call.path["name"])
-    found = await table_scans.listed(hub.store, Owner, package.repository, package.name)
-    value = await turns.read(
+    found = await table_scans.collect_rows(hub.store, Owner, package.repository, package.name)
+    value = await time_slices.read(
         hub.store, found, lambda view, owner: render.owner_full(hub, view, owner)
     )
-    return await responses.long_resource(call, value)
+    return await responses.large_resource(call, value)
 
 
 @routes.get("/packages/{name}/owners/{who}", allow=access.READER)
@@ -39,7 +40,7 @@ async def index(call: Call) -> StreamResponse:
 async def show(call: Call) -> StreamResponse:
     """Return an owner."""
     with call.hub.store.view() as view:
-        who = _who(view, call.path["who"])
+        who = _resolve_owner(view, call.path["who"])
         owner = owners.find(view, call.actor, repository(call), call.path["name"], who)
         value = render.owner_full(call.hub, view, owner)
     return responses.resource(call, value)
@@ -50,7 +51,7 @@ async def show(call: Call) -> StreamResponse:
 async def put(call: Call) -> StreamResponse:
     """Add an owner or change a level."""
     with call.hub.store.view() as view:
-        who = _who(view, call.path["who"])
+        who = _resolve_owner(view, call.path["who"])
     await call.hub.store.revoke(
         owners.put,
         call.origin,
@@ -69,14 +70,14 @@ async def put(call: Call) -> StreamResponse:
 async def delete(call: Call) -> StreamResponse:
     """Remove an owner."""
     with call.hub.store.view() as view:
-        who = _who(view, call.path["who"])
+        who = _resolve_owner(view, call.path["who"])
     await call.hub.store.revoke(
         owners.remove, call.origin, repository(call), call.path["name"], who, call.now
     )
     return responses.empty()
 
 
-def _who(view: View, once_decoded: str) -> str:
+def _resolve_owner(view: View, once_decoded: str) -> str:
     """Resolve an owner name, decoding it again if needed: clients escape email addresses twice."""
     if view.get(Organization, once_decoded):
         return once_decoded

@@ -8,7 +8,8 @@ from datetime import UTC, datetime, time, timedelta
 from aiohttp.web import StreamResponse
 
 from cluster import View
-from hexhub.domain import packages, permissions
+from hexhub.domain.accounts import permissions
+from hexhub.domain.catalog import packages
 from hexhub.errors import NotFound
 from hexhub.http import negotiation, responses
 from hexhub.http.call import Call
@@ -32,7 +33,7 @@ SORTS = {
 """Maps the `sort` parameter to a catalog order."""
 
 
-def cache(call: Call, in_repository: str) -> str:
+def cache_scope(call: Call, in_repository: str) -> str:
     """Return `public` or `private`. Shared caches must not store an authenticated response."""
     return "public" if call.actor.anonymous and in_repository == PUBLIC else "private"
 
@@ -50,25 +51,27 @@ async def index(call: Call) -> StreamResponse:
                 raise NotFound
     text, sort = call.parameter("search"), call.parameter("sort")
     wanted = Query.parse(text if isinstance(text, str) else "")
-    found = await hub.catalogue.find(repositories, wanted, SORTS.get(str(sort), "name"), today)
+    found = await hub.search.packages.find(
+        repositories, wanted, SORTS.get(str(sort), "name"), today
+    )
     page, per_page = paging.page(call), paging.per_page(call)
     if repositories == [PUBLIC] and (hub.mirror is None or not text):
-        _expect_again(call, "")
+        _allow_caching(call, "")
     start = (page - 1) * per_page
     with hub.store.view() as view:
         parts = [
-            hub.package_objects.get(each.key, f"listed {call.format} {today}", encoded)
+            hub.registry.package_objects.get(each.key, f"listed {call.format} {today}", encoded)
             for each in found[start : start + per_page]
-            if (encoded := _listed(call, view, each.key)) is not None
+            if (encoded := _list_encoder(call, view, each.key)) is not None
         ]
     if "repository" not in call.path:
-        others = await upstream.found_after(call, len(found), page, per_page)
+        others = await upstream.fill_search_page(call, len(found), page, per_page)
         parts += [negotiation.encode(each, call.format) for each in others]
     shown = responses.encoded_list(parts, call.format)
-    return responses.encoded(call, shown, cache=cache(call, repositories[0]))
+    return responses.encoded(call, shown, cache=cache_scope(call, repositories[0]))
 
 
-def _listed(call: Call, view: View, key: tuple[str, str]) -> Callable[[], bytes] | None:
+def _list_encoder(call: Call, view: View, key: tuple[str, str]) -> Callable[[], bytes] | None:
     """Return a function that encodes a list entry, or None if the package was just deleted."""
     package = view.get(Package, *key)
     if package is None:
@@ -83,7 +86,7 @@ def _listed(call: Call, view: View, key: tuple[str, str]) -> Callable[[], bytes]
 
 @routes.get("/packages/{name}", allow=access.READER)
 @routes.get("/repos/{repository}/packages/{name}", allow=access.READER)
-@upstream.otherwise(upstream.package)
+@upstream.fallback(upstream.package_path)
 async def show(call: Call) -> StreamResponse:
     """Return a package."""
     hub, today = call.hub, call.now.date()
@@ -96,12 +99,12 @@ async def show(call: Call) -> StreamResponse:
 
         topic = (package.repository, package.name)
         if package.repository == PUBLIC:
-            _expect_again(call, package.name)
-        shown = hub.package_objects.get(topic, f"{call.format} {today}", encoded)
-    return responses.encoded(call, shown, cache=cache(call, package.repository))
+            _allow_caching(call, package.name)
+        shown = hub.registry.package_objects.get(topic, f"{call.format} {today}", encoded)
+    return responses.encoded(call, shown, cache=cache_scope(call, package.repository))
 
 
-def _expect_again(call: Call, package: str) -> None:
+def _allow_caching(call: Call, package: str) -> None:
     """Let the response cache serve this response to anonymous callers until midnight UTC."""
     if call.actor.anonymous:
         tomorrow = datetime.combine(call.now.date() + timedelta(days=1), time.min, UTC)

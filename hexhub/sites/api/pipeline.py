@@ -5,13 +5,15 @@ from __future__ import annotations
 from aiohttp.web import StreamResponse
 
 from cluster import ClusterError, View
-from hexhub.domain import notices, organizations, permissions, releases
+from hexhub.domain.accounts import organizations, permissions
+from hexhub.domain.operations import notices
+from hexhub.domain.publishing import releases
 from hexhub.errors import BadRequest, HubError, TooManyRequests
 from hexhub.http import auth, bodies, negotiation, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
 from hexhub.schema import PUBLIC, Organization, Package
-from hexhub.sites.api import access, retired
+from hexhub.sites.api import access, deprecations
 
 INDEX = "/api"
 """The one path of the API without a rate limit."""
@@ -19,14 +21,14 @@ INDEX = "/api"
 
 async def api(call: Call, handler: Handler) -> StreamResponse:
     """Negotiate, authenticate, authorize and handle. Errors use the negotiated format."""
-    call.format = negotiation.choose(
+    call.format = negotiation.choose_format(
         call.request.headers.get("Accept"), call.body.get("_format") or call.query.get("_format")
     )
     try:
         if "User-Agent" not in call.request.headers:
             raise BadRequest("User-Agent header is required")
         if call.route.method != "GET" or auth.header(call) is not None:
-            await auth.current(call)
+            await auth.sync_permissions(call)
         call.actor = await auth.authenticate(call)
         if call.actor.is_job:
             target = call.path.get("organization") or repository(call)
@@ -35,8 +37,8 @@ async def api(call: Call, handler: Handler) -> StreamResponse:
             raise BadRequest("Bad request")
         if "Origin" in call.request.headers and not _is_upload(call):
             call.headers["Access-Control-Allow-Origin"] = "*"
-        _count(call)
-        _tell(call)
+        _enforce_rate_limit(call)
+        _set_client_message(call)
         await _authorize(call)
         parameters.reject_unsupported_dry_run(call)
         return await handler(call)
@@ -49,25 +51,25 @@ async def api(call: Call, handler: Handler) -> StreamResponse:
         return response
 
 
-def _tell(call: Call) -> None:
+def _set_client_message(call: Call) -> None:
     """Set the single message that Hex prints with this response.
 
     In order of priority: key expiry, the operator's notice, advice for a retired account action.
     """
     key = call.actor.key
-    text, level = notices.of_key(key, call.now) if key else None, "warn"
+    text, level = notices.key_expiry_warning(key, call.now) if key else None, "warn"
     if text is None:
         with call.hub.store.view() as view:
             notice = notices.current(view)
         if notice is not None:
             text, level = notice.text, notice.level
         else:
-            text = retired.advice(call)
+            text = deprecations.deprecation_notice(call)
     if text is not None:
         call.message = responses.quoted_message(text, level)
 
 
-def _count(call: Call) -> None:
+def _enforce_rate_limit(call: Call) -> None:
     """Enforce the rate limit and set its response headers."""
     if call.route.pattern == INDEX:
         return
@@ -90,7 +92,7 @@ async def _authorize(call: Call) -> None:
     allow = call.route.allow
     if "version" in call.path:
         releases.parse_version(call.path["version"])
-    if allow.credentials or _closed(call):
+    if allow.credentials or _denies_anonymous(call):
         permissions.require_credentials(call.actor)
     if call.actor.anonymous:
         return
@@ -131,7 +133,7 @@ def known_package(call: Call, name: str) -> str | None:
     return f"{package.repository}/{package.name}" if package else None
 
 
-def _closed(call: Call) -> bool:
+def _denies_anonymous(call: Call) -> bool:
     """Whether ANONYMOUS_READ denies anonymous callers this route.
 
     Routes that create or test a credential stay open. `mirror` does not apply to the API.

@@ -5,8 +5,9 @@ from __future__ import annotations
 from aiohttp.web import StreamResponse
 
 from cluster import Transaction
-from hexhub.domain import permissions, policies
-from hexhub.domain.audit import Origin
+from hexhub.domain.accounts import permissions
+from hexhub.domain.core.audit import Origin
+from hexhub.domain.rules import policies
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes

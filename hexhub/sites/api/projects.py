@@ -6,7 +6,8 @@ import re
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import accepted_advisories, permissions, projects
+from hexhub.domain.accounts import permissions
+from hexhub.domain.projects import accepted_advisories, projects
 from hexhub.errors import BadRequest
 from hexhub.http import responses
 from hexhub.http.call import Call
@@ -14,7 +15,7 @@ from hexhub.http.routes import Access, Routes
 from hexhub.schema import PUBLIC, ProjectLock
 from hexhub.sites.api import access, gate
 from hexhub.sites.api.pipeline import api
-from hexhub.sites.shared import bills, lock_reports, project_locks, project_values
+from hexhub.sites.shared import lock_reports, projects_json, projects_locks, projects_sbom
 
 routes = Routes(api)
 
@@ -27,7 +28,7 @@ ACCEPTER = Access("members of the organization who may write", credentials=True,
 """Excludes project keys: a build must not be able to waive its own gate."""
 
 
-def _asked(call: Call) -> tuple[str, str, str | None]:
+def _project_key(call: Call) -> tuple[str, str, str | None]:
     """Return the organization, project and branch from the path and query."""
     ref = call.query.get("ref")
     project = projects.project_name(call.path["project"])
@@ -42,7 +43,7 @@ def _require(call: Call, role: str = "read") -> None:
 def _lock(call: Call) -> ProjectLock:
     _require(call)
     with call.hub.store.view() as view:
-        return projects.find(view, *_asked(call))
+        return projects.find(view, *_project_key(call))
 
 
 @routes.get(PATH, allow=access.PROJECT_READER)
@@ -51,11 +52,13 @@ async def index(call: Call) -> StreamResponse:
     _require(call)
     name = call.path["organization"]
     if (package := call.query.get("package")) is None:
-        return responses.resource(call, await project_values.overview(call.hub, name))
+        return responses.resource(call, await projects_json.overview(call.hub, name))
     repository, _, package = package.rpartition("/")
     asked = call.query.get("requirement")
-    requirement = projects.versions(asked) if asked else None
-    found = await project_values.using(call.hub, [name], repository or PUBLIC, package, requirement)
+    requirement = projects.parse_requirement(asked) if asked else None
+    found = await projects_json.find_usages(
+        call.hub, [name], repository or PUBLIC, package, requirement
+    )
     return responses.resource(call, found)
 
 
@@ -63,9 +66,9 @@ async def index(call: Call) -> StreamResponse:
 async def show(call: Call) -> StreamResponse:
     """Return a project with the findings for one branch's lock file."""
     lock = _lock(call)
-    report = await project_locks.recheck(call, lock)
-    return await responses.long_resource(
-        call, await project_values.detailed(call.hub, lock, report)
+    report = await projects_locks.recheck(call, lock)
+    return await responses.large_resource(
+        call, await projects_json.serialize_details(call.hub, lock, report)
     )
 
 
@@ -73,7 +76,7 @@ async def show(call: Call) -> StreamResponse:
 async def remove(call: Call) -> StreamResponse:
     """Delete a project, or only the branch `ref`."""
     _require(call, "write")
-    await call.hub.store.transact(projects.remove, call.origin, *_asked(call), call.now)
+    await call.hub.store.transact(projects.remove, call.origin, *_project_key(call), call.now)
     return responses.empty()
 
 
@@ -82,9 +85,9 @@ async def put_lock(call: Call) -> StreamResponse:
     """Store the lock file in the body and return its findings."""
     _require(call, "write")
     options = gate.parse_options(call)
-    organization, project, ref = _asked(call)
-    data = await project_locks.receive(call)
-    lock, report = await project_locks.upload(
+    organization, project, ref = _project_key(call)
+    data = await projects_locks.receive(call)
+    lock, report = await projects_locks.upload(
         call,
         data,
         options.path,
@@ -93,7 +96,7 @@ async def put_lock(call: Call) -> StreamResponse:
         ref or projects.ref_name(None),
         options.third_party,
     )
-    return await gate.respond(call, options, report, project_values.named(call.hub, lock))
+    return await gate.respond(call, options, report, projects_json.serialize_branch(call.hub, lock))
 
 
 @routes.get(LOCK, allow=access.PROJECT_READER)
@@ -102,14 +105,14 @@ async def get_lock(call: Call) -> StreamResponse:
     lock = _lock(call)
     with call.hub.store.view() as view:
         data = projects.content(view, lock)
-    return project_locks.download(lock, data)
+    return projects_locks.download(lock, data)
 
 
 @routes.get(PATH + "/{project}/sbom", allow=access.PROJECT_READER)
 async def sbom(call: Call) -> StreamResponse:
     """The software bill of materials of a branch."""
     lock = _lock(call)
-    return await bills.answer(call, lock)
+    return await projects_sbom.sbom_response(call, lock)
 
 
 @routes.post("/check", allow=access.READER)
@@ -127,8 +130,8 @@ async def check(call: Call) -> StreamResponse:
         permissions.require_credentials(call.actor)
         with call.hub.store.view() as view:
             permissions.require_access(view, call.actor, organization)
-    data = await project_locks.receive(call)
-    report = await project_locks.check(
+    data = await projects_locks.receive(call)
+    report = await projects_locks.check(
         call, data, options.path, organization, project, options.third_party
     )
     return await gate.respond(call, options, report)

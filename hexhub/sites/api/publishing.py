@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import packages, permissions, publishing_rules, releases, secret_scans
+from hexhub.domain.accounts import permissions
+from hexhub.domain.catalog import packages, publishing_rules
+from hexhub.domain.publishing import releases, secret_scans
 from hexhub.http import otp, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -13,7 +15,7 @@ from hexhub.sites.api.pipeline import api, repository
 
 routes = Routes(api)
 
-ANSWERED = ("_format", "_method")
+CONTROL_FIELDS = ("_format", "_method")
 """Body fields that are not rules."""
 
 
@@ -23,7 +25,9 @@ async def show(call: Call) -> StreamResponse:
     name = call.path["organization"]
     with call.hub.store.view() as view:
         permissions.require_access(view, call.actor, name, "read")
-        return responses.resource(call, publishing_rules.answered(publishing_rules.of(view, name)))
+        return responses.resource(
+            call, publishing_rules.serialize_with_votes(publishing_rules.of(view, name))
+        )
 
 
 @routes.add("PATCH", "/orgs/{organization}/publishing", allow=access.ORGANIZATION_ADMIN)
@@ -39,20 +43,20 @@ async def change(call: Call) -> StreamResponse:
 @routes.get("/repos/{repository}/packages/{name}/publishing", allow=access.FULL_OWNER)
 async def show_of_package(call: Call) -> StreamResponse:
     """Return the rules that a package adds to its organization's."""
-    where, name = repository(call), _owned(call)
+    where, name = repository(call), _require_full_owner(call)
     with call.hub.store.view() as view:
         rules = publishing_rules.of(view, where, name)
-        return responses.resource(call, publishing_rules.answered(rules))
+        return responses.resource(call, publishing_rules.serialize_with_votes(rules))
 
 
 @routes.add("PATCH", "/packages/{name}/publishing", allow=access.FULL_OWNER)
 @routes.add("PATCH", "/repos/{repository}/packages/{name}/publishing", allow=access.FULL_OWNER)
 async def change_of_package(call: Call) -> StreamResponse:
     """Update the given publishing rules of a package."""
-    return await _change(call, repository(call), _owned(call))
+    return await _change(call, repository(call), _require_full_owner(call))
 
 
-def _owned(call: Call) -> str:
+def _require_full_owner(call: Call) -> str:
     """Return the package name. Raises NotFound or Forbidden unless the caller is a full owner."""
     where, name = repository(call), call.path["name"]
     with call.hub.store.view() as view:
@@ -63,13 +67,13 @@ def _owned(call: Call) -> str:
 
 
 async def _change(call: Call, where: str, package: str) -> StreamResponse:
-    given = {str(key): value for key, value in call.body.items() if key not in ANSWERED}
+    given = {str(key): value for key, value in call.body.items() if key not in CONTROL_FIELDS}
     if "approvals" in given:
         otp.require(call)  # a stolen key must not be able to disable approvals
     rules = await call.hub.store.transact(
         publishing_rules.change, call.origin, where, package, given, call.now
     )
-    return responses.resource(call, publishing_rules.answered(rules))
+    return responses.resource(call, publishing_rules.serialize_with_votes(rules))
 
 
 @routes.get("/packages/{name}/releases/{version}/secrets", allow=access.MAINTAINER)
@@ -83,4 +87,4 @@ async def secrets(call: Call) -> StreamResponse:
         permissions.require_credentials(call.actor)
         release = releases.find(view, call.actor, where, path["name"], path["version"])
         permissions.require_owner(view, call.actor, where, path["name"], "maintainer")
-        return responses.resource(call, secret_scans.shown(secret_scans.of(view, release)))
+        return responses.resource(call, secret_scans.serialize(secret_scans.of(view, release)))

@@ -7,32 +7,26 @@ from datetime import date
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import (
-    admission,
-    candidates,
-    downloads,
-    permissions,
-    releases,
-    requirements,
-    staging,
-    validation,
-)
-from hexhub.domain.candidates import Candidate
+from hexhub.domain.accounts import permissions
+from hexhub.domain.catalog import downloads
+from hexhub.domain.core import validation
+from hexhub.domain.publishing import admission, approvals, candidates, releases, requirements
+from hexhub.domain.publishing.candidates import Candidate
 from hexhub.errors import Invalid
 from hexhub.formats.rate_limits import PUBLISH
 from hexhub.formats.tarball import Tarball
 from hexhub.http import bodies, otp, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.sandbox.secret_scan import ScanResult
 from hexhub.schema import PUBLIC, Package
-from hexhub.secret_scan import Scanned
-from hexhub.sites.api import access, render, staged, upstream
-from hexhub.sites.api.packages import cache
+from hexhub.sites.api import access, approvals as api_approvals, render, upstream
+from hexhub.sites.api.packages import cache_scope
 from hexhub.sites.api.pipeline import api, known_package, repository
-from hexhub.sites.api.reading import PackageReading
-from hexhub.sites.shared import attestations, secret_search
+from hexhub.sites.api.uploads import UploadedPackage
+from hexhub.sites.shared import attestations, secret_scanning
 from hexhub.storage import Spooled
-from hexhub.unpacked import MANY_FILES
+from hexhub.storage.unpacked import MANY_FILES
 
 WARNINGS_SHOWN = 3
 
@@ -41,7 +35,7 @@ routes = Routes(api)
 
 @routes.get("/packages/{name}/releases/{version}", allow=access.READER)
 @routes.get("/repos/{repository}/packages/{name}/releases/{version}", allow=access.READER)
-@upstream.otherwise(upstream.release)
+@upstream.fallback(upstream.release_path)
 async def show(call: Call) -> StreamResponse:
     """One release, with its downloads as a sum or a series."""
     path = call.path
@@ -62,7 +56,7 @@ async def show(call: Call) -> StreamResponse:
     return responses.resource(
         call,
         value,
-        cache=cache(call, release.repository),
+        cache=cache_scope(call, release.repository),
         conditional=True,
         modified=release.updated_at,
     )
@@ -77,7 +71,7 @@ async def provenance(call: Call) -> StreamResponse:
     path = call.path
     with call.hub.store.view() as view:
         release = releases.find(view, call.actor, repository(call), path["name"], path["version"])
-    return await attestations.signed(call.hub, release)
+    return await attestations.attestation_response(call.hub, release)
 
 
 def _date(value: object) -> date | None:
@@ -95,9 +89,9 @@ async def publish_named(call: Call) -> StreamResponse:
         permissions.require_owner(
             view, call.actor, repository(call), call.path["name"], "maintainer"
         )
-    async with bodies.upload(call) as spooled:
-        reading = PackageReading(call, spooled)
-        read = await reading.whole()
+    async with bodies.spool_upload(call) as spooled:
+        reading = UploadedPackage(call, spooled)
+        read = await reading.parse_all()
         if read.metadata.get("name") != call.path["name"]:
             raise Invalid({"name": "metadata does not match package name"})
         known = known_package(call, call.path["name"])
@@ -109,8 +103,8 @@ async def publish_named(call: Call) -> StreamResponse:
 @routes.post("/repos/{repository}/publish", allow=access.UPLOADER, group=PUBLISH)
 async def publish(call: Call) -> StreamResponse:
     """Publish a release of the package that the tarball names (Hex 2.2 and older, Gleam)."""
-    async with bodies.upload(call) as spooled:
-        reading = PackageReading(call, spooled)
+    async with bodies.spool_upload(call) as spooled:
+        reading = UploadedPackage(call, spooled)
         first = await reading.metadata()
         permissions.require_credentials(call.actor)
         name = str(first.metadata.get("name"))
@@ -126,7 +120,7 @@ async def publish(call: Call) -> StreamResponse:
         otp.check_write(call)
         with call.hub.store.view() as view:
             permissions.require_owner(view, call.actor, repository(call), name, "maintainer")
-        whole = await reading.whole()
+        whole = await reading.parse_all()
         candidate = candidates.check(whole, repository(call), new=known is None)
         return await _publish(call, spooled, candidate, whole, reading.scanned)
 
@@ -136,7 +130,7 @@ async def _publish(
     spooled: Spooled,
     candidate: Candidate,
     read: Tarball,
-    scanned: Scanned | None,
+    scanned: ScanResult | None,
 ) -> StreamResponse:
     """Store the tarball, then commit the release, so that no row refers to a missing file.
 
@@ -147,7 +141,7 @@ async def _publish(
         # Before the upstream lookup, which must not see the names of private packages.
         with hub.store.view() as view:
             candidate = requirements.resolve(view, repository(call), candidate)
-    storing = secret_search.Publishing(
+    storing = secret_scanning.ScannedUpload(
         hub, repository(call), candidate, spooled, call.actor.name or "", scanned
     )
     arguments = (
@@ -161,27 +155,27 @@ async def _publish(
     )
     try:
         published = await hub.store.transact_after(
-            storing.store, staging.publish, *arguments, search=storing.search
+            storing.store, approvals.publish, *arguments, search=storing.search
         )
     except admission.AlreadyPublished:
         call.message = responses.quoted_message("this exact release is already published")
         raise
-    if isinstance(published, staging.Staged):
-        return staged.answer(call, published, storing.message())
+    if isinstance(published, approvals.Staged):
+        return api_approvals.publish_response(call, published, storing.message())
     release = published.release
     if (found := storing.message()) is not None:
         call.message = responses.quoted_message(found)
     if read.warnings and call.message is None:
         call.message = responses.quoted_message(_in_one_line(read.warnings))
     if len(read.files) > MANY_FILES:
-        hub.unpacked.begin("package", release.outer_checksum)
+        hub.files.unpacked.start_unpacking("package", release.outer_checksum)
     with hub.store.view() as view:
         value = render.release_published(hub, view, release)
     return responses.resource(
         call,
         value,
         status=200 if published.replaced else 201,
-        cache=cache(call, release.repository),
+        cache=cache_scope(call, release.repository),
         location=None
         if published.replaced
         else f"/api/packages/{release.package}/releases/{release.version}",
@@ -210,8 +204,8 @@ async def _look_up_upstream(call: Call, candidate: Candidate) -> admission.Upstr
     if not new and not asked:
         return admission.NO_UPSTREAM
     return admission.UpstreamLookup(
-        await mirror.clash(candidate.name) if new else "none",
-        await mirror.lacks(asked) if hub.dependency_check == "upstream" else frozenset(),
+        await mirror.check_collision(candidate.name) if new else "none",
+        await mirror.missing_names(asked) if hub.dependency_check == "upstream" else frozenset(),
     )
 
 
@@ -220,7 +214,7 @@ async def _look_up_upstream(call: Call, candidate: Candidate) -> admission.Upstr
 async def revert(call: Call) -> StreamResponse:
     """Revert a release."""
     await call.hub.store.transact(
-        staging.revert,
+        approvals.revert,
         call.origin,
         repository(call),
         call.path["name"],

@@ -7,17 +7,11 @@ from datetime import UTC, date, datetime
 from urllib.parse import quote
 
 from cluster import View
-from hexhub.domain import (
-    advisories,
-    downloads,
-    organizations,
-    owners,
-    packages,
-    policies,
-    provenance,
-    snippets,
-)
-from hexhub.domain.actors import Actor
+from hexhub.domain.accounts import organizations
+from hexhub.domain.catalog import advisories, downloads, owners, packages, snippets
+from hexhub.domain.core import provenance
+from hexhub.domain.core.actors import Actor
+from hexhub.domain.rules import policies
 from hexhub.hub import Hub
 from hexhub.schema import (
     PUBLIC,
@@ -94,7 +88,7 @@ def organization(row: Organization) -> Object:
 
 def policy(hub: Hub, row: Policy) -> Object:
     """A policy, and the URL of its signed form."""
-    return policies.shown(row) | {
+    return policies.serialize(row) | {
         "url": f"{hub.api_url}/orgs/{row.organization}/policies/{row.name}",
         "resource_url": f"{hub.url}/repos/{row.organization}/policies/{row.name}",
         "inserted_at": row.created_at,
@@ -259,7 +253,7 @@ def release_show(hub: Hub, view: View, release: Release, counted: object) -> Obj
     """Render a release in full. `counted` is a download total or time series."""
     made = release.provenance
     return release_published(hub, view, release) | {
-        "provenance": provenance.shown(made) if made else None,
+        "provenance": provenance.serialize(made) if made else None,
         "downloads": counted,
         "security_advisories": [
             advisory(row, release.repository, release.package)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import permissions
+from hexhub.domain.accounts import permissions
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization
-from hexhub.sites.api import access, people, render
+from hexhub.sites.api import access, render, user_details
 from hexhub.sites.api.pipeline import api, repository
 
 routes = Routes(api)
@@ -20,10 +20,11 @@ async def index(call: Call) -> StreamResponse:
     """The public repository, then the caller's by name."""
     value = [render.repository(PUBLIC, None, show=False)]
     value += [
-        render.repository(row.name, row, show=False) for row, _ in await people.organizations(call)
+        render.repository(row.name, row, show=False)
+        for row, _ in await user_details.organizations(call)
     ]
     cache = "public" if call.actor.anonymous else "private"
-    return await responses.long_resource(call, value, cache=cache, conditional=True)
+    return await responses.large_resource(call, value, cache=cache, conditional=True)
 
 
 @routes.get("/repos/{repository}", allow=access.READER)

@@ -6,8 +6,9 @@ import asyncio
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import permissions, retention
-from hexhub.domain.audit import Origin
+from hexhub.domain.accounts import permissions
+from hexhub.domain.core.audit import Origin
+from hexhub.domain.lifecycle import retention
 from hexhub.errors import NotFound
 from hexhub.http import parameters, responses
 from hexhub.http.call import Call
@@ -19,7 +20,7 @@ from hexhub.tasks import retention as job
 
 routes = Routes(api)
 
-ANSWERED = ("_format", "_method", *parameters.DRY_RUN)
+CONTROL_FIELDS = ("_format", "_method", *parameters.DRY_RUN)
 """Body fields that are not part of the policy."""
 OF_ORGANIZATION = "/orgs/{organization}/retention"
 OF_PACKAGE = "/packages/{name}/retention"
@@ -35,7 +36,7 @@ def _place(call: Call) -> tuple[str, str]:
 def _require(call: Call) -> None:
     permissions.require_credentials(call.actor)
     with call.hub.store.view() as view:
-        retention.require(view, Origin(actor=call.actor), *_place(call))
+        retention.require_manager(view, Origin(actor=call.actor), *_place(call))
 
 
 @routes.get(OF_ORGANIZATION, allow=access.ORGANIZATION_ADMIN)
@@ -49,7 +50,7 @@ async def show(call: Call) -> StreamResponse:
         with call.hub.store.view() as view:
             row = retention.of(view, *_place(call))
             return {
-                "rules": retention.shown(row) if row is not None else None,
+                "rules": retention.serialize(row) if row is not None else None,
                 "effective": retention.describe(view, *_place(call)),
                 "restorable": [
                     {
@@ -72,13 +73,13 @@ async def put(call: Call) -> StreamResponse:
     """Set the policy, or with `dry_run` only preview it."""
     _require(call)
     store, dry_run = call.hub.store, parameters.dry_run(call)
-    given = {str(key): value for key, value in call.body.items() if key not in ANSWERED}
-    row = retention.make(*_place(call), given, call.now)
+    given = {str(key): value for key, value in call.body.items() if key not in CONTROL_FIELDS}
+    row = retention.build_policy(*_place(call), given, call.now)
     going = await job.preview(store, row, call.now)
     if not dry_run:
         await store.transact(retention.put, call.origin, row, call.now)
     return responses.resource(
-        call, {"rules": retention.shown(row), "going": going, "dry_run": dry_run}
+        call, {"rules": retention.serialize(row), "going": going, "dry_run": dry_run}
     )
 
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import packages, permissions, releases
+from hexhub.domain.accounts import permissions
+from hexhub.domain.catalog import packages
+from hexhub.domain.publishing import releases
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -31,7 +33,7 @@ async def retire(call: Call) -> StreamResponse:
         repository(call),
         name,
         version,
-        releases.retirement(call.parameter("reason"), call.parameter("message")),
+        releases.parse_retirement(call.parameter("reason"), call.parameter("message")),
         call.now,
     )
     return responses.empty()
@@ -50,7 +52,7 @@ async def retire_all(call: Call) -> StreamResponse:
         call.origin,
         repository(call),
         name,
-        releases.retirement(call.parameter("reason"), call.parameter("message")),
+        releases.parse_retirement(call.parameter("reason"), call.parameter("message")),
         replace=call.parameter("replace") in (True, "true"),
         now=call.now,
     )

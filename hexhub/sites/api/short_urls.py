@@ -1,4 +1,4 @@
-"""Creates short URLs; `sites/web/short_links.py` follows them."""
+"""Creates short URLs; `sites/web/browse/short_links.py` follows them."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import short_urls
+from hexhub.domain.catalog import short_urls
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes

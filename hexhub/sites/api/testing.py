@@ -6,16 +6,8 @@ import secrets
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import (
-    clients,
-    device_codes,
-    organizations,
-    permissions,
-    scopes,
-    sessions,
-    tokens,
-    users,
-)
+from hexhub.domain.accounts import organizations, permissions, scopes, sessions, users
+from hexhub.domain.auth import device_codes, oauth_clients, tokens
 from hexhub.errors import HubError, Invalid, NotFound
 from hexhub.http import responses
 from hexhub.http.call import Call
@@ -65,18 +57,18 @@ def _texts(call: Call, name: str, default: list[str]) -> tuple[str, ...]:
 async def put_client(call: Call) -> StreamResponse:
     """Create or replace an OAuth client."""
     client_id, name = call.parameter("client_id"), call.parameter("name")
-    if not isinstance(client_id, str) or not clients.UUID.fullmatch(client_id.lower()):
+    if not isinstance(client_id, str) or not oauth_clients.UUID.fullmatch(client_id.lower()):
         raise Invalid({"client_id": "is invalid"})
     secret = call.parameter("client_secret")
     client = OauthClient(
         client_id=client_id.lower(),
         name=name if isinstance(name, str) else "",
         secret_hash=call.hub.secret_hash(secret) if isinstance(secret, str) and secret else None,
-        grants=_texts(call, "allowed_grant_types", list(clients.GRANTS)),
+        grants=_texts(call, "allowed_grant_types", list(oauth_clients.GRANTS)),
         redirect_uris=_texts(call, "redirect_uris", []),
         scopes=_texts(call, "allowed_scopes", ALL_SCOPES),
     )
-    await call.hub.store.transact(clients.put, call.origin, client, call.now)
+    await call.hub.store.transact(oauth_clients.put, call.origin, client, call.now)
     return responses.empty(201)
 
 
@@ -86,7 +78,9 @@ async def make_token(call: Call) -> StreamResponse:
     hub = call.hub
     with hub.store.view() as view:
         user = _user(call)
-        client = clients.known(view, call.parameter("client_id") or next(iter(clients.SEEDED)))
+        client = oauth_clients.get_client(
+            view, call.parameter("client_id") or next(iter(oauth_clients.SEEDED))
+        )
     if user is None:
         return responses.plain(call, {"error": "User not found"}, status=400)
     if client is None:
@@ -97,7 +91,7 @@ async def make_token(call: Call) -> StreamResponse:
     issued = await hub.store.transact(
         tokens.issue, hub.new_mint(), client, session, granted, call.now
     )
-    return oauth.token_object(call, issued)
+    return oauth.token_response(call, issued)
 
 
 def _user(call: Call) -> User | None:
@@ -109,7 +103,7 @@ def _user(call: Call) -> User | None:
 
 
 def _session(call: Call, user: User, client_id: str) -> Session:
-    return sessions.of_client(
+    return sessions.new_oauth_session(
         f"user:{user.username}",
         secrets.token_hex(16),
         client_id,
@@ -128,7 +122,7 @@ async def authorize_device(call: Call) -> StreamResponse:
         return responses.plain(call, {"error": "User not found"}, status=400)
     try:
         with hub.store.view() as view:
-            row = device_codes.waiting(view, call.parameter("user_code"), call.now)
+            row = device_codes.find_pending(view, call.parameter("user_code"), call.now)
         await hub.store.transact(
             device_codes.approve,
             call.origin,
@@ -148,7 +142,7 @@ async def authorize_device(call: Call) -> StreamResponse:
 async def pending_device(call: Call) -> StreamResponse:
     """Return the newest pending device authorization."""
     with call.hub.store.view() as view:
-        row = device_codes.newest_waiting(view, call.now)
+        row = device_codes.newest_pending(view, call.now)
     if row is None:
         return responses.plain(call, {"error": "No pending device codes"}, status=404)
     return responses.plain(

@@ -7,15 +7,15 @@ from datetime import UTC, datetime
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub import openid
-from hexhub.domain import issuers, publishers
-from hexhub.domain.publishers import Granted, NotGranted
+from hexhub.domain.trusted_publishing import issuers, publishers
+from hexhub.domain.trusted_publishing.publishers import Granted, NotGranted
 from hexhub.errors import BadRequest, Forbidden, NotFound, OauthRefused
 from hexhub.formats.rate_limits import AUTH
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.openid import BadToken, IssuerAway
+from hexhub.oidc import openid
+from hexhub.oidc.openid import BadToken, IssuerUnavailable
 from hexhub.schema import SpentToken
 from hexhub.sites.api import access
 from hexhub.sites.api.pipeline import api
@@ -43,7 +43,7 @@ async def token(call: Call) -> StreamResponse:
     presented = call.body.get("jwt")
     if not isinstance(presented, str) or not presented:
         raise BadRequest('jwt is missing: send {"jwt": "the token of your CI job"}')
-    secret, granted = await _exchanged(call, presented)
+    secret, granted = await _exchange(call, presented)
     response = responses.plain(
         call,
         {
@@ -57,22 +57,22 @@ async def token(call: Call) -> StreamResponse:
 
 
 @routes.delete("/trusted-publishing/token", allow=access.CREDENTIAL)
-async def end(call: Call) -> StreamResponse:
+async def revoke_key(call: Call) -> StreamResponse:
     """Revoke the caller's key, when its job is done."""
     key = call.actor.key
     if key is None or key.provenance is None:
         raise NotFound("this key was not issued by trusted publishing")
-    await call.hub.store.revoke(publishers.end, call.origin, key, call.now)
+    await call.hub.store.revoke(publishers.revoke_job_key, call.origin, key, call.now)
     return responses.empty()
 
 
-async def by_token_exchange(call: Call) -> Response:
+async def handle_token_exchange(call: Call) -> Response:
     """Issue a publishing key through OAuth 2.0 Token Exchange (RFC 8693). Raises OauthRefused."""
     presented, kind = call.parameter("subject_token"), call.parameter("subject_token_type")
     if not isinstance(presented, str) or kind not in TOKEN_TYPES:
         raise OauthRefused("invalid_request", "subject_token must be the token (JWT) of a CI job")
     try:
-        secret, _ = await _exchanged(call, presented)
+        secret, _ = await _exchange(call, presented)
     except (BadRequest, Forbidden) as error:
         raise OauthRefused("invalid_grant", str(error)) from None
     response = responses.plain(
@@ -81,30 +81,32 @@ async def by_token_exchange(call: Call) -> Response:
             "access_token": secret,
             "issued_token_type": ACCESS_TOKEN,
             "token_type": "bearer",
-            "expires_in": int(publishers.GOOD_FOR.total_seconds()),
+            "expires_in": int(publishers.KEY_LIFETIME.total_seconds()),
         },
     )
     response.headers.update(NO_STORE)
     return response
 
 
-async def _exchanged(call: Call, presented: str) -> tuple[str, Granted]:
+async def _exchange(call: Call, presented: str) -> tuple[str, Granted]:
     """Verify the token and issue a key. Raises BadRequest, Forbidden, Unavailable."""
     hub, repository = call.hub, call.parameter("repository")
     if repository is not None and not isinstance(repository, str):
         raise BadRequest("repository must be the name of an organization, or hexpm")
     try:
-        name = openid.issuer_of(presented)
+        name = openid.unverified_issuer(presented)
         with hub.store.view() as view:
             issuer = issuers.by_url(view, name)
         if issuer is None:
             raise BadToken("the token's issuer is not trusted; ask an administrator to add it")
-        claims = await hub.issuers.get(issuer.url).verify(presented, hub.url)
+        claims = await hub.auth.issuers.get(issuer.url).verify(presented, hub.url)
     except BadToken as error:
         raise BadRequest(str(error)) from None
-    except IssuerAway as error:
+    except IssuerUnavailable as error:
         # Omit the issuer's URL, because the caller is not authenticated.
-        raise IssuerAway(f"the issuer {issuer.name if issuer else ''} is unavailable") from error
+        raise IssuerUnavailable(
+            f"the issuer {issuer.name if issuer else ''} is unavailable"
+        ) from error
     secret = hub.new_secret()
     try:
         outcome = await hub.store.transact(
@@ -131,7 +133,7 @@ def _spent(issuer: str, presented: str, claims: openid.Claims) -> SpentToken:
     """
     own = claims.get("jti")
     known = f"jti {own}" if isinstance(own, str) and own else presented.rpartition(".")[0]
-    ends = claims["exp"] + openid.CLOCKS_DIFFER.total_seconds()
+    ends = claims["exp"] + openid.CLOCK_SKEW_MAX.total_seconds()
     return SpentToken(
         id=hashlib.sha256(f"{issuer}\n{known}".encode()).hexdigest(),
         expires_at=datetime.fromtimestamp(min(ends, 32_503_680_000), UTC),

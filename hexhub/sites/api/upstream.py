@@ -12,10 +12,11 @@ from urllib.parse import quote, urlencode
 import msgspec
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import permissions, releases
+from hexhub.domain.accounts import permissions
+from hexhub.domain.publishing import releases
 from hexhub.errors import NO_PAGE, HubError, NotFound
 from hexhub.formats import resource_path
-from hexhub.http import missing, responses
+from hexhub.http import not_found_messages, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.repositories.mirror import Mirror
@@ -30,7 +31,7 @@ ORIGIN = "X-HexHub-Origin"
 SEARCH_LENGTH_MAX = 200
 
 
-def otherwise(path: Callable[[Call], str]) -> Callable[[Handler], Handler]:
+def fallback(path: Callable[[Call], str]) -> Callable[[Handler], Handler]:
     """Make a handler fall back to `path` in the upstream API when it raises NotFound."""
 
     def wrap(handler: Handler) -> Handler:
@@ -49,15 +50,15 @@ def otherwise(path: Callable[[Call], str]) -> Callable[[Handler], Handler]:
     return wrap
 
 
-def package(call: Call) -> str:
+def package_path(call: Call) -> str:
     """Return the upstream API path of the requested package."""
     return f"packages/{_name(call)}"
 
 
-def release(call: Call) -> str:
+def release_path(call: Call) -> str:
     """Return the upstream API path of the requested release."""
     version = releases.parse_version(call.path["version"])
-    return f"{package(call)}/releases/{quote(str(version), safe='.-+')}"
+    return f"{package_path(call)}/releases/{quote(str(version), safe='.-+')}"
 
 
 def _name(call: Call) -> str:
@@ -67,12 +68,12 @@ def _name(call: Call) -> str:
 
 
 async def _document(call: Call, mirror: Mirror, name: str, path: str) -> StreamResponse:
-    if not await mirror.knows(name):
+    if not await mirror.may_have_package(name):
         raise NotFound
     try:
         copy = await mirror.document(name, path)
     except NotFound as error:
-        raise await _named(call, error) from None
+        raise await _explain_not_found(call, error) from None
     value = msgspec.json.decode(await mirror.verified.read(copy.row))
     scope = "public" if call.actor.anonymous else "private"
     response = responses.resource(call, value, cache=scope, conditional=True)
@@ -82,25 +83,27 @@ async def _document(call: Call, mirror: Mirror, name: str, path: str) -> StreamR
     return response
 
 
-async def _named(call: Call, error: NotFound, *, docs: bool = False) -> NotFound:
+async def _explain_not_found(call: Call, error: NotFound, *, docs: bool = False) -> NotFound:
     """Return a 404 that names the missing version or documentation of an upstream package."""
     mirror, name, version = call.hub.mirror, call.path["name"], call.path.get("version")
     if str(error) != NO_PAGE or mirror is None or version is None or repository(call) != PUBLIC:
         return error
-    if archives.is_ours(call, mirror, name):
+    if archives.is_hosted(call, mirror, name):
         return error
     try:
-        if not await mirror.knows(name):
+        if not await mirror.may_have_package(name):
             return error
         _, package = await mirror.package(name)
     except HubError:
         return error
     if all(each.version != version for each in package.releases):
-        return NotFound(missing.no_version(name, version))
-    return NotFound(missing.no_docs(name, version)) if docs else error
+        return NotFound(not_found_messages.no_version_message(name, version))
+    return NotFound(not_found_messages.no_docs_message(name, version)) if docs else error
 
 
-async def found_after(call: Call, ours: int, page: int, per_page: int) -> list[dict[str, object]]:
+async def fill_search_page(
+    call: Call, ours: int, page: int, per_page: int
+) -> list[dict[str, object]]:
     """Return upstream search results to fill the page after the `ours` local matches.
 
     Returns an empty list if the upstream is unavailable.
@@ -109,7 +112,7 @@ async def found_after(call: Call, ours: int, page: int, per_page: int) -> list[d
     room = min(per_page, page * per_page - ours)
     if mirror is None or not text or len(text) > SEARCH_LENGTH_MAX or room <= 0:
         return []
-    if await mirror.tells_a_name(text):
+    if await mirror.leaks_private_name(text):
         return []
     offset = max(0, (page - 1) * per_page - ours)
     found: list[dict[str, object]] = []
@@ -130,9 +133,9 @@ async def download(call: Call) -> StreamResponse:
     """The tarball, published here or at the upstream."""
     file = _file(call, ".tar")
     try:
-        return _saved_as(call, file, await archives.tarball(call, file))
+        return _as_attachment(call, file, await archives.tarball(call, file))
     except NotFound as error:
-        raise await _named(call, error) from None
+        raise await _explain_not_found(call, error) from None
 
 
 @routes.get("/packages/{name}/releases/{version}/docs/download", allow=access.READER)
@@ -143,9 +146,9 @@ async def download_docs(call: Call) -> StreamResponse:
     """The docs archive, published here or at the upstream."""
     file = _file(call, ".tar.gz")
     try:
-        return _saved_as(call, file, await archives.docs_archive(call, file))
+        return _as_attachment(call, file, await archives.docs_archive(call, file))
     except NotFound as error:
-        raise await _named(call, error, docs=True) from None
+        raise await _explain_not_found(call, error, docs=True) from None
 
 
 def _file(call: Call, ending: str) -> str:
@@ -159,7 +162,7 @@ def _file(call: Call, ending: str) -> str:
     return f"{_name(call)}-{version}{ending}"
 
 
-def _saved_as(call: Call, file: str, response: StreamResponse) -> StreamResponse:
+def _as_attachment(call: Call, file: str, response: StreamResponse) -> StreamResponse:
     # API requests are rate limited, so the response cache must not serve them.
     call.cache_terms = None
     response.headers["Content-Disposition"] = f'attachment; filename="{file}"'

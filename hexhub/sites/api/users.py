@@ -4,16 +4,17 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import users, validation
+from hexhub.domain.accounts import users
+from hexhub.domain.core import validation
 from hexhub.errors import Forbidden, NotFound
 from hexhub.formats.rate_limits import AUTH
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization
-from hexhub.sites.api import access, people, render
+from hexhub.sites.api import access, render, user_details
 from hexhub.sites.api.pipeline import api
-from hexhub.sites.shared import account_mails
+from hexhub.sites.shared import account_emails
 
 routes = Routes(api)
 
@@ -26,7 +27,7 @@ async def create(call: Call) -> StreamResponse:
         raise Forbidden("registration is closed; ask an administrator")
     password = call.parameter("password")
     validation.check({"password": _password_problem(password, call.body)})
-    hashed = await hub.passwords.hash(str(password)) if password else None
+    hashed = await hub.auth.passwords.hash(str(password)) if password else None
     full_name = call.parameter("full_name")
     validation.check({"full_name": validation.full_name(full_name) if full_name else None})
     user = await hub.store.transact(
@@ -40,7 +41,7 @@ async def create(call: Call) -> StreamResponse:
         full_name=str(full_name) if full_name else None,
     )
     if hub.confirm_addresses and user.primary is not None:
-        await account_mails.verify_address(call, user.username, user.primary.address)
+        await account_emails.verify_address(call, user.username, user.primary.address)
     return responses.resource(
         call,
         render.user_full(hub, user),
@@ -76,11 +77,11 @@ async def me(call: Call) -> StreamResponse:
     user = call.actor.user
     if user is None:
         raise NotFound
-    found = sorted(await people.organizations(call), key=lambda each: each[0].created_at)
-    value = await people.with_packages(call, user) | {
+    found = sorted(await user_details.organizations(call), key=lambda each: each[0].created_at)
+    value = await user_details.with_packages(call, user) | {
         "organizations": [{"name": row.name, "role": role} for row, role in found]
     }
-    return await responses.long_resource(call, value, conditional=True, modified=user.updated_at)
+    return await responses.large_resource(call, value, conditional=True, modified=user.updated_at)
 
 
 @routes.get("/users/{who}", allow=access.VISITOR)
@@ -92,7 +93,7 @@ async def show(call: Call) -> StreamResponse:
 @routes.post("/users/{who}/reset", allow=access.OPEN, group=AUTH)
 async def reset(call: Call) -> StreamResponse:
     """Email a password reset link. The response does not reveal whether the user exists."""
-    await account_mails.reset_password(call, call.path["who"])
+    await account_emails.reset_password(call, call.path["who"])
     return responses.empty()
 
 
@@ -111,5 +112,5 @@ async def _show(call: Call) -> StreamResponse:
         value, modified = render.organization_user(hub, organization), organization.updated_at
     else:
         assert user is not None
-        value, modified = await people.with_packages(call, user), user.updated_at
-    return await responses.long_resource(call, value, conditional=True, modified=modified)
+        value, modified = await user_details.with_packages(call, user), user.updated_at
+    return await responses.large_resource(call, value, conditional=True, modified=modified)

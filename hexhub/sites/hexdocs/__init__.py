@@ -14,9 +14,9 @@ from aiohttp.web import BaseRequest
 from hexhub.formats import resource_path
 from hexhub.http.routes import Route, Router, segments
 from hexhub.sites.hexdocs import pages
-from hexhub.sites.hexdocs.access_tokens import Recognise
+from hexhub.sites.hexdocs.access_tokens import SessionLoader
 
-__all__ = ["Recognise", "host_router", "routes"]
+__all__ = ["SessionLoader", "host_router", "routes"]
 
 
 def _is_no_archive(request: BaseRequest) -> bool:
@@ -24,14 +24,14 @@ def _is_no_archive(request: BaseRequest) -> bool:
     return resource_path.parse("/".join(segments(request.raw_path)[-2:])) is None
 
 
-def routes(recognise: Recognise) -> Iterator[Route]:
+def routes(recognise: SessionLoader) -> Iterator[Route]:
     """Documentation on the hub's own host, under `/docs` and `/repos/R/docs`."""
     made = pages.routes(recognise)
     yield from made.under("/docs", when=_is_no_archive)
     yield from made.under("/repos/{repository}/docs", when=_is_no_archive)
 
 
-def host_router(recognise: Recognise) -> Router:
+def host_router(recognise: SessionLoader) -> Router:
     """Build the router for `DOCS_HOST`."""
     made = pages.routes(recognise)
     return Router(

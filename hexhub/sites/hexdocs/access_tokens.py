@@ -15,25 +15,25 @@ from datetime import timedelta
 from typing import TypeAlias
 
 from hexhub.derived import invalidation
-from hexhub.domain import permissions, sessions, users
-from hexhub.domain.actors import NOBODY, Actor
+from hexhub.domain.accounts import permissions, sessions, users
+from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.errors import NotFound, Unauthenticated
 from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.schema import PUBLIC, Membership, Session
 
-Recognise: TypeAlias = Callable[[Call], Awaitable[None]]
+SessionLoader: TypeAlias = Callable[[Call], Awaitable[None]]
 """Finds the session of a browser and sets the actor of the call."""
 
-GOOD_FOR = timedelta(minutes=15)
+LIFETIME = timedelta(minutes=15)
 STEP_S = 300
 """Tokens issued within this many seconds are identical, so that browser caching works."""
 MARK = "~"
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class DocsTarget:
     """Identifies a package's documentation. A `version` of None means the latest."""
 
     repository: str
@@ -61,40 +61,40 @@ def may_read(call: Call, actor: Actor, repository: str) -> bool:
         return granted and permissions.may_see(view, actor, repository)
 
 
-async def by_header(call: Call) -> Actor:
+async def header_actor(call: Call) -> Actor:
     """The actor of an `Authorization` header; anonymous without a valid one."""
     if auth.header(call) is None:
         return NOBODY
-    await auth.current(call)
+    await auth.sync_permissions(call)
     try:
         return await auth.repository_actor(call)
     except Unauthenticated:
         return NOBODY
 
 
-def token(call: Call, place: Place, session: Session) -> str:
+def issue_token(call: Call, place: DocsTarget, session: Session) -> str:
     """Issue a URL token. It expires within minutes, or with the session."""
     now = int(call.now.timestamp())
-    until = (now + int(GOOD_FOR.total_seconds())) // STEP_S * STEP_S + STEP_S
-    return _written(call, place, session, until)
+    until = (now + int(LIFETIME.total_seconds())) // STEP_S * STEP_S + STEP_S
+    return _encode_token(call, place, session, until)
 
 
-def passed_on(call: Call, place: Place, text: str, version: str) -> str:
+def derive_token(call: Call, place: DocsTarget, text: str, version: str) -> str:
     """Derive a token for another version, with the same session and expiry; "" if invalid."""
     session = _session(call, place, text)
     if session is None:
         return ""
     until = int(text.removeprefix(MARK).partition(".")[0], 16)
-    return _written(call, Place(place.repository, place.name, version), session, until)
+    return _encode_token(call, DocsTarget(place.repository, place.name, version), session, until)
 
 
-def _written(call: Call, place: Place, session: Session, until: int) -> str:
+def _encode_token(call: Call, place: DocsTarget, session: Session, until: int) -> str:
     username = session.owner.partition(":")[2]
     name = base64.urlsafe_b64encode(username.encode()).decode().rstrip("=")
     return f"{MARK}{until:x}.{name}.{_mac(call, place, session, until)}"
 
 
-def reader(call: Call, place: Place, text: str) -> Actor:
+def token_actor(call: Call, place: DocsTarget, text: str) -> Actor:
     """Return a token's user, or NOBODY if it is expired, revoked or for other documentation."""
     session = _session(call, place, text)
     if session is None:
@@ -107,7 +107,7 @@ def reader(call: Call, place: Place, text: str) -> Actor:
     return NOBODY if user.disabled else Actor(user=user)
 
 
-def cache_terms(call: Call, place: Place, text: str) -> CacheTerms | None:
+def cache_terms(call: Call, place: DocsTarget, text: str) -> CacheTerms | None:
     """Terms for a response at a URL with this token: valid while the token grants access."""
     session = _session(call, place, text)
     if session is None:
@@ -117,15 +117,15 @@ def cache_terms(call: Call, place: Place, text: str) -> CacheTerms | None:
     return CacheTerms(
         stamp=call.hub.topics.stamp(
             (place.repository, place.name),
-            invalidation.of_row(Session, session.id),
-            invalidation.of_row(Membership, place.repository, username),
+            invalidation.row_slot(Session, session.id),
+            invalidation.row_slot(Membership, place.repository, username),
         ),
-        until=min(expiry, session.expires_at.timestamp(), call.now.timestamp() + auth.RIGHT_S),
+        until=min(expiry, session.expires_at.timestamp(), call.now.timestamp() + auth.GRANT_TTL_S),
         actor=username,
     )
 
 
-def _session(call: Call, place: Place, text: str) -> Session | None:
+def _session(call: Call, place: DocsTarget, text: str) -> Session | None:
     """Return the active session that a token was issued for.
 
     Page scripts can read the URL, so the token omits the session ID. A user has few sessions, and
@@ -149,6 +149,6 @@ def _session(call: Call, place: Place, text: str) -> Session | None:
     return None
 
 
-def _mac(call: Call, place: Place, session: Session, until: int) -> str:
+def _mac(call: Call, place: DocsTarget, session: Session, until: int) -> str:
     bound = f"docs {place.repository} {place.name} {place.version} {session.id} {until}"
     return call.hub.secret_hash(bound)[:40]

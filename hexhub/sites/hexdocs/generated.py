@@ -10,18 +10,18 @@ import msgspec
 from aiohttp.web import Response, StreamResponse
 from markupsafe import Markup
 
-from hexhub.domain import packages
+from hexhub.domain.catalog import packages
 from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.schema import Release
-from hexhub.sites.hexdocs import access_tokens, answers, urls
-from hexhub.sites.hexdocs.access_tokens import Place
+from hexhub.sites.hexdocs import access_tokens, file_responses, urls
+from hexhub.sites.hexdocs.access_tokens import DocsTarget
 
 LEFT_OUT = ("404.html", "search.html")
 
 
 def docs_config(
-    call: Call, place: Place, releases: list[Release], token: str | None
+    call: Call, place: DocsTarget, releases: list[Release], token: str | None
 ) -> StreamResponse:
     """Generate `docs_config.js`, which lists the documented versions, newest first.
 
@@ -29,11 +29,11 @@ def docs_config(
     current page with `fetch`, which sends no cookie.
     """
     newest = packages.latest(releases)
-    base = urls.base(call, place.repository, place.name)
+    base = urls.base_path(call, place.repository, place.name)
     nodes = []
     for release in releases:
         where = base + quote(release.version, safe=urls.SAFE)
-        passed = access_tokens.passed_on(call, place, token, release.version) if token else ""
+        passed = access_tokens.derive_token(call, place, token, release.version) if token else ""
         node: dict[str, object] = {
             "version": f"v{release.version}",
             "url": f"{where}/{passed}" if passed else where,
@@ -45,14 +45,14 @@ def docs_config(
         nodes.append(node)
     # the JSON may be placed inside a script, so nothing in it may end that element
     text = msgspec.json.encode(nodes).decode().replace("<", "\\u003c")
-    return _made(call, place, f"var versionNodes = {text};\n", answers.TYPES["js"])
+    return _respond(call, place, f"var versionNodes = {text};\n", file_responses.TYPES["js"])
 
 
-async def sitemap(call: Call, place: Place, release: Release) -> StreamResponse:
+async def sitemap(call: Call, place: DocsTarget, release: Release) -> StreamResponse:
     """The sitemap: every page of the newest documentation."""
     assert release.docs_checksum is not None
-    pack = await call.hub.unpacked.get("docs", release.docs_checksum)
-    base = urls.origin(call) + urls.base(call, place.repository, place.name)
+    pack = await call.hub.files.unpacked.get("docs", release.docs_checksum)
+    base = urls.origin(call) + urls.base_path(call, place.repository, place.name)
     changed = release.updated_at.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     row = Markup(
         "<url><loc>{}</loc><lastmod>{}</lastmod><changefreq>daily</changefreq>"
@@ -67,16 +67,16 @@ async def sitemap(call: Call, place: Place, release: Release) -> StreamResponse:
         '<?xml version="1.0" encoding="utf-8"?>\n'
         '<urlset xmlns="http://www.sitemaps.org/schemas/sitemap/0.9">\n{}</urlset>\n'
     ).format(Markup("").join(rows))
-    return _made(call, place, text, answers.TYPES["xml"])
+    return _respond(call, place, text, file_responses.TYPES["xml"])
 
 
-def _made(call: Call, place: Place, text: str, content_type: str) -> Response:
+def _respond(call: Call, place: DocsTarget, text: str, content_type: str) -> Response:
     body = text.encode()
     etag = f'"{hashlib.sha256(body).hexdigest()[:32]}"'
-    headers = answers.walls(call, place) | {
+    headers = file_responses.isolation_headers(call, place) | {
         "Content-Type": content_type,
         "ETag": etag,
-        "Cache-Control": f"{answers.scope(call, place)}, max-age=60",
+        "Cache-Control": f"{file_responses.cache_scope(call, place)}, max-age=60",
     }
     if is_fresh(call.request, etag):
         return Response(status=304, headers=headers)

@@ -22,7 +22,7 @@ from hexhub.derived import change_counters
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Package, Release
 from hexhub.sites.hexdocs import urls
-from hexhub.sites.hexdocs.access_tokens import Place
+from hexhub.sites.hexdocs.access_tokens import DocsTarget
 
 T = TypeVar("T")
 
@@ -48,7 +48,7 @@ class _Target:
     docs_url: str
 
 
-def package(call: Call, place: Place) -> str:
+def package(call: Call, place: DocsTarget) -> str:
     """Return the URL of the package's page."""
     path = place.name if place.repository == PUBLIC else f"{place.repository}/{place.name}"
     return f"{call.hub.url}/packages/{quote(path, safe=urls.SAFE)}"
@@ -58,7 +58,7 @@ async def offload(call: Call, size: int, work: Callable[[], T]) -> T:
     """Run `work`, on a thread if its input is large."""
     if size <= ON_LOOP_MAX:
         return work()
-    return await asyncio.get_running_loop().run_in_executor(call.hub.unpacking, work)
+    return await asyncio.get_running_loop().run_in_executor(call.hub.files.unpacking, work)
 
 
 async def rewrite(
@@ -125,9 +125,9 @@ async def _resolve(call: Call, release: Release, names: list[str]) -> dict[str, 
     preferred = call.hub.mirror.preferred if call.hub.mirror else ()
     _track(call, visible, [declared[name].package if name in declared else name for name in names])
 
-    def locate(name: str) -> Place | None:
+    def locate(name: str) -> DocsTarget | None:
         if name in (release.package, release.app):
-            return Place(release.repository, release.package, None)
+            return DocsTarget(release.repository, release.package, None)
         repositories = visible
         if (requirement := declared.get(name)) is not None:
             name = requirement.package
@@ -135,19 +135,19 @@ async def _resolve(call: Call, release: Release, names: list[str]) -> dict[str, 
             if PUBLIC not in (release.repository, requirement.repository):
                 # No lookup: the name stays private even if the dependency has been removed.
                 valid = _NAME.fullmatch(name) and _NAME.fullmatch(requirement.repository)
-                return Place(requirement.repository, name, None) if valid else None
+                return DocsTarget(requirement.repository, name, None) if valid else None
         with call.hub.store.view() as view:
             for repository in repositories:
                 shadowed = repository == PUBLIC and name in preferred
                 if not shadowed and view.get(Package, repository, name) is not None:
-                    return Place(repository, name, None)
+                    return DocsTarget(repository, name, None)
         return None
 
     targets = {}
     for count, name in enumerate(names, start=1):
         if (place := locate(name)) is not None:
             # Always the hub's host: it has the session, and redirects to DOCS_HOST.
-            path = urls.base(call, place.repository, place.name, here=True)
+            path = urls.base_path(call, place.repository, place.name, here=True)
             targets[name] = _Target(package(call, place), call.hub.url + path)
         if count % LOOKUP_BATCH == 0:
             await asyncio.sleep(0)
@@ -160,7 +160,9 @@ def _track(call: Call, repositories: tuple[str, ...], names: list[str]) -> None:
         return
     tracked = names if len(names) <= TRACKED_NAMES_MAX else [""]
     stamp = call.hub.topics.counters.stamp(
-        change_counters.place(repository, name) for repository in repositories for name in tracked
+        change_counters.slot_for(repository, name)
+        for repository in repositories
+        for name in tracked
     )
     merged = tuple(dict.fromkeys(terms.stamp + stamp))
     call.cache_terms = msgspec.structs.replace(terms, stamp=merged)

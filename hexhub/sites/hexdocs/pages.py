@@ -8,7 +8,7 @@ import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
-from hexhub.domain import docs
+from hexhub.domain.publishing import docs
 from hexhub.errors import HubError, Malformed, NotFound
 from hexhub.formats.version import Version
 from hexhub.http import auth, responses
@@ -18,21 +18,21 @@ from hexhub.http.routes import Access, Handler, Routes
 from hexhub.schema import PUBLIC, Release
 from hexhub.sites.hexdocs import (
     access_tokens,
-    answers,
+    file_responses,
     generated,
-    missing,
+    not_found,
     package_links,
     upstream,
     urls,
 )
-from hexhub.sites.hexdocs.access_tokens import Place, Recognise
-from hexhub.sites.repo_mirror import BRIEFLY_S
+from hexhub.sites.hexdocs.access_tokens import DocsTarget, SessionLoader
+from hexhub.sites.repo_mirror import SHORT_TTL_S
 from hexhub.sites.shared import docs_markdown
 
 ALLOW = Access("callers with documentation access")
 
 
-def routes(recognise: Recognise) -> Routes:
+def routes(recognise: SessionLoader) -> Routes:
     """Build the documentation routes. Their prefix may contain `{repository}`."""
 
     async def docs_pages(call: Call, handler: Handler) -> StreamResponse:
@@ -40,7 +40,7 @@ def routes(recognise: Recognise) -> Routes:
             await recognise(call)
             return await handler(call)
         except NotFound as error:
-            return missing.page(call, str(error))
+            return not_found.page(call, str(error))
         except (HubError, ClusterError) as error:
             return responses.error_text(call, error)
 
@@ -50,7 +50,7 @@ def routes(recognise: Recognise) -> Routes:
     return made
 
 
-def top_routes(recognise: Recognise) -> Routes:
+def top_routes(recognise: SessionLoader) -> Routes:
     """Build the `/` and `/robots.txt` routes of `DOCS_HOST`."""
 
     async def plain(call: Call, handler: Handler) -> StreamResponse:
@@ -63,7 +63,7 @@ def top_routes(recognise: Recognise) -> Routes:
 
 
 async def _top(call: Call) -> StreamResponse:
-    return answers.redirect(f"{call.hub.url}/docs")
+    return file_responses.redirect(f"{call.hub.url}/docs")
 
 
 async def _robots(call: Call) -> StreamResponse:
@@ -75,11 +75,13 @@ async def show(call: Call) -> StreamResponse:
     repository, name = call.path.get("repository", PUBLIC), call.path["name"]
     rest = [part for part in call.path.get("rest", "").split("/") if part]
     version = rest.pop(0) if rest and _is_version(rest[0]) else None
-    place = Place(repository, name, version)
+    place = DocsTarget(repository, name, version)
     token = rest.pop(0) if rest and rest[0].startswith(access_tokens.MARK) else None
     path = "/".join(rest)
     if not urls.is_right_host(call) and access_tokens.is_open(call, repository):
-        return answers.redirect(urls.address(call, place, None, _as_asked(call, path)))
+        return file_responses.redirect(
+            urls.page_url(call, place, None, _with_trailing_slash(call, path))
+        )
     call.cache_terms = CacheTerms(stamp=call.hub.topics.stamp((repository, name)))
     if access_tokens.is_open(call, repository):
         call.ignores_credential = True
@@ -91,7 +93,7 @@ async def show(call: Call) -> StreamResponse:
         release, releases = _release(call, place)
     except NotFound:
         if (terms := call.cache_terms) is not None:  # no counter tracks the upstream's releases
-            soon = call.now.timestamp() + BRIEFLY_S
+            soon = call.now.timestamp() + SHORT_TTL_S
             call.cache_terms = msgspec.structs.replace(terms, until=min(soon, terms.until or soon))
         release, releases = await upstream.find(call, place)
     if path == "docs_config.js":
@@ -101,38 +103,40 @@ async def show(call: Call) -> StreamResponse:
     return await _file(call, place, token, release, path)
 
 
-async def _admit(call: Call, place: Place, token: str | None, path: str) -> StreamResponse | None:
+async def _admit(
+    call: Call, place: DocsTarget, token: str | None, path: str
+) -> StreamResponse | None:
     """Return None if access is granted, or a redirect to a token URL or the sign-in page."""
-    path = _as_asked(call, path)
+    path = _with_trailing_slash(call, path)
     if token is not None:
-        await auth.current(call)  # the session may have been revoked on another node
-        actor = access_tokens.reader(call, place, token)
+        await auth.sync_permissions(call)  # the session may have been revoked on another node
+        actor = access_tokens.token_actor(call, place, token)
         if access_tokens.may_read(call, actor, place.repository) and urls.is_right_host(call):
             call.cache_terms = access_tokens.cache_terms(call, place, token)
             return None
-        return answers.redirect(urls.address(call, place, None, path, here=True))
-    by_header = await access_tokens.by_header(call)
+        return file_responses.redirect(urls.page_url(call, place, None, path, here=True))
+    by_header = await access_tokens.header_actor(call)
     if access_tokens.may_read(call, by_header, place.repository):
         call.cache_grant = auth.cache_grant(call, by_header, "docs", place.repository)
         return None
     if not urls.is_hub(call):
-        return answers.redirect(urls.address(call, place, None, path, here=True))
+        return file_responses.redirect(urls.page_url(call, place, None, path, here=True))
     if call.actor.anonymous:
-        back = urls.address(call, place, None, path, here=True).removeprefix(call.hub.url)
-        return answers.redirect(f"{call.hub.url}/login?return={quote(back)}")
+        back = urls.page_url(call, place, None, path, here=True).removeprefix(call.hub.url)
+        return file_responses.redirect(f"{call.hub.url}/login?return={quote(back)}")
     if call.session is None or not access_tokens.may_read(call, call.actor, place.repository):
         raise NotFound
-    made = access_tokens.token(call, place, call.session)
-    return answers.redirect(urls.address(call, place, made, path))
+    made = access_tokens.issue_token(call, place, call.session)
+    return file_responses.redirect(urls.page_url(call, place, made, path))
 
 
-def _as_asked(call: Call, path: str) -> str:
+def _with_trailing_slash(call: Call, path: str) -> str:
     """Restore the trailing slash that the router dropped."""
     slash = call.request.raw_path.partition("?")[0].endswith("/")
     return f"{path}/" if path and slash else path
 
 
-def _release(call: Call, place: Place) -> tuple[Release, list[Release]]:
+def _release(call: Call, place: DocsTarget) -> tuple[Release, list[Release]]:
     """Return the requested release and all releases with documentation."""
     with call.hub.store.view() as view:
         releases = docs.versions_with_docs(view, place.repository, place.name)
@@ -154,20 +158,22 @@ def _is_version(text: str) -> bool:
 
 
 async def _file(
-    call: Call, place: Place, token: str | None, release: Release, path: str
+    call: Call, place: DocsTarget, token: str | None, release: Release, path: str
 ) -> StreamResponse:
     raw = call.request.raw_path.partition("?")[0]
     if not path and not raw.endswith("/"):
-        return answers.redirect(f"{raw}/")
+        return file_responses.redirect(f"{raw}/")
     assert release.docs_checksum is not None
-    pack = await call.hub.unpacked.get("docs", release.docs_checksum)
+    pack = await call.hub.files.unpacked.get("docs", release.docs_checksum)
     wanted = f"{path}/index.html" if path and raw.endswith("/") else path or "index.html"
     entry = pack.entries.get(wanted)
     if entry is None and f"{path}/index.html" in pack.entries:
-        return answers.redirect(f"{raw}/")
+        return file_responses.redirect(f"{raw}/")
     if entry is None and path.endswith(".md") and f"{path[:-3]}.html" in pack.entries:
-        text = await docs_markdown.of(call, pack, release, path[:-3])
-        return answers.made(call, place, await package_links.rewrite_markdown(call, release, text))
+        text = await docs_markdown.read_page(call, pack, release, path[:-3])
+        return file_responses.serve_markdown(
+            call, place, await package_links.rewrite_markdown(call, release, text)
+        )
     if entry is None:
         raise NotFound(f"{place.name} {release.version} has no page {path[:200]}.")
-    return await answers.file(call, place, pack, entry, release)
+    return await file_responses.serve_file(call, place, pack, entry, release)

@@ -8,18 +8,18 @@ from hexhub.http.call import Call
 from hexhub.repositories import upstream_rows
 from hexhub.repositories.mirror import Mirror
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.hexdocs.access_tokens import Place
+from hexhub.sites.hexdocs.access_tokens import DocsTarget
 
 TRIED_MAX = 5
 """How many releases, newest first, are searched for documentation."""
 
 
-async def find(call: Call, place: Place) -> tuple[Release, list[Release]]:
+async def find(call: Call, place: DocsTarget) -> tuple[Release, list[Release]]:
     """Return the requested upstream release and all others as unsaved rows. Raises NotFound."""
     mirror = call.hub.mirror
     if mirror is None or place.repository != PUBLIC or not place.name.isascii():
         raise NotFound
-    if not await mirror.knows(place.name):
+    if not await mirror.may_have_package(place.name):
         raise NotFound
     _, package = await mirror.package(place.name)
     versions = sorted(
@@ -33,7 +33,7 @@ async def find(call: Call, place: Place) -> tuple[Release, list[Release]]:
         if checksum is not None:
             # Only the release that is read needs its own archive.
             rows = [
-                upstream_rows.release(place.name, each, checksum, call.now)
+                upstream_rows.to_release_row(place.name, each, checksum, call.now)
                 for each in package.releases
             ]
             found = next((row for row in rows if row.version == version), None)

@@ -6,7 +6,7 @@ from urllib.parse import quote, urlsplit
 
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC
-from hexhub.sites.hexdocs.access_tokens import Place
+from hexhub.sites.hexdocs.access_tokens import DocsTarget
 
 SAFE = "/@:+!$&'()*,;=-._~"
 
@@ -25,7 +25,7 @@ def _is_docs_host(call: Call) -> bool:
     return call.request.headers.get("Host", "").lower() == (call.hub.docs_host or "").lower()
 
 
-def base(call: Call, repository: str, name: str, *, here: bool = False) -> str:
+def base_path(call: Call, repository: str, name: str, *, here: bool = False) -> str:
     """The path of a package's documentation, ending with a slash; `here`: on the hub's host."""
     if call.hub.docs_host is None or here:
         inside = f"/docs/{name}/" if repository == PUBLIC else f"/repos/{repository}/docs/{name}/"
@@ -41,14 +41,16 @@ def origin(call: Call, *, here: bool = False) -> str:
     return f"{urlsplit(call.hub.url).scheme}://{call.hub.docs_host}"
 
 
-def address(call: Call, place: Place, token: str | None, path: str, *, here: bool = False) -> str:
+def page_url(
+    call: Call, place: DocsTarget, token: str | None, path: str, *, here: bool = False
+) -> str:
     """Return a page's absolute URL, with the request's query string."""
     version = f"{quote(place.version, safe=SAFE)}/" if place.version else ""
     secret = f"{token}/" if token else ""
     _, mark, query = call.request.raw_path.partition("?")
     return (
         origin(call, here=here)
-        + base(call, place.repository, place.name, here=here)
+        + base_path(call, place.repository, place.name, here=here)
         + version
         + secret
         + quote(path, safe=SAFE)

@@ -5,7 +5,8 @@ from __future__ import annotations
 import msgspec
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain import clients, scopes
+from hexhub.domain.accounts import scopes
+from hexhub.domain.auth import oauth_clients
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.hub import Hub
@@ -31,8 +32,8 @@ def challenge(hub: Hub, path: str) -> str:
 
 @routes.get(RESOURCE, allow=ANYONE)
 @routes.get(f"{RESOURCE}/mcp", allow=ANYONE)
-@routes.get(RESOURCE + clients.MCP_OAUTH_PATH, allow=ANYONE)
-async def resource(call: Call) -> StreamResponse:
+@routes.get(RESOURCE + oauth_clients.MCP_OAUTH_PATH, allow=ANYONE)
+async def resource_metadata(call: Call) -> StreamResponse:
     """Return the protected resource metadata (RFC 9728)."""
     url = call.hub.url
     return _json(
@@ -47,7 +48,7 @@ async def resource(call: Call) -> StreamResponse:
 
 
 @routes.get(SERVER, allow=ANYONE)
-async def server(call: Call) -> StreamResponse:
+async def server_metadata(call: Call) -> StreamResponse:
     """Return the authorization server metadata (RFC 8414)."""
     url = call.hub.url
     return _json(
@@ -58,9 +59,13 @@ async def server(call: Call) -> StreamResponse:
             "device_authorization_endpoint": f"{url}/api/oauth/device_authorization",
             "registration_endpoint": url + REGISTRATION,
             "revocation_endpoint": f"{url}/api/oauth/revoke",
-            "scopes_supported": list(clients.SCOPES),
+            "scopes_supported": list(oauth_clients.SCOPES),
             "response_types_supported": ["code"],
-            "grant_types_supported": [clients.CODE, clients.REFRESH, clients.DEVICE],
+            "grant_types_supported": [
+                oauth_clients.CODE,
+                oauth_clients.REFRESH,
+                oauth_clients.DEVICE,
+            ],
             "code_challenge_methods_supported": ["S256"],
             "token_endpoint_auth_methods_supported": ["none", "client_secret_post"],
             "client_id_metadata_document_supported": call.hub.access_settings.client_documents,
@@ -74,9 +79,9 @@ async def register(call: Call) -> StreamResponse:
 
     Registration is anonymous, so it stores nothing and ignores the name that the caller claims.
     """
-    client, requested = clients.LOCAL_MCP, call.body.get("redirect_uris")
+    client, requested = oauth_clients.LOCAL_MCP, call.body.get("redirect_uris")
     uris = requested[:REDIRECT_URIS_MAX] if isinstance(requested, list) else []
-    accepted = [uri for uri in uris if clients.has_redirect(client, uri)]
+    accepted = [uri for uri in uris if oauth_clients.has_redirect(client, uri)]
     if not accepted:
         reason = (
             "Dynamic registration requires a redirect URI on localhost, 127.0.0.1 or [::1]. "

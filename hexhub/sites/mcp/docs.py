@@ -6,17 +6,17 @@ import asyncio
 from collections.abc import Mapping
 from urllib.parse import quote
 
-from hexhub.domain import docs
+from hexhub.domain.publishing import docs
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
 from hexhub.sites.hexdocs import package_links, upstream
-from hexhub.sites.hexdocs.access_tokens import Place
-from hexhub.sites.mcp import docs_references, marks
+from hexhub.sites.hexdocs.access_tokens import DocsTarget
+from hexhub.sites.mcp import docs_references, results
 from hexhub.sites.mcp.packages import require_files, split
 from hexhub.sites.shared import docs_markdown
-from hexhub.sites.web import visibility
-from hexhub.sites.web.catalogue import docs_address
+from hexhub.sites.web.browse.package_list import docs_result_path
+from hexhub.sites.web.common import visibility
 
 FOUND_MAX = 15
 EDOC_MODULES = "modules-frame"
@@ -30,7 +30,7 @@ async def search(call: Call, given: Mapping[str, str]) -> str:
     if "package" in given:
         repository, package = split(given["package"])
         visible = [each for each in visible if each == repository]
-    hits = await call.hub.docs_search.find(
+    hits = await call.hub.search.docs.find(
         given["query"], visible, package=package, limit=FOUND_MAX
     )
     if not hits:
@@ -41,7 +41,7 @@ async def search(call: Call, given: Mapping[str, str]) -> str:
         lines += [
             f"- {hit.title} ({name} {hit.version}, page `{hit.ref}`)",
             f"  {' '.join(''.join(hit.excerpt).split())}",
-            f"  {call.hub.url}{docs_address(hit)}",
+            f"  {call.hub.url}{docs_result_path(hit)}",
         ]
     return "\n".join(lines)
 
@@ -63,18 +63,18 @@ async def read(call: Call, given: Mapping[str, str]) -> str:
     require_files(call, repository)
     release = await _release(call, repository, name, given.get("version"))
     assert release.docs_checksum is not None
-    pack = await call.hub.unpacked.get("docs", release.docs_checksum)
+    pack = await call.hub.files.unpacked.get("docs", release.docs_checksum)
     stem, entry = await asyncio.to_thread(docs_references.resolve, pack, given.get("page", ""))
-    enough = marks.start(given.get("cursor", "")) + 2 * marks.ANSWER_MAX
+    enough = results.cursor_offset(given.get("cursor", "")) + 2 * results.RESULT_SIZE_MAX
     path = f"{stem}.html" if f"{stem}.html" in pack.entries else f"{stem}.md"
     url = call.hub.url + visibility.docs_path(repository, name, release.version) + quote(path)
     if entry:
-        text, anchor = await docs_markdown.of_entry(call, pack, release, stem, entry, enough)
+        text, anchor = await docs_markdown.read_entry(call, pack, release, stem, entry, enough)
         url += "#" + quote(anchor, safe="/:?!")
     else:
-        text = await docs_markdown.of(call, pack, release, stem, enough)
+        text = await docs_markdown.read_page(call, pack, release, stem, enough)
         if stem == docs_references.EDOC_OVERVIEW and f"{EDOC_MODULES}.html" in pack.entries:
-            text += "\n" + await docs_markdown.of(call, pack, release, EDOC_MODULES, enough)
+            text += "\n" + await docs_markdown.read_page(call, pack, release, EDOC_MODULES, enough)
     text = await package_links.rewrite_markdown(call, release, text)
     return f"{name} {release.version}: {url}\n\n{text}"
 
@@ -88,7 +88,7 @@ async def _release(call: Call, repository: str, name: str, version: str | None) 
     if wanted is not None:
         return wanted
     try:
-        return (await upstream.find(call, Place(repository, name, version)))[0]
+        return (await upstream.find(call, DocsTarget(repository, name, version)))[0]
     except NotFound:
         versions = ", ".join(each.version for each in found[:10])
         hint = f"; available versions: {versions}" if versions else ""

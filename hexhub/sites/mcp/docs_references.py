@@ -6,7 +6,7 @@ import re
 from urllib.parse import unquote
 
 from hexhub.errors import NotFound
-from hexhub.unpacked import Pack
+from hexhub.storage.unpacked import Pack
 
 EDOC_OVERVIEW = "overview-summary"
 OVERVIEWS = (EDOC_OVERVIEW, "readme", "overview", "index", "api-reference")

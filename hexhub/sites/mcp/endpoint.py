@@ -11,10 +11,11 @@ from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
 from hexhub import __version__
-from hexhub.domain import clients, permissions
+from hexhub.domain.accounts import permissions
+from hexhub.domain.auth import oauth_clients
 from hexhub.errors import Forbidden, HubError, TooManyRequests, Unauthenticated
 from hexhub.formats import mcp
-from hexhub.formats.mcp import Refused
+from hexhub.formats.mcp import ProtocolError
 from hexhub.formats.rate_limits import READ
 from hexhub.http import auth, responses
 from hexhub.http.call import Call
@@ -37,7 +38,7 @@ async def _mcp(call: Call, handler: Handler) -> StreamResponse:
     try:
         _check_origin(call)
         if auth.header(call) is not None:
-            await auth.current(call)
+            await auth.sync_permissions(call)
         call.actor = await auth.authenticate(call)
         _require_reader(call)
         _count(call)
@@ -61,7 +62,7 @@ def _check_origin(call: Call) -> None:
 def _require_reader(call: Call) -> None:
     actor = call.actor
     if actor.anonymous:
-        if call.hub.anonymous_read == "false" or call.route.pattern == clients.MCP_OAUTH_PATH:
+        if call.hub.anonymous_read == "false" or call.route.pattern == oauth_clients.MCP_OAUTH_PATH:
             raise Unauthenticated(permissions.MISSING)
         return
     if not permissions.allows(actor, permissions.ASSISTANT):
@@ -77,7 +78,7 @@ def _count(call: Call) -> None:
 
 
 @routes.post("/mcp", allow=WHO)
-@routes.post(clients.MCP_OAUTH_PATH, allow=WHO)
+@routes.post(oauth_clients.MCP_OAUTH_PATH, allow=WHO)
 async def receive(call: Call) -> StreamResponse:
     """Handle one JSON-RPC message."""
     message = dict(call.body)
@@ -86,13 +87,13 @@ async def receive(call: Call) -> StreamResponse:
     stateless = headers.get("mcp-protocol-version") not in (None, *mcp.HANDSHAKE)
     try:
         if message.get("jsonrpc") != "2.0" or not isinstance(message.get("method"), str):
-            raise Refused(mcp.INVALID_REQUEST, "the body must be one JSON-RPC request")
-        stateless = mcp.stateless(message, headers)
+            raise ProtocolError(mcp.INVALID_REQUEST, "the body must be one JSON-RPC request")
+        stateless = mcp.is_stateless(message, headers)
         if id is None:
             return Response(status=202)  # notifications need no action
         _note_client(call, mcp.client_name(message))
-        result = await answer(call, message, stateless=stateless)
-    except Refused as error:
+        result = await run_method(call, message, stateless=stateless)
+    except ProtocolError as error:
         said = {"code": error.code, "message": str(error)}
         said |= {"data": error.data} if error.data is not None else {}
         by_http = stateless or error.code == mcp.INVALID_REQUEST
@@ -108,15 +109,15 @@ def _note_client(call: Call, name: str) -> None:
 
 
 @routes.get("/mcp", allow=WHO)
-@routes.get(clients.MCP_OAUTH_PATH, allow=WHO)
+@routes.get(oauth_clients.MCP_OAUTH_PATH, allow=WHO)
 @routes.delete("/mcp", allow=WHO)
-@routes.delete(clients.MCP_OAUTH_PATH, allow=WHO)
+@routes.delete(oauth_clients.MCP_OAUTH_PATH, allow=WHO)
 async def no_stream(call: Call) -> StreamResponse:
     """Return 405, which signals that event streams and sessions are unsupported."""
     return Response(status=405, headers={"Allow": "POST"})
 
 
-async def answer(call: Call, message: dict[str, Any], *, stateless: bool) -> dict[str, Any]:
+async def run_method(call: Call, message: dict[str, Any], *, stateless: bool) -> dict[str, Any]:
     """Run a JSON-RPC method and return its result. Raises Refused."""
     method, params = message["method"], message.get("params")
     params = params if isinstance(params, dict) else {}
@@ -127,10 +128,10 @@ async def answer(call: Call, message: dict[str, Any], *, stateless: bool) -> dic
                 "supportedVersions": [*mcp.HANDSHAKE, *mcp.STATELESS],
                 "capabilities": capabilities,
                 "instructions": _instructions(call),
-            } | _fresh(3600)
+            } | _cache_fields(3600)
         case "initialize" if not stateless:
             return {
-                "protocolVersion": mcp.agreed(params.get("protocolVersion")),
+                "protocolVersion": mcp.negotiate_version(params.get("protocolVersion")),
                 "capabilities": capabilities,
                 "serverInfo": INFO,
                 "instructions": _instructions(call),
@@ -138,11 +139,11 @@ async def answer(call: Call, message: dict[str, Any], *, stateless: bool) -> dic
         case "ping" if not stateless:
             return {}
         case "tools/list":
-            result = {"tools": tools.listed()} | (_fresh(3600) if stateless else {})
+            result = {"tools": tools.list_tools()} | (_cache_fields(3600) if stateless else {})
         case "tools/call":
             result = await tools.call(call, params.get("name"), params.get("arguments"))
         case _:
-            raise Refused(mcp.UNKNOWN_METHOD, f"there is no method {method[:60]}")
+            raise ProtocolError(mcp.UNKNOWN_METHOD, f"there is no method {method[:60]}")
     if stateless:
         result |= {"resultType": "complete", "_meta": {mcp.SERVER_KEY: INFO}}
     return result
@@ -151,11 +152,11 @@ async def answer(call: Call, message: dict[str, Any], *, stateless: bool) -> dic
 def _instructions(call: Call) -> str:
     return (
         f"{INSTRUCTIONS} Private packages are hidden unless the client sends an API key or signs "
-        f"in at {call.hub.url}{clients.MCP_OAUTH_PATH}."
+        f"in at {call.hub.url}{oauth_clients.MCP_OAUTH_PATH}."
     )
 
 
-def _fresh(seconds: int) -> dict[str, Any]:
+def _cache_fields(seconds: int) -> dict[str, Any]:
     """Return the fields that let a client cache a result."""
     return {"ttlMs": seconds * 1000, "cacheScope": "public"}
 

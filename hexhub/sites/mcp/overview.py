@@ -8,7 +8,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.search import Query
-from hexhub.sites.web import pages, visibility
+from hexhub.sites.web.common import pages, visibility
 
 LISTED_MAX = 200
 
@@ -21,7 +21,7 @@ async def llms(call: Call) -> StreamResponse:
     hub = call.hub
     with hub.store.view() as view:
         visible = [each for each in visibility.repositories(view, call) if each == PUBLIC]
-    found = await hub.catalogue.find(visible, Query(), "recent_downloads", call.now.date())
+    found = await hub.search.packages.find(visible, Query(), "recent_downloads", call.now.date())
     listed = [
         f"- [{each.name}]({hub.url}{visibility.package_path(each.repository, each.name)}): "
         f"{' '.join((each.description or 'no description').split())}"

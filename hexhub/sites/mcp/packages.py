@@ -5,15 +5,17 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Mapping
 
-from hexhub.domain import advisories, owners, packages, permissions
-from hexhub.domain.release_rules import Verdict
+from hexhub.domain.accounts import permissions
+from hexhub.domain.catalog import advisories, owners, packages
+from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import BadRequest, NotFound, TooLarge
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Advisory, Release
 from hexhub.search import Query
-from hexhub.sites.shared import docs_markdown, lock_reports, project_locks, rule_verdicts
-from hexhub.sites.web import changelogs, file_diff, visibility
-from hexhub.sites.web.package import install
+from hexhub.sites.shared import docs_markdown, lock_reports, projects_locks, rule_verdicts
+from hexhub.sites.web.common import visibility
+from hexhub.sites.web.packages import changelogs, file_diff
+from hexhub.sites.web.packages.package import dependency_snippets
 
 FOUND_MAX = 20
 VERSIONS_MAX = 30
@@ -52,7 +54,7 @@ async def search(call: Call, given: Mapping[str, str]) -> str:
     hub, text = call.hub, given["query"][:200]
     with hub.store.view() as view:
         visible = visibility.repositories(view, call)
-    found = await hub.catalogue.find(visible, Query.parse(text), "relevance", call.now.date())
+    found = await hub.search.packages.find(visible, Query.parse(text), "relevance", call.now.date())
     lines = [
         f"- {_name(each.repository, each.name)} {each.stable or each.latest or ''}: "
         f"{' '.join((each.description or 'no description').split())}"
@@ -77,7 +79,7 @@ def _description(document: Mapping[str, object]) -> str:
     return " ".join(str(text or "no description").split())
 
 
-async def _find(call: Call, repository: str, name: str) -> visibility.Shown:
+async def _find(call: Call, repository: str, name: str) -> visibility.VisiblePackage:
     """Find a package. Raises the same NotFound for a missing and an inaccessible one."""
     try:
         return await visibility.find(call, repository, name)
@@ -90,7 +92,7 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
     """A package with the versions that may be used here."""
     repository, name = split(given["package"])
     shown = await _find(call, repository, name)
-    judge = await rule_verdicts.judge(call.hub, repository, name)
+    judge = await rule_verdicts.package_evaluator(call.hub, repository, name)
     wanted = [shown.release(given["version"])] if "version" in given else shown.releases
     verdicts = {each.version: judge(each.version) for each in shown.releases}
     allowed = [each for each in shown.releases if not verdicts[each.version].refused]
@@ -100,7 +102,7 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
     lines = [f"# {_name(repository, name)}", ""]
     lines += [" ".join((shown.package.meta.description or "").split())]
     if best is not None:
-        (file, line), *others = install(best, local=shown.ours)
+        (file, line), *others = dependency_snippets(best, local=shown.ours)
         lines += ["", f"Use {best.version}: {line} in {file}"]
         lines += [f"In {file}: {line}" for file, line in others]
         if shown.ours and "gleam" in best.build_tools:
@@ -140,7 +142,7 @@ async def explain(call: Call, given: Mapping[str, str]) -> str:
     repository, name = split(given["package"])
     shown = await _find(call, repository, name)
     release = shown.release(given["version"])
-    verdict = await rule_verdicts.verdict(call.hub, repository, name, release.version)
+    verdict = await rule_verdicts.evaluate_release(call.hub, repository, name, release.version)
     what = f"{_name(repository, name)} {release.version}"
     if not verdict.refused:
         return f"{what} may be used here: {verdict.why or 'no rule applies'}."
@@ -159,13 +161,13 @@ async def changes(call: Call, given: Mapping[str, str]) -> str:
         await visibility.contents(call, shown, before),
         await visibility.contents(call, shown, after),
     )
-    differing, _ = await asyncio.to_thread(file_diff.differing, *packs)
+    differing, _ = await asyncio.to_thread(file_diff.changed_paths, *packs)
     path = visibility.diff_path(repository, name, before.version, after.version)
     listed = [f"- {each}" for each in differing[:FILES_MAX]]
     if len(differing) > FILES_MAX:
         listed.append(f"- and {len(differing) - FILES_MAX} more")
-    told = await changelogs.news(call, after, packs[1], packs[0], before.version)
-    log = await docs_markdown.of_html(call, after, str(told.html)) if told else ""
+    told = await changelogs.render_since(call, after, packs[1], packs[0], before.version)
+    log = await docs_markdown.convert_html(call, after, str(told.html)) if told else ""
     return "\n".join(
         [
             f"# {_name(repository, name)} {before.version} to {after.version}",
@@ -181,7 +183,7 @@ async def changes(call: Call, given: Mapping[str, str]) -> str:
 async def check_lock(call: Call, given: Mapping[str, str]) -> str:
     """Check a lock file and return its findings as text."""
     try:
-        report = await project_locks.check(call, given["lock"].encode())
+        report = await projects_locks.check(call, given["lock"].encode())
     except (BadRequest, TooLarge) as error:
         raise NotFound(str(error)) from None
     return await asyncio.to_thread(lock_reports.as_text, report)

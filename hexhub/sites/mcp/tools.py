@@ -8,10 +8,10 @@ from typing import Any
 
 from hexhub.errors import HubError, Unauthenticated
 from hexhub.formats import mcp
-from hexhub.formats.mcp import Refused
+from hexhub.formats.mcp import ProtocolError
 from hexhub.http.call import Call
-from hexhub.sites.mcp import docs, marks, packages
-from hexhub.sites.mcp.marks import ANSWER_MAX
+from hexhub.sites.mcp import docs, packages, results
+from hexhub.sites.mcp.results import RESULT_SIZE_MAX
 
 Work = Callable[[Call, Mapping[str, str]], Awaitable[str]]
 
@@ -94,7 +94,7 @@ TOOLS: Mapping[str, Tool] = {
 CURSOR = "The pagination cursor from the end of the previous result."
 
 
-def listed() -> list[dict[str, Any]]:
+def list_tools() -> list[dict[str, Any]]:
     """Return the tool definitions for `tools/list`."""
     return [
         {
@@ -122,7 +122,7 @@ async def call(call: Call, name: object, arguments: object) -> dict[str, Any]:
     """
     tool = TOOLS.get(name) if isinstance(name, str) else None
     if tool is None:
-        raise Refused(mcp.INVALID_PARAMS, f"there is no tool {str(name)[:60]}")
+        raise ProtocolError(mcp.INVALID_PARAMS, f"there is no tool {str(name)[:60]}")
     given = arguments if isinstance(arguments, dict) else {}
     known = {**tool.takes, "cursor": ""}
     values = {
@@ -140,19 +140,19 @@ async def call(call: Call, name: object, arguments: object) -> dict[str, Any]:
         raise
     except HubError as error:
         return _text(str(error) or "the tool call failed", wrong=True)
-    part = _part(text, values.get("cursor", ""))
+    part = _paginate(text, values.get("cursor", ""))
     # Marked here, so that no tool and no page after a cursor can omit the notice.
-    return _text(f"{marks.FROM_PACKAGES}\n{part}" if tool.quotes_packages else part)
+    return _text(f"{results.FROM_PACKAGES}\n{part}" if tool.quotes_packages else part)
 
 
-def _part(text: str, cursor: str) -> str:
+def _paginate(text: str, cursor: str) -> str:
     """Return one page of text from the cursor, cut at a line break."""
     data = text.encode()
-    start = marks.start(cursor)
+    start = results.cursor_offset(cursor)
     rest = data[start:]
-    if len(rest) <= ANSWER_MAX:
+    if len(rest) <= RESULT_SIZE_MAX:
         return rest.decode("utf-8", "ignore")
-    cut = rest.rfind(b"\n", ANSWER_MAX // 2, ANSWER_MAX) + 1 or ANSWER_MAX
+    cut = rest.rfind(b"\n", RESULT_SIZE_MAX // 2, RESULT_SIZE_MAX) + 1 or RESULT_SIZE_MAX
     while rest[cut : cut + 1] and rest[cut] & 0xC0 == 0x80:  # not within a character
         cut -= 1
     shown = rest[:cut].decode("utf-8", "ignore")

@@ -8,20 +8,20 @@ from aiohttp.web import StreamResponse
 
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 from hexhub.sites.shared import access_review
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 @routes.get("/users/{name}/access", allow=OPERATOR)
 async def user_access(call: Call) -> StreamResponse:
     """Everything that a user can reach or has granted."""
-    return answer(await access_review.of_user(call, call.path["name"]))
+    return json_response(await access_review.of_user(call, call.path["name"]))
 
 
 @routes.get("/grants/review", allow=OPERATOR)
 async def grants_to_review(call: Call) -> StreamResponse:
     """The grants that their creator could not give today."""
     found = await access_review.concerns(call)
-    return answer([asdict(each.grant) | {"reason": each.reason} for each in found])
+    return json_response([asdict(each.grant) | {"reason": each.reason} for each in found])

@@ -8,27 +8,20 @@ from datetime import datetime, timedelta
 from aiohttp.web import StreamResponse
 
 from cluster import View
-from hexhub.domain import (
-    audit,
-    emails,
-    keys,
-    organization_keys,
-    organizations,
-    suspension,
-    users,
-    validation,
-)
-from hexhub.domain.unattended import HUB
+from hexhub.domain.accounts import emails, organization_keys, organizations, suspension, users
+from hexhub.domain.accounts.missing_admins import HUB
+from hexhub.domain.auth import keys
+from hexhub.domain.core import audit, validation
 from hexhub.errors import Invalid
 from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Key, KeyUse, Organization, User
-from hexhub.sites.operator.pipeline import OPERATOR, answer as _json, control
-from hexhub.sites.shared import account_mails
-from hexhub.tasks import unattended
+from hexhub.sites.operator.pipeline import OPERATOR, json_response as _json, operator_pipeline
+from hexhub.sites.shared import account_emails
+from hexhub.tasks import missing_administrators
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 def _user(user: User) -> dict[str, object]:
@@ -53,7 +46,7 @@ async def create_user(call: Call) -> StreamResponse:
         audit.OPERATOR,
         body.get("name"),
         body.get("email"),
-        await _hashed(call),
+        await _hash_password(call),
         call.now,
         verified=True,
         admin=parameters.flag(call, "admin"),
@@ -61,7 +54,7 @@ async def create_user(call: Call) -> StreamResponse:
     link = (
         None
         if user.password_hash
-        else await account_mails.password_link(call, audit.OPERATOR, user.username)
+        else await account_emails.password_link(call, audit.OPERATOR, user.username)
     )
     signs_in = link is not None and not hub.password_sign_in
     return _json({"user": _user(user), "link": link, "link_signs_in": signs_in}, 201)
@@ -78,9 +71,9 @@ async def list_users(call: Call) -> StreamResponse:
 async def set_password(call: Call) -> StreamResponse:
     """Set a password, or create a link to set one."""
     hub, name = call.hub, call.path["name"]
-    hashed = await _hashed(call)
+    hashed = await _hash_password(call)
     if hashed is None:
-        return _json({"link": await account_mails.password_link(call, audit.OPERATOR, name)})
+        return _json({"link": await account_emails.password_link(call, audit.OPERATOR, name)})
     user = await hub.store.revoke(users.set_password, audit.OPERATOR, name, hashed, call.now)
     return _json({"user": _user(user), "link": None})
 
@@ -142,12 +135,12 @@ async def set_admin(call: Call) -> StreamResponse:
     return _json({"user": _user(user)})
 
 
-async def _hashed(call: Call) -> str | None:
+async def _hash_password(call: Call) -> str | None:
     password = call.body.get("password")
     if password is None:
         return None
     validation.check({"password": validation.password(password)})
-    return await call.hub.passwords.hash(str(password))
+    return await call.hub.auth.passwords.hash(str(password))
 
 
 def _owner(view: View, values: Mapping[str, object]) -> str:
@@ -186,7 +179,7 @@ async def create_key(call: Call) -> StreamResponse:
         owner,
         body.get("name"),
         body.get("permissions"),
-        _end(call.now, body.get("expires_s")),
+        _expiry_time(call.now, body.get("expires_s")),
         hub.secret_hash(secret),
         call.now,
     )
@@ -194,7 +187,7 @@ async def create_key(call: Call) -> StreamResponse:
         return _json({"key": _key(view, key), "secret": secret}, 201)
 
 
-def _end(now: datetime, good_for_s: object) -> datetime | None:
+def _expiry_time(now: datetime, good_for_s: object) -> datetime | None:
     if not isinstance(good_for_s, int):
         return None
     try:
@@ -248,7 +241,7 @@ async def narrowed_keys(call: Call) -> StreamResponse:
                     "name": key.name,
                     "allow_again": organization_keys.grant_command(key),
                 }
-                for key in organization_keys.narrowed(view, call.now)
+                for key in organization_keys.narrowed_keys(view, call.now)
             ]
         )
 
@@ -284,11 +277,13 @@ async def list_organizations(call: Call) -> StreamResponse:
 @routes.get("/unattended", allow=OPERATOR)
 async def without_administrators(call: Call) -> StreamResponse:
     """List the organizations, and the hub itself, that have no active administrator."""
-    found = await unattended.find(call.hub.store)
+    found = await missing_administrators.find(call.hub.store)
     return _json([{"name": name, "hub": name == HUB} for name in found])
 
 
 @routes.get("/public-key", allow=OPERATOR)
 async def public_key(call: Call) -> StreamResponse:
     """The hub's key and fingerprint."""
-    return _json({"pem": call.hub.public_key_pem.decode(), "fingerprint": call.hub.fingerprint})
+    return _json(
+        {"pem": call.hub.keys.public_key_pem.decode(), "fingerprint": call.hub.keys.fingerprint}
+    )

@@ -6,15 +6,18 @@ import asyncio
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import accepted_advisories, advisories, audit, organizations
+from hexhub.domain.accounts import organizations
+from hexhub.domain.catalog import advisories
+from hexhub.domain.core import audit
+from hexhub.domain.projects import accepted_advisories
 from hexhub.errors import Invalid, Malformed
 from hexhub.formats import osv
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 from hexhub.sites.shared.lock_reports import acceptance_json
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 @routes.post("/advisories", allow=OPERATOR)
@@ -28,14 +31,14 @@ async def put(call: Call) -> StreamResponse:
     except Malformed as error:
         raise Invalid({"advisories": str(error)}) from None
     changed = await call.hub.store.transact(advisories.put, audit.OPERATOR, entries, call.now)
-    return answer({"read": len(entries), "changed": changed})
+    return json_response({"read": len(entries), "changed": changed})
 
 
 @routes.get("/advisories", allow=OPERATOR)
 async def index(call: Call) -> StreamResponse:
     """Every stored advisory."""
     with call.hub.store.view() as view:
-        return answer(
+        return json_response(
             [
                 {
                     "id": row.id,
@@ -44,7 +47,7 @@ async def index(call: Call) -> StreamResponse:
                     "packages": row.packages,
                     "withdrawn": row.withdrawn_at is not None,
                 }
-                for row in advisories.everything(view)
+                for row in advisories.list_all(view)
             ]
         )
 
@@ -57,7 +60,7 @@ async def list_accepted(call: Call) -> StreamResponse:
         name = organizations.find(view, call.path["organization"]).name
         rows = accepted_advisories.of_organization(view, name)
     chosen = [row for row in rows if not project or row.project in ("", project)]
-    return answer([acceptance_json(row, call.now) for row in chosen])
+    return json_response([acceptance_json(row, call.now) for row in chosen])
 
 
 def _acceptance_key(call: Call) -> tuple[str, str, str]:
@@ -71,7 +74,7 @@ async def accept(call: Call) -> StreamResponse:
     row = await call.hub.store.transact(
         accepted_advisories.accept, audit.OPERATOR, *_acceptance_key(call), *terms, call.now
     )
-    return answer(acceptance_json(row, call.now))
+    return json_response(acceptance_json(row, call.now))
 
 
 @routes.delete("/accepted-advisories/{organization}/{advisory}", allow=OPERATOR)
@@ -79,4 +82,4 @@ async def revoke(call: Call) -> StreamResponse:
     """Revoke an acceptance."""
     key = _acceptance_key(call)
     await call.hub.store.revoke(accepted_advisories.revoke, audit.OPERATOR, *key, call.now)
-    return answer({"revoked": call.path["advisory"]})
+    return json_response({"revoked": call.path["advisory"]})

@@ -7,14 +7,14 @@ from itertools import islice
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import audit
+from hexhub.domain.core import audit
 from hexhub.errors import BadRequest
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 from hexhub.tasks import audit_chain
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 LINES_MAX = 500
 
@@ -27,7 +27,7 @@ async def export(call: Call) -> StreamResponse:
     since, after = _moment(call.query.get("since")), _place(call.query.get("after"))
     with store.view() as view:
         found = audit.chain(view, after=after, since=since)
-        return answer([audit.exported(row) for row in islice(found, LINES_MAX)])
+        return json_response([audit.export_record(row) for row in islice(found, LINES_MAX)])
 
 
 def _moment(text: str | None) -> datetime | None:

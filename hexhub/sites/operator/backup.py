@@ -9,16 +9,18 @@ from aiohttp.web import StreamResponse
 
 from cluster import Record
 from hexhub.backup import reencryption, secret, write
-from hexhub.domain import encryption, large_set_ups, secret_rotation
+from hexhub.domain.core import encryption
+from hexhub.domain.hub_config import batches
+from hexhub.domain.operations import secret_rotation
 from hexhub.errors import Invalid
 from hexhub.http import parameters
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Hook, Identity, TwoFactor
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 SECRET_MIN = 32
 
 
@@ -50,9 +52,9 @@ async def rotate(call: Call) -> StreamResponse:
     """Encrypt the stored secrets with `secret`. Every node must be restarted with it."""
     hub, new = call.hub, _given_secret(call)
     with hub.store.view() as view:
-        large_set_ups.require_none(view)
-    count = await reencryption.rotate(hub.store, hub.root, new)
-    return answer({"rewrapped": count, "unreadable": await _unreadable(call, new)})
+        batches.require_none(view)
+    count = await reencryption.rotate(hub.store, hub.keys.root, new)
+    return json_response({"rewrapped": count, "unreadable": await _unreadable(call, new)})
 
 
 @routes.post("/secret/repair", allow=OPERATOR)
@@ -60,19 +62,19 @@ async def repair(call: Call) -> StreamResponse:
     """Re-encrypt the values that the earlier root secret `secret` decrypts, and list the rest."""
     hub, count = call.hub, 0
     with hub.store.view() as view:
-        encryption.require_current(view, hub.root)
+        encryption.require_current(view, hub.keys.root)
     if "secret" in call.body:
-        count = await reencryption.repair(hub.store, _given_secret(call), hub.root)
-    return answer({"rewrapped": count, "unreadable": await _unreadable(call, hub.root)})
+        count = await reencryption.repair(hub.store, _given_secret(call), hub.keys.root)
+    return json_response({"rewrapped": count, "unreadable": await _unreadable(call, hub.keys.root)})
 
 
 @routes.get("/secret/status", allow=OPERATOR)
 async def secret_status(call: Call) -> StreamResponse:
     """Report whether this node's root secret is stale, or else which values it cannot decrypt."""
     with call.hub.store.view() as view:
-        stale = not encryption.is_current(view, call.hub.root)
-    unreadable = None if stale else await _unreadable(call, call.hub.root)
-    return answer({"stale": stale, "unreadable": unreadable})
+        stale = not encryption.is_current(view, call.hub.keys.root)
+    unreadable = None if stale else await _unreadable(call, call.hub.keys.root)
+    return json_response({"stale": stale, "unreadable": unreadable})
 
 
 def _given_secret(call: Call) -> bytes:

@@ -7,29 +7,29 @@ from aiohttp.web import StreamResponse
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 from hexhub.sites.shared import cluster_members, task_status
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 @routes.get("/cluster", allow=OPERATOR)
 async def show(call: Call) -> StreamResponse:
     """The members as this node sees them."""
     value = cluster_members.state(call.hub.node, call.hub.storage.behind, insider=True)
-    return answer(value, 200 if value["quorum"] else 503)
+    return json_response(value, 200 if value["quorum"] else 503)
 
 
 @routes.get("/cluster/clocks", allow=OPERATOR)
 async def clocks(call: Call) -> StreamResponse:
     """Return each member's clock offset in seconds: positive if ahead, null if unreachable."""
-    return answer(await call.hub.clocks.ahead() if call.hub.clocks else {})
+    return json_response(await call.hub.clocks.measure_offsets() if call.hub.clocks else {})
 
 
 @routes.post("/cluster/join", allow=OPERATOR)
 async def join(call: Call) -> StreamResponse:
     """Join the cluster of `target`. `discard` must name this node to allow deleting its data."""
-    return answer(
+    return json_response(
         await cluster_members.join(call.hub, call.body.get("target"), call.body.get("discard"))
     )
 
@@ -37,37 +37,37 @@ async def join(call: Call) -> StreamResponse:
 @routes.post("/cluster/leave", allow=OPERATOR)
 async def leave(call: Call) -> StreamResponse:
     """Leave the cluster."""
-    return answer(await cluster_members.leave(call.hub))
+    return json_response(await cluster_members.leave(call.hub))
 
 
 @routes.post("/cluster/init", allow=OPERATOR)
 async def init(call: Call) -> StreamResponse:
     """Start a former member as a new hub."""
-    return answer(cluster_members.start_new_hub(call.hub))
+    return json_response(cluster_members.start_new_hub(call.hub))
 
 
 @routes.post("/cluster/drain", allow=OPERATOR)
 async def drain(call: Call) -> StreamResponse:
     """Fail the health checks and hand over leadership, but keep serving."""
-    return answer(await cluster_members.set_drained(call.hub, drained=True))
+    return json_response(await cluster_members.set_drained(call.hub, drained=True))
 
 
 @routes.post("/cluster/undrain", allow=OPERATOR)
 async def undrain(call: Call) -> StreamResponse:
     """Pass the health checks again."""
-    return answer(await cluster_members.set_drained(call.hub, drained=False))
+    return json_response(await cluster_members.set_drained(call.hub, drained=False))
 
 
 @routes.get("/tasks", allow=OPERATOR)
 async def tasks(call: Call) -> StreamResponse:
     """The status of this node's background tasks."""
-    return answer(task_status.report(call.hub.tasks))
+    return json_response(task_status.report(call.hub.tasks))
 
 
 @routes.post("/cluster/members/{name}/remove", allow=OPERATOR)
 async def remove(call: Call) -> StreamResponse:
     """Remove a permanently failed member."""
-    return answer(await cluster_members.remove(call.hub, call.path["name"]))
+    return json_response(await cluster_members.remove(call.hub, call.path["name"]))
 
 
 @routes.post("/cluster/transfer", allow=OPERATOR)
@@ -76,11 +76,11 @@ async def transfer(call: Call) -> StreamResponse:
     to = call.body.get("to")
     if to is not None and not isinstance(to, str):
         raise Invalid({"to": "must be the name of a member"})
-    return answer(await cluster_members.transfer(call.hub, to))
+    return json_response(await cluster_members.transfer(call.hub, to))
 
 
 @routes.post("/cluster/snapshot", allow=OPERATOR)
 async def snapshot(call: Call) -> StreamResponse:
     """Write a snapshot of the tables now."""
     folder = await call.hub.node.snapshot()
-    return answer({"folder": str(folder)})
+    return json_response({"folder": str(folder)})

@@ -6,15 +6,19 @@ import uuid
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import accounts, audit, clients, identities, sessions, two_factor, users
+from hexhub.domain.accounts import sessions, two_factor, users
+from hexhub.domain.auth import oauth_clients
+from hexhub.domain.core import audit
+from hexhub.domain.lifecycle import accounts
+from hexhub.domain.sso import identities
 from hexhub.errors import Invalid
 from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import OauthClient
-from hexhub.sites.operator.pipeline import OPERATOR, answer as _json, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response as _json, operator_pipeline
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 def _username(call: Call) -> str:
@@ -26,7 +30,7 @@ def _username(call: Call) -> str:
 async def two_factor_off(call: Call) -> StreamResponse:
     """Disable 2FA for a user who has lost their device and recovery codes."""
     username = _username(call)
-    await call.hub.store.transact(two_factor.turn_off, audit.OPERATOR, username, call.now)
+    await call.hub.store.transact(two_factor.disable, audit.OPERATOR, username, call.now)
     return _json({"username": username})
 
 
@@ -69,7 +73,7 @@ def _client(client: OauthClient) -> dict[str, object]:
 async def list_clients(call: Call) -> StreamResponse:
     """List OAuth clients, including the built-in ones for package managers."""
     with call.hub.store.view() as view:
-        return _json([_client(client) for client in clients.every(view)])
+        return _json([_client(client) for client in oauth_clients.list_all(view)])
 
 
 @routes.post("/clients", allow=OPERATOR)
@@ -81,12 +85,12 @@ async def create_client(call: Call) -> StreamResponse:
         client_id=str(uuid.uuid4()),
         name=_text(body.get("name"), "name"),
         secret_hash=hub.secret_hash(secret) if secret else None,
-        grants=(clients.CODE, clients.REFRESH),
+        grants=(oauth_clients.CODE, oauth_clients.REFRESH),
         redirect_uris=_texts(body.get("redirect_uris"), "redirect_uris"),
         scopes=_texts(body.get("scopes"), "scopes"),
     )
-    clients.check(client)
-    await hub.store.transact(clients.put, audit.OPERATOR, client, call.now)
+    oauth_clients.check(client)
+    await hub.store.transact(oauth_clients.put, audit.OPERATOR, client, call.now)
     return _json(_client(client) | {"client_secret": secret}, 201)
 
 
@@ -106,6 +110,6 @@ def _texts(value: object, field: str) -> tuple[str, ...]:
 async def remove_client(call: Call) -> StreamResponse:
     """Remove a client and revoke its sessions."""
     ended = await call.hub.store.revoke(
-        clients.remove, audit.OPERATOR, call.path["client"], call.now
+        oauth_clients.remove, audit.OPERATOR, call.path["client"], call.now
     )
     return _json({"sessions": ended})

@@ -9,17 +9,19 @@ from functools import partial
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import candidates, imports, owners, releases, requirements, upstream_names
-from hexhub.domain.actors import NOBODY, Actor
+from hexhub.domain.catalog import owners
+from hexhub.domain.core.actors import NOBODY, Actor
+from hexhub.domain.publishing import candidates, imports, releases, requirements
+from hexhub.domain.rules import upstream_names
 from hexhub.errors import BadRequest, HubError, Invalid, Malformed, NotFound
 from hexhub.formats import docs_archive, tarball
 from hexhub.http import bodies, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Owner, Package, Release, User
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 def _repository(call: Call) -> str:
@@ -48,13 +50,13 @@ def _publisher(call: Call, repository: str, package: str) -> Actor:
 
 
 @routes.post("/import/release", allow=OPERATOR)
-async def release(call: Call) -> StreamResponse:
+async def import_release(call: Call) -> StreamResponse:
     """Import a tarball. The returned `state` is "there" if the release already exists.
 
     The optional `outer`, `inner`, `package` and `version` are the source registry's values.
     """
     hub, repository = call.hub, _repository(call)
-    async with bodies.upload(call) as spooled:
+    async with bodies.spool_upload(call) as spooled:
         if call.query.get("outer") not in (None, spooled.checksum.hex()):
             raise Invalid({"tar": "the checksum does not match the source registry"})
         body = await asyncio.to_thread(spooled.read)
@@ -77,13 +79,13 @@ async def release(call: Call) -> StreamResponse:
         if found is not None:
             if found.outer_checksum != spooled.checksum:
                 raise Invalid({"version": "already exists with different content"})
-            return answer(value | {"state": "there"})
+            return json_response(value | {"state": "there"})
         clash = await _clash(call, repository, candidate.name) if new else "none"
         value["clash"] = clash
         if parameters.dry_run(call):
             with hub.store.view() as view:
                 imports.check_release(view, NOBODY, repository, candidate, clash, call.now)
-            return answer(value | {"state": "would be imported"})
+            return json_response(value | {"state": "would be imported"})
         await hub.store.transact_after(
             partial(hub.storage.put, spooled),
             imports.import_release,
@@ -95,7 +97,7 @@ async def release(call: Call) -> StreamResponse:
             hub.admission_settings,
             call.now,
         )
-    return answer(value | {"state": "imported"})
+    return json_response(value | {"state": "imported"})
 
 
 async def _clash(call: Call, repository: str, name: str) -> str:
@@ -109,7 +111,7 @@ async def _clash(call: Call, repository: str, name: str) -> str:
         return "none"
     with suppress(HubError):
         await mirror.entries("names")  # do not wait for a list of names that was not fetched yet
-    clash = await mirror.clash(name)
+    clash = await mirror.check_collision(name)
     with call.hub.store.view() as view:
         try:
             upstream_names.check_new(view, repository, name, clash)
@@ -148,12 +150,12 @@ def _compare(call: Call, read: tarball.Tarball) -> None:
 
 
 @routes.get("/import/releases", allow=OPERATOR)
-async def here(call: Call) -> StreamResponse:
+async def list_releases(call: Call) -> StreamResponse:
     """List the existing releases of `package`, so that an import can skip them."""
     repository = _repository(call)
     with call.hub.store.view() as view:
         found = list(view.scan(Release, repository, call.query.get("package", "")))
-    return answer(
+    return json_response(
         [
             {
                 "version": each.version,
@@ -167,11 +169,11 @@ async def here(call: Call) -> StreamResponse:
 
 
 @routes.post("/import/docs", allow=OPERATOR)
-async def documentation(call: Call) -> StreamResponse:
+async def import_docs(call: Call) -> StreamResponse:
     """Import the docs archive of `package` and `version`."""
     hub, repository = call.hub, _repository(call)
     package, version = call.query.get("package", ""), call.query.get("version", "")
-    async with bodies.upload(call) as spooled:
+    async with bodies.spool_upload(call) as spooled:
         body = await asyncio.to_thread(spooled.read)
         try:
             await asyncio.to_thread(docs_archive.check, body)
@@ -180,19 +182,19 @@ async def documentation(call: Call) -> StreamResponse:
         with hub.store.view() as view:
             found = view.get(Release, repository, package, version)
         if found is not None and found.docs_checksum == spooled.checksum:
-            return answer({"state": "there"})
+            return json_response({"state": "there"})
         if parameters.dry_run(call):
-            return answer({"state": "would be imported"})
+            return json_response({"state": "would be imported"})
         await hub.store.transact_after(
             partial(hub.storage.put, spooled),
             imports.import_docs,
             *(repository, package, version, spooled.checksum, call.now),
         )
-    return answer({"state": "imported"})
+    return json_response({"state": "imported"})
 
 
 @routes.post("/import/owner", allow=OPERATOR)
-async def owner(call: Call) -> StreamResponse:
+async def import_owner(call: Call) -> StreamResponse:
     """Make `username` an owner of `package`, unless they are one."""
     body, repository = call.body, _repository(call)
     package, username = body.get("package"), body.get("username")
@@ -200,7 +202,7 @@ async def owner(call: Call) -> StreamResponse:
         raise BadRequest("package and username must be strings")
     with call.hub.store.view() as view:
         if view.get(Owner, repository, package, username) is not None:
-            return answer({"state": "there"})
+            return json_response({"state": "there"})
     await call.hub.store.transact(
         owners.put,
         imports.IMPORTER,
@@ -212,11 +214,11 @@ async def owner(call: Call) -> StreamResponse:
         now=call.now,
         tell=False,
     )
-    return answer({"state": "imported"})
+    return json_response({"state": "imported"})
 
 
 @routes.post("/import/retirement", allow=OPERATOR)
-async def retirement(call: Call) -> StreamResponse:
+async def import_retirement(call: Call) -> StreamResponse:
     """Retire `package` `version` for `reason`, with `message`."""
     body, repository = call.body, _repository(call)
     package = str(body.get("package"))
@@ -226,7 +228,7 @@ async def retirement(call: Call) -> StreamResponse:
         repository,
         package,
         str(body.get("version")),
-        releases.retirement(body.get("reason"), body.get("message")),
+        releases.parse_retirement(body.get("reason"), body.get("message")),
         call.now,
     )
-    return answer({"state": "imported"})
+    return json_response({"state": "imported"})

@@ -6,13 +6,14 @@ from dataclasses import asdict
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import audit, expected_members, organizations
+from hexhub.domain.accounts import organizations, pending_members
+from hexhub.domain.core import audit
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupRole, Membership
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 MEMBERS = "/orgs/{organization}/members"
 
@@ -27,7 +28,7 @@ async def index(call: Call) -> StreamResponse:
     with call.hub.store.view() as view:
         name = organizations.find(view, call.path["organization"]).name
         by_groups = {row.username: row.groups for row in view.scan(GroupRole, name)}
-        return answer(
+        return json_response(
             [
                 _shown(row) | {"groups": by_groups.get(row.username, ())}
                 for row in organizations.rows(view, name)
@@ -36,11 +37,11 @@ async def index(call: Call) -> StreamResponse:
 
 
 @routes.get("/orgs/{organization}/expected", allow=OPERATOR)
-async def expected(call: Call) -> StreamResponse:
+async def list_pending(call: Call) -> StreamResponse:
     """List pending members, who join at their first sign-in."""
     with call.hub.store.view() as view:
-        rows = expected_members.all_of(view, call.path["organization"])
-    return answer([{"name": row.who, "role": row.role} for row in rows])
+        rows = pending_members.all_of(view, call.path["organization"])
+    return json_response([{"name": row.who, "role": row.role} for row in rows])
 
 
 @routes.post(MEMBERS, allow=OPERATOR)
@@ -54,7 +55,7 @@ async def add(call: Call) -> StreamResponse:
         call.body.get("role"),
         call.now,
     )
-    return answer(_shown(row), 201)
+    return json_response(_shown(row), 201)
 
 
 @routes.post(MEMBERS + "/{who}", allow=OPERATOR)
@@ -68,7 +69,7 @@ async def set_role(call: Call) -> StreamResponse:
         call.body.get("role"),
         call.now,
     )
-    return answer(_shown(row))
+    return json_response(_shown(row))
 
 
 @routes.delete(MEMBERS + "/{who}", allow=OPERATOR)
@@ -81,7 +82,7 @@ async def remove(call: Call) -> StreamResponse:
         call.path["who"],
         call.now,
     )
-    return answer(
+    return json_response(
         {
             "username": call.path["who"],
             "keys_left": report.key_names,

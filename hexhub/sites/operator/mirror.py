@@ -16,14 +16,14 @@ from hexhub.http.routes import Routes
 from hexhub.repositories.mirror import Mirror
 from hexhub.repositories.upstream import Fetched
 from hexhub.schema import PUBLIC, CachedFile, Package
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 PIECE = 1 << 20
 
 
-def mirror_of(call: Call) -> Mirror:
+def require_mirror(call: Call) -> Mirror:
     """Return the mirror. Raises Invalid if it is disabled."""
     if call.hub.mirror is None:
         raise Invalid({"upstream": "the mirror is disabled: UPSTREAM_ENABLED is false"})
@@ -47,7 +47,7 @@ def _row(mirror: Mirror, row: CachedFile) -> dict[str, object]:
 @routes.post("/mirror/fetch", allow=OPERATOR)
 async def fetch(call: Call) -> StreamResponse:
     """Prefetch a release's registry entry, tarball and optional docs, with a result for each."""
-    mirror, body = mirror_of(call), call.body
+    mirror, body = require_mirror(call), call.body
     name, version = body.get("name"), body.get("version")
     if not isinstance(name, str) or not isinstance(version, str):
         raise Invalid({"name": "name and version are required"})
@@ -55,7 +55,7 @@ async def fetch(call: Call) -> StreamResponse:
     with call.hub.store.view() as view:
         ours = view.get(Package, PUBLIC, name) is not None
     if ours and name not in mirror.preferred:
-        return answer(
+        return json_response(
             [{"path": f"packages/{name}", "status": "skipped", "why": "it is published here"}]
         )
     checksum = body.get("checksum")
@@ -63,7 +63,7 @@ async def fetch(call: Call) -> StreamResponse:
     results.append(await _fetch_tarball(mirror, name, version, checksum))
     if parameters.flag(call, "docs"):
         results.append(await _fetch_docs(mirror, name, version))
-    return answer(results)
+    return json_response(results)
 
 
 def _result(path: str, status: str, why: str = "") -> dict[str, object]:
@@ -113,7 +113,7 @@ async def _fetch_docs(mirror: Mirror, name: str, version: str) -> dict[str, obje
 @routes.post("/mirror/lists", allow=OPERATOR)
 async def fetch_lists(call: Call) -> StreamResponse:
     """Fetch `names` and `versions`."""
-    mirror, results = mirror_of(call), []
+    mirror, results = require_mirror(call), []
     for path in ("names", "versions"):
         try:
             copy = await mirror.listing(path)
@@ -122,20 +122,24 @@ async def fetch_lists(call: Call) -> StreamResponse:
         else:
             state = "fetched" if copy.state in ("miss", "revalidated") else "had"
             results.append(_result(path, state))
-    return answer(results)
+    return json_response(results)
 
 
 @routes.get("/mirror/kept", allow=OPERATOR)
-async def kept(call: Call) -> StreamResponse:
+async def list_cached(call: Call) -> StreamResponse:
     """Every cached file, or those of one package."""
-    mirror = mirror_of(call)
+    mirror = require_mirror(call)
     name = call.query.get("package")
-    return answer(
-        [_row(mirror, row) for row in mirror.copies.all() if name is None or _is_of(row, name)]
+    return json_response(
+        [
+            _row(mirror, row)
+            for row in mirror.copies.all()
+            if name is None or _belongs_to_package(row, name)
+        ]
     )
 
 
-def _is_of(row: CachedFile, name: str) -> bool:
+def _belongs_to_package(row: CachedFile, name: str) -> bool:
     return row.path in (f"packages/{name}", f"api/packages/{name}") or row.path.startswith(
         (f"tarballs/{name}-", f"docs/{name}-", f"api/packages/{name}/")
     )
@@ -144,87 +148,87 @@ def _is_of(row: CachedFile, name: str) -> bool:
 @routes.get("/mirror/bytes", allow=OPERATOR)
 async def read(call: Call) -> StreamResponse:
     """The bytes of a cached file."""
-    row = _kept(call, str(call.query.get("path")))
-    return await blobs.answer(
-        call.request, call.hub.storage, call.hub.small_blobs, row.checksum, {}
+    row = _find_cached(call, str(call.query.get("path")))
+    return await blobs.serve(
+        call.request, call.hub.storage, call.hub.files.small_blobs, row.checksum, {}
     )
 
 
-def _kept(call: Call, path: str) -> CachedFile:
-    row = mirror_of(call).copies.get(path)
+def _find_cached(call: Call, path: str) -> CachedFile:
+    row = require_mirror(call).copies.get(path)
     if row is None:
         raise NotFound(f"{path} is not cached")
     return row
 
 
 @routes.post("/mirror/bring", allow=OPERATOR)
-async def bring(call: Call) -> StreamResponse:
+async def import_file(call: Call) -> StreamResponse:
     """Import a file into the cache, verifying it like an upstream download."""
-    mirror, path = mirror_of(call), str(call.query.get("path"))
+    mirror, path = require_mirror(call), str(call.query.get("path"))
     try:
         at = datetime.fromisoformat(str(call.query.get("at")))
     except ValueError:
         raise Invalid({"at": "must be a time"}) from None
     if at.tzinfo is None:
         raise Invalid({"at": "must have a time zone"})
-    kind = await mirror.kind_of(path)
+    kind = await mirror.cache_policy(path)
     body = call.request.content.iter_chunked(PIECE)
     try:
-        async with call.hub.spool.take(body, kind.size_max) as spooled:
+        async with call.hub.files.spool.take(body, kind.size_max) as spooled:
             fetched = Fetched.large(spooled, call.query.get("etag"))
-            _, new = await mirror.mirrored.bring(path, kind, fetched, at)
+            _, new = await mirror.mirrored.import_file(path, kind, fetched, at)
     except TooLarge:
         raise Invalid({"path": f"{path} has more than {kind.size_max} bytes"}) from None
-    return answer(_result(path, "fetched" if new else "had"))
+    return json_response(_result(path, "fetched" if new else "had"))
 
 
 @routes.post("/mirror/verify", allow=OPERATOR)
 async def verify(call: Call) -> StreamResponse:
     """Check the hash of one cached file, and the signature of a registry resource."""
-    mirror = mirror_of(call)
-    row = _kept(call, str(call.body.get("path")))
+    mirror = require_mirror(call)
+    row = _find_cached(call, str(call.body.get("path")))
     try:
         blob = await call.hub.storage.open(row.checksum)
         digest = hashlib.sha256()
         async for piece in blob.chunks(0, blob.size):
             digest.update(piece)
         if digest.digest() != row.checksum:
-            return answer(_result(row.path, "damaged", "checksum mismatch"))
+            return json_response(_result(row.path, "damaged", "checksum mismatch"))
         if row.path in ("names", "versions") or row.path.startswith("packages/"):
             await mirror.verified.payload(row)
     except NotFound:
-        return answer(_result(row.path, "damaged", "its file is missing"))
+        return json_response(_result(row.path, "damaged", "its file is missing"))
     except HubError as error:
-        return answer(_result(row.path, "damaged", str(error)))
-    return answer(_result(row.path, "good"))
+        return json_response(_result(row.path, "damaged", str(error)))
+    return json_response(_result(row.path, "good"))
 
 
 @routes.post("/mirror/evict", allow=OPERATOR)
 async def evict(call: Call) -> StreamResponse:
     """Evict a path, a package or the files over a quota. `dry_run` only lists them."""
-    mirror, body = mirror_of(call), call.body
+    mirror, body = require_mirror(call), call.body
     path, package, quota = body.get("path"), body.get("package"), body.get("quota")
     if isinstance(path, str):
-        rows = [_kept(call, path)]
+        rows = [_find_cached(call, path)]
     elif isinstance(package, str):
-        rows = [row for row in mirror.copies.all() if _is_of(row, package)]
+        rows = [row for row in mirror.copies.all() if _belongs_to_package(row, package)]
         if not rows:
             raise NotFound(f"{package} has no cached files")
     elif isinstance(quota, int) and quota >= 0:
-        rows = await mirror.over_quota(quota)
+        rows = await mirror.files_to_evict(quota)
     else:
         raise Invalid({"path": "specify a path, a package or a quota"})
     value = [_row(mirror, row) for row in rows]
     if not parameters.dry_run(call):
         mirror.evict(rows)
         await mirror.copies.flush()
-    return answer(value)
+    return json_response(value)
 
 
 @routes.get("/mirror/stats", allow=OPERATOR)
 async def stats(call: Call) -> StreamResponse:
     """Return the cache size, request counts and upstream status."""
-    return answer(statistics(mirror_of(call)))
+    return json_response(statistics(require_mirror(call)))
 
 
 def statistics(mirror: Mirror) -> dict[str, object]:

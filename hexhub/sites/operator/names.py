@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import upstream_names
-from hexhub.domain.audit import OPERATOR as BY_OPERATOR
+from hexhub.domain.core.audit import OPERATOR as BY_OPERATOR
+from hexhub.domain.rules import upstream_names
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import AllowedName, ReservedName
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 def _allowed(row: AllowedName) -> dict[str, object]:
@@ -27,7 +27,7 @@ def _allowed(row: AllowedName) -> dict[str, object]:
 async def list_allowed(call: Call) -> StreamResponse:
     """Names that may be published here although the upstream has them."""
     with call.hub.store.view() as view:
-        return answer([_allowed(row) for row in view.scan(AllowedName)])
+        return json_response([_allowed(row) for row in view.scan(AllowedName)])
 
 
 @routes.post("/names/allowed", allow=OPERATOR)
@@ -42,7 +42,7 @@ async def allow(call: Call) -> StreamResponse:
         str(body.get("wins", "own")),
         call.now,
     )
-    return answer(_allowed(row), 201)
+    return json_response(_allowed(row), 201)
 
 
 @routes.delete("/names/allowed/{repository}/{name}", allow=OPERATOR)
@@ -50,14 +50,14 @@ async def disallow(call: Call) -> StreamResponse:
     """Revoke the exception for a name that also exists upstream."""
     repository, name = call.path["repository"], call.path["name"]
     await call.hub.store.transact(upstream_names.disallow, BY_OPERATOR, repository, name, call.now)
-    return answer({"repository": repository, "name": name})
+    return json_response({"repository": repository, "name": name})
 
 
 @routes.get("/names/clashes", allow=OPERATOR)
 async def clashes(call: Call) -> StreamResponse:
     """Packages published here whose name exists at the upstream, or could not be checked yet."""
     with call.hub.store.view() as view:
-        return answer(
+        return json_response(
             [
                 {"repository": each.repository, "name": each.name, "clash": each.clash}
                 for each in upstream_names.clashes(view)
@@ -69,7 +69,7 @@ async def clashes(call: Call) -> StreamResponse:
 async def list_reserved(call: Call) -> StreamResponse:
     """List the name patterns that are never fetched from the upstream."""
     with call.hub.store.view() as view:
-        return answer(
+        return json_response(
             [
                 {"pattern": row.pattern, "created_at": row.created_at}
                 for row in view.scan(ReservedName)
@@ -83,7 +83,7 @@ async def reserve(call: Call) -> StreamResponse:
     row = await call.hub.store.transact(
         upstream_names.reserve, BY_OPERATOR, call.body.get("pattern"), call.now
     )
-    return answer({"pattern": row.pattern}, 201)
+    return json_response({"pattern": row.pattern}, 201)
 
 
 @routes.delete("/names/reserved/{pattern}", allow=OPERATOR)
@@ -91,4 +91,4 @@ async def release(call: Call) -> StreamResponse:
     """Remove a reservation."""
     pattern = call.path["pattern"]
     await call.hub.store.transact(upstream_names.release, BY_OPERATOR, pattern, call.now)
-    return answer({"pattern": pattern})
+    return json_response({"pattern": pattern})

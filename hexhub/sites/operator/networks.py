@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import audit, networks
+from hexhub.domain.core import audit
+from hexhub.domain.operations import networks
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import KnownNetwork
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 def _shown(row: KnownNetwork) -> dict[str, object]:
@@ -26,7 +27,7 @@ def _shown(row: KnownNetwork) -> dict[str, object]:
 async def index(call: Call) -> StreamResponse:
     """Every network with a rule."""
     with call.hub.store.view() as view:
-        return answer([_shown(row) for row in networks.known(view)])
+        return json_response([_shown(row) for row in networks.list_all(view)])
 
 
 @routes.post("/networks", allow=OPERATOR)
@@ -41,13 +42,13 @@ async def put(call: Call) -> StreamResponse:
         body.get("reason"),
         call.now,
     )
-    return answer(_shown(row), 201)
+    return json_response(_shown(row), 201)
 
 
 @routes.post("/networks/forget", allow=OPERATOR)
 async def forget(call: Call) -> StreamResponse:
     """Remove the rule for a network."""
     await call.hub.store.transact(
-        networks.forget, audit.OPERATOR, call.body.get("network"), call.now
+        networks.remove, audit.OPERATOR, call.body.get("network"), call.now
     )
-    return answer({"network": call.body.get("network")})
+    return json_response({"network": call.body.get("network")})

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import audit, notices
+from hexhub.domain.core import audit
+from hexhub.domain.operations import notices
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 def _shown(notice: notices.Notice | None) -> dict[str, str | None]:
@@ -23,7 +24,7 @@ def _shown(notice: notices.Notice | None) -> dict[str, str | None]:
 async def show(call: Call) -> StreamResponse:
     """The current notice."""
     with call.hub.store.view() as view:
-        return answer(_shown(notices.current(view)))
+        return json_response(_shown(notices.current(view)))
 
 
 @routes.put("/notice", allow=OPERATOR)
@@ -33,11 +34,11 @@ async def put(call: Call) -> StreamResponse:
     notice = await call.hub.store.transact(
         notices.put, audit.OPERATOR, body.get("text"), body.get("level", "warn"), call.now
     )
-    return answer(_shown(notice))
+    return json_response(_shown(notice))
 
 
 @routes.delete("/notice", allow=OPERATOR)
 async def clear(call: Call) -> StreamResponse:
     """Remove the notice."""
     await call.hub.store.transact(notices.clear, audit.OPERATOR, call.now)
-    return answer(_shown(None))
+    return json_response(_shown(None))

@@ -13,20 +13,20 @@ from hexhub.errors import HubError
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import OPERATOR_SOCKET, Handler
-from hexhub.sites.operator.explaining import explained
+from hexhub.sites.operator.error_details import explain_error
 
 OPERATOR = OPERATOR_SOCKET
 
 
-async def control(call: Call, handler: Handler) -> StreamResponse:
+async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:
     """Run the handler and return errors in the API's JSON format, with added detail."""
     try:
         return await handler(call)
     except (HubError, ClusterError) as error:
-        detailed = explained(call, error) if isinstance(error, HubError) else error
+        detailed = explain_error(call, error) if isinstance(error, HubError) else error
         return responses.error_object(call, detailed, "json")
 
 
-def answer(value: object, status: int = 200) -> Response:
+def json_response(value: object, status: int = 200) -> Response:
     """Build a JSON response."""
     return Response(status=status, body=msgspec.json.encode(value), content_type="application/json")

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import audit, organizations, policies
+from hexhub.domain.accounts import organizations
+from hexhub.domain.core import audit
+from hexhub.domain.rules import policies
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 @routes.get("/orgs/{organization}/policies", allow=OPERATOR)
@@ -17,7 +19,7 @@ async def index(call: Call) -> StreamResponse:
     """The policies of an organization."""
     with call.hub.store.view() as view:
         name = organizations.find(view, call.path["organization"]).name
-        return answer([policies.shown(row) for row in policies.all_of(view, name)])
+        return json_response([policies.serialize(row) for row in policies.all_of(view, name)])
 
 
 @routes.put("/orgs/{organization}/policies/{policy}", allow=OPERATOR)
@@ -31,7 +33,7 @@ async def put(call: Call) -> StreamResponse:
         dict(call.body),
         call.now,
     )
-    return answer(policies.shown(row))
+    return json_response(policies.serialize(row))
 
 
 @routes.delete("/orgs/{organization}/policies/{policy}", allow=OPERATOR)
@@ -44,4 +46,4 @@ async def delete(call: Call) -> StreamResponse:
         call.path["policy"],
         call.now,
     )
-    return answer({"name": call.path["policy"]})
+    return json_response({"name": call.path["policy"]})

@@ -4,16 +4,18 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import jobs, publishing_rules, secret_scans, staging
-from hexhub.domain.audit import OPERATOR as BY_OPERATOR
+from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.core.audit import OPERATOR as BY_OPERATOR
+from hexhub.domain.operations import jobs
+from hexhub.domain.publishing import approvals, secret_scans
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Package, Release, StagedRelease
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
-from hexhub.tasks.secret_scans import scanning
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.tasks.secret_scans import rescan_job
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 @routes.get("/orgs/{organization}/publishing", allow=OPERATOR)
@@ -21,7 +23,7 @@ async def show(call: Call) -> StreamResponse:
     """Return an organization's publishing requirements."""
     with call.hub.store.view() as view:
         rules = publishing_rules.find(view, call.path["organization"])
-    return answer(publishing_rules.answered(rules))
+    return json_response(publishing_rules.serialize_with_votes(rules))
 
 
 @routes.add("PATCH", "/orgs/{organization}/publishing", allow=OPERATOR)
@@ -35,7 +37,7 @@ async def show_of_package(call: Call) -> StreamResponse:
     """Return a package's own publishing requirements."""
     with call.hub.store.view() as view:
         rules = publishing_rules.of(view, call.path["repository"], call.path["name"])
-    return answer(publishing_rules.answered(rules))
+    return json_response(publishing_rules.serialize_with_votes(rules))
 
 
 @routes.add("PATCH", "/repos/{repository}/packages/{name}/publishing", allow=OPERATOR)
@@ -48,28 +50,28 @@ async def _change(call: Call, repository: str, package: str) -> StreamResponse:
     rules = await call.hub.store.transact(
         publishing_rules.change, BY_OPERATOR, repository, package, call.body, call.now
     )
-    return answer(publishing_rules.answered(rules))
+    return json_response(publishing_rules.serialize_with_votes(rules))
 
 
 @routes.get("/staged", allow=OPERATOR)
-async def staged(call: Call) -> StreamResponse:
+async def list_staged(call: Call) -> StreamResponse:
     """List releases awaiting approval, optionally in one `repository`."""
     wanted = call.query.get("repository")
     with call.hub.store.view() as view:
         stored = view.scan(StagedRelease, wanted) if wanted else view.scan(StagedRelease)
-        rows = [staging.current(view, row) for row in stored]
-    return answer(
+        rows = [approvals.current(view, row) for row in stored]
+    return json_response(
         [
             {
                 "repository": row.repository,
                 "package": row.package,
                 "version": row.version,
-                "publisher": staging.submitter(row),
+                "publisher": approvals.submitter(row),
                 "docs_only": row.docs_only,
                 "approvals": list(row.approvals),
                 "needed": row.needed,
                 "staged_at": row.staged_at,
-                "html_url": call.hub.url + staging.path_of(row),
+                "html_url": call.hub.url + approvals.path_of(row),
             }
             for row in rows
         ]
@@ -83,30 +85,30 @@ async def decide(call: Call) -> StreamResponse:
     where = (path["repository"], path["name"], path["version"])
     if path["act"] == "approve":
         await store.revoke(
-            staging.approve,
+            approvals.approve,
             BY_OPERATOR,
             *where,
-            staging.Reviewed(),
+            approvals.ReviewedChecksums(),
             call.hub.admission_settings,
             call.now,
         )
     elif path["act"] == "reject":
         reason = call.body.get("reason")
-        await store.transact(staging.reject, BY_OPERATOR, *where, reason, call.now)
+        await store.transact(approvals.reject, BY_OPERATOR, *where, reason, call.now)
     else:
         raise NotFound
-    return answer({"repository": where[0], "package": where[1], "version": where[2]})
+    return json_response({"repository": where[0], "package": where[1], "version": where[2]})
 
 
 @routes.get("/secrets", allow=OPERATOR)
-async def secrets(call: Call) -> StreamResponse:
+async def list_findings(call: Call) -> StreamResponse:
     """List releases with secret scan findings or an incomplete scan."""
     with call.hub.store.view() as view:
-        found = list(secret_scans.marked(view, call.query.get("repository")))
-    return answer(
+        found = list(secret_scans.flagged_scans(view, call.query.get("repository")))
+    return json_response(
         [
             {"repository": row.repository, "package": row.package, "version": row.version}
-            | secret_scans.shown(row)
+            | secret_scans.serialize(row)
             for row in found
         ]
     )
@@ -124,11 +126,17 @@ async def scan(call: Call) -> StreamResponse:
     about = f"{repository}/{package}" if repository is not None else "all releases"
     with hub.store.view() as view:
         total = view.count(Release)
-    work = scanning(
-        hub.store, hub.storage, hub.secrets, hub.secret_hash, hub.now, repository, package
+    work = rescan_job(
+        hub.store,
+        hub.storage,
+        hub.sandbox.secret_scan,
+        hub.secret_hash,
+        hub.now,
+        repository,
+        package,
     )
     id = await hub.jobs.begin(BY_OPERATOR, "release.scan", about, work, total=total, unit="release")
-    return answer({"job": id}, 202)
+    return json_response({"job": id}, 202)
 
 
 def _optional(value: object) -> str | None:
@@ -136,16 +144,16 @@ def _optional(value: object) -> str | None:
 
 
 @routes.get("/jobs/{id}", allow=OPERATOR)
-async def job(call: Call) -> StreamResponse:
+async def show_job(call: Call) -> StreamResponse:
     """Return a job's progress."""
     with call.hub.store.view() as view:
         row = jobs.find(view, call.path["id"])
-    return answer(
+    return json_response(
         {
             "id": row.id,
             "kind": row.kind,
             "about": row.about,
-            "state": row.state if jobs.alive(row, call.now) or row.ended_at else "interrupted",
+            "state": row.state if jobs.is_running(row, call.now) or row.ended_at else "interrupted",
             "done": row.done,
             "total": row.total,
             "failed": row.failed,

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import quotas
-from hexhub.domain.audit import OPERATOR as BY_OPERATOR
+from hexhub.domain.catalog import quotas
+from hexhub.domain.core.audit import OPERATOR as BY_OPERATOR
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Quota
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 def _shown(quota: Quota) -> dict[str, object]:
@@ -29,7 +29,7 @@ def _shown(quota: Quota) -> dict[str, object]:
 async def list_all(call: Call) -> StreamResponse:
     """Every repository that has a quota."""
     with call.hub.store.view() as view:
-        return answer([_shown(quota) for quota in view.scan(Quota)])
+        return json_response([_shown(quota) for quota in view.scan(Quota)])
 
 
 @routes.put("/quotas/{repository}", allow=OPERATOR)
@@ -43,7 +43,7 @@ async def put(call: Call) -> StreamResponse:
         call.body.get("packages"),
         call.now,
     )
-    return answer(_shown(quota))
+    return json_response(_shown(quota))
 
 
 @routes.delete("/quotas/{repository}", allow=OPERATOR)
@@ -51,4 +51,4 @@ async def remove(call: Call) -> StreamResponse:
     """Remove the limits."""
     repository = call.path["repository"]
     await call.hub.store.transact(quotas.remove, BY_OPERATOR, repository, call.now)
-    return answer({"repository": repository})
+    return json_response({"repository": repository})

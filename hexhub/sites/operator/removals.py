@@ -9,21 +9,23 @@ from aiohttp.web import StreamResponse
 
 from cluster import View
 from hexhub.derived import table_scans
-from hexhub.domain import audit, downloads, owners, package_moves, packages, removals
+from hexhub.domain.catalog import downloads, owners, packages
+from hexhub.domain.core import audit
+from hexhub.domain.lifecycle import package_moves, removals
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.version import sort_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Package
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 PACKAGE = "/repos/{repository}/packages/{name}"
 
 
 @routes.get("/packages", allow=OPERATOR)
-async def listed(call: Call) -> StreamResponse:
+async def list_packages(call: Call) -> StreamResponse:
     """Every package, or those of one `repository`, with versions, owners and downloads."""
     store, wanted = call.hub.store, call.query.get("repository")
     with store.view() as view:
@@ -36,17 +38,17 @@ async def listed(call: Call) -> StreamResponse:
                 await asyncio.sleep(0)  # yield to the event loop between packages
                 with store.view() as view:
                     found.append(_shown(view, package, call))
-    return answer(found)
+    return json_response(found)
 
 
 @routes.get(PACKAGE, allow=OPERATOR)
-async def one(call: Call) -> StreamResponse:
+async def show_package(call: Call) -> StreamResponse:
     """A package with its versions, owners and downloads."""
     with call.hub.store.view() as view:
         package = view.get(Package, call.path["repository"], call.path["name"])
         if package is None:
             raise NotFound
-        return answer(_shown(view, package, call))
+        return json_response(_shown(view, package, call))
 
 
 @routes.get(f"{PACKAGE}/versions", allow=OPERATOR)
@@ -56,7 +58,7 @@ async def versions(call: Call) -> StreamResponse:
         rows = removals.stored_releases(view, call.path["repository"], call.path["name"])
     if not rows:
         raise NotFound
-    return answer(sorted({row.version for row in rows}, key=sort_key, reverse=True))
+    return json_response(sorted({row.version for row in rows}, key=sort_key, reverse=True))
 
 
 def _shown(view: View, package: Package, call: Call) -> dict[str, object]:
@@ -72,7 +74,7 @@ def _shown(view: View, package: Package, call: Call) -> dict[str, object]:
 
 
 @routes.post(f"{PACKAGE}/remove", allow=OPERATOR)
-async def package(call: Call) -> StreamResponse:
+async def remove_package(call: Call) -> StreamResponse:
     """Remove a package."""
     repository, name = call.path["repository"], call.path["name"]
     await call.hub.store.transact(
@@ -83,7 +85,7 @@ async def package(call: Call) -> StreamResponse:
         call.body.get("reason"),
         call.now,
     )
-    return answer({"repository": repository, "name": name})
+    return json_response({"repository": repository, "name": name})
 
 
 @routes.post(f"{PACKAGE}/move", allow=OPERATOR)
@@ -97,11 +99,11 @@ async def move(call: Call) -> StreamResponse:
         str(call.body.get("to")),
         call.now,
     )
-    return answer({"repository": moved.repository, "name": moved.name})
+    return json_response({"repository": moved.repository, "name": moved.name})
 
 
 @routes.post(f"{PACKAGE}/releases/{{version}}/remove", allow=OPERATOR)
-async def release(call: Call) -> StreamResponse:
+async def remove_release(call: Call) -> StreamResponse:
     """Remove a release."""
     path = call.path
     await call.hub.store.transact(
@@ -113,26 +115,26 @@ async def release(call: Call) -> StreamResponse:
         call.body.get("reason"),
         call.now,
     )
-    return answer(dict(path))
+    return json_response(dict(path))
 
 
 @routes.get("/orgs/{organization}/extent", allow=OPERATOR)
-async def extent(call: Call) -> StreamResponse:
+async def preview_organization_removal(call: Call) -> StreamResponse:
     """What would be removed with an organization."""
     with call.hub.store.view() as view:
-        return answer(asdict(removals.extent(view, call.path["organization"])))
+        return json_response(asdict(removals.preview_removal(view, call.path["organization"])))
 
 
 @routes.post("/orgs/{organization}/remove", allow=OPERATOR)
-async def organization(call: Call) -> StreamResponse:
+async def remove_organization(call: Call) -> StreamResponse:
     """Remove an organization: its packages one by one, then the organization itself."""
     store, name, reason = call.hub.store, call.path["organization"], call.body.get("reason")
     with store.view() as view:
-        there = removals.extent(view, name)
+        there = removals.preview_removal(view, name)
     if there.left_without_owner:
         listed = ", ".join(there.left_without_owner[:10])
         raise Invalid({"organization": f"is the only owner of public packages: {listed}"})
     for each in there.packages:
         await store.transact(removals.remove_package, audit.OPERATOR, name, each, reason, call.now)
     await store.transact(removals.remove_organization, audit.OPERATOR, name, reason, call.now)
-    return answer(asdict(there))
+    return json_response(asdict(there))

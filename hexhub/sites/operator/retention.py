@@ -7,16 +7,16 @@ import asyncio
 import msgspec
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import retention
-from hexhub.domain.audit import OPERATOR as BY_OPERATOR
+from hexhub.domain.core.audit import OPERATOR as BY_OPERATOR
+from hexhub.domain.lifecycle import retention
 from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import ExpiredRelease, Retention
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 from hexhub.tasks import retention as job
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 def _place(call: Call) -> tuple[str, str]:
@@ -34,11 +34,11 @@ def _index(call: Call) -> StreamResponse:
     with call.hub.store.view() as view:
         rules = list(view.scan(Retention))
         back = list(view.scan(ExpiredRelease))
-    return answer(
+    return json_response(
         {
             "rules": [
                 {"repository": row.repository, "package": row.package or None, "ran_at": row.ran_at}
-                | retention.shown(row)
+                | retention.serialize(row)
                 for row in rules
             ],
             "restorable": [
@@ -59,13 +59,13 @@ async def show(call: Call) -> StreamResponse:
     """Return the effective policy and the versions that it would delete now."""
     store, (repository, package) = call.hub.store, _place(call)
     with store.view() as view:
-        retention.require(view, BY_OPERATOR, repository, package)
+        retention.require_manager(view, BY_OPERATOR, repository, package)
         row = retention.effective(view, repository, package)
         effective = retention.describe(view, repository, package)
     going = {}
     if row is not None:
         going = await job.preview(store, msgspec.structs.replace(row, package=package), call.now)
-    return answer({"effective": effective, "going": going})
+    return json_response({"effective": effective, "going": going})
 
 
 @routes.put("/retention/{repository}", allow=OPERATOR)
@@ -73,13 +73,13 @@ async def put(call: Call) -> StreamResponse:
     """Set the policy, or with `dry_run` only preview it."""
     store, dry_run = call.hub.store, parameters.dry_run(call)
     given = {key: value for key, value in call.body.items() if key not in parameters.DRY_RUN}
-    row = retention.make(*_place(call), given, call.now)
+    row = retention.build_policy(*_place(call), given, call.now)
     with store.view() as view:
-        retention.require(view, BY_OPERATOR, *_place(call))
+        retention.require_manager(view, BY_OPERATOR, *_place(call))
     going = await job.preview(store, row, call.now)
     if not dry_run:
         await store.transact(retention.put, BY_OPERATOR, row, call.now)
-    return answer({"rules": retention.shown(row), "going": going})
+    return json_response({"rules": retention.serialize(row), "going": going})
 
 
 @routes.delete("/retention/{repository}", allow=OPERATOR)
@@ -89,7 +89,9 @@ async def remove(call: Call) -> StreamResponse:
     await call.hub.store.transact(retention.remove, BY_OPERATOR, *where, call.now)
     with call.hub.store.view() as view:
         effective = retention.describe(view, *where)
-    return answer({"repository": where[0], "package": where[1] or None, "effective": effective})
+    return json_response(
+        {"repository": where[0], "package": where[1] or None, "effective": effective}
+    )
 
 
 @routes.post("/retention/{repository}/run", allow=OPERATOR)
@@ -97,8 +99,8 @@ async def run(call: Call) -> StreamResponse:
     """Run the policy now."""
     store, where = call.hub.store, _place(call)
     with store.view() as view:
-        row = retention.found(view, *where)
-    return answer({"gone": await job.apply(store, row, call.now)})
+        row = retention.find(view, *where)
+    return json_response({"gone": await job.apply(store, row, call.now)})
 
 
 @routes.post("/retention/{repository}/restore", allow=OPERATOR)
@@ -108,4 +110,4 @@ async def restore(call: Call) -> StreamResponse:
     await call.hub.store.transact(
         retention.restore, BY_OPERATOR, *where, version, call.hub.admission_settings, call.now
     )
-    return answer({"repository": where[0], "package": where[1], "version": version})
+    return json_response({"repository": where[0], "package": where[1], "version": version})

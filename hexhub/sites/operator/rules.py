@@ -6,19 +6,19 @@ from collections.abc import Mapping
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import release_rules
-from hexhub.domain.audit import OPERATOR as BY_OPERATOR
+from hexhub.domain.core.audit import OPERATOR as BY_OPERATOR
+from hexhub.domain.rules import release_rules
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Rule
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 from hexhub.sites.shared import rule_verdicts
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
-def _told(rule: Rule) -> dict[str, object]:
+def _rule_json(rule: Rule) -> dict[str, object]:
     return {
         "repository": rule.repository,
         "id": rule.id,
@@ -34,8 +34,8 @@ def _repository(values: Mapping[str, object]) -> str:
     return str(values.get("repository") or PUBLIC)
 
 
-def _made(call: Call, values: Mapping[str, object]) -> Rule:
-    return release_rules.make(
+def _build_rule(call: Call, values: Mapping[str, object]) -> Rule:
+    return release_rules.build_rule(
         str(values.get("kind")),
         values.get("pattern", "*"),
         values.get("requirement"),
@@ -49,14 +49,16 @@ def _made(call: Call, values: Mapping[str, object]) -> Rule:
 async def list_rules(call: Call) -> StreamResponse:
     """Every rule of every repository."""
     with call.hub.store.view() as view:
-        return answer([_told(rule) for rule in release_rules.everyone(view)])
+        return json_response([_rule_json(rule) for rule in release_rules.list_all(view)])
 
 
 @routes.post("/rules", allow=OPERATOR)
 async def add(call: Call) -> StreamResponse:
     """Add a rule."""
-    rule = await call.hub.store.transact(release_rules.add, BY_OPERATOR, _made(call, call.body))
-    return answer(_told(rule), 201)
+    rule = await call.hub.store.transact(
+        release_rules.add, BY_OPERATOR, _build_rule(call, call.body)
+    )
+    return json_response(_rule_json(rule), 201)
 
 
 @routes.post("/rules/remove", allow=OPERATOR)
@@ -64,20 +66,20 @@ async def remove(call: Call) -> StreamResponse:
     """Remove a rule."""
     id, where = str(call.body.get("id")), _repository(call.body)
     await call.hub.store.transact(release_rules.remove, BY_OPERATOR, id, call.now, where)
-    return answer({"id": id, "repository": where})
+    return json_response({"id": id, "repository": where})
 
 
 @routes.post("/rules/judge", allow=OPERATOR)
-async def judge(call: Call) -> StreamResponse:
+async def evaluate(call: Call) -> StreamResponse:
     """Evaluate a release against the stored rules and the simulated rules in `extra`."""
     body = call.body
     name, version, extra = body.get("name"), body.get("version"), body.get("extra", [])
     if not isinstance(name, str) or not isinstance(version, str) or not isinstance(extra, list):
         raise Invalid({"name": "name and version are required"})
     repository = _repository(body)
-    more = [_made(call, each) for each in extra if isinstance(each, dict)]
-    verdict = await rule_verdicts.verdict(call.hub, repository, name, version, more)
-    return answer(
+    more = [_build_rule(call, each) for each in extra if isinstance(each, dict)]
+    verdict = await rule_verdicts.evaluate_release(call.hub, repository, name, version, more)
+    return json_response(
         {
             "repository": repository,
             "name": name,

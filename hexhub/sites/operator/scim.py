@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import settings
-from hexhub.domain.audit import OPERATOR as BY_OPERATOR
+from hexhub.domain.core import settings
+from hexhub.domain.core.audit import OPERATOR as BY_OPERATOR
 from hexhub.errors import BadRequest
 from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 @routes.post("/sso/scim-token", allow=OPERATOR)
@@ -21,9 +21,9 @@ async def renew(call: Call) -> StreamResponse:
     hub = call.hub
     if parameters.flag(call, "remove"):
         await hub.store.revoke(settings.set_scim_token, BY_OPERATOR, None, call.now)
-        return answer({"token": None, "url": None})
-    if hub.provider.settings is None:
+        return json_response({"token": None, "url": None})
+    if hub.auth.sso.settings is None:
         raise BadRequest("set HEXHUB_OIDC_ISSUER first: SCIM users are matched by SSO identity")
     token = hub.new_token()
     await hub.store.revoke(settings.set_scim_token, BY_OPERATOR, hub.secret_hash(token), call.now)
-    return answer({"token": token, "url": f"{hub.url}/scim/v2"}, 201)
+    return json_response({"token": token, "url": f"{hub.url}/scim/v2"}, 201)

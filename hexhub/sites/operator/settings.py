@@ -9,9 +9,9 @@ from aiohttp.web import StreamResponse
 from hexhub.errors import BadRequest, CannotStart, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 @routes.post("/config/reload", allow=OPERATOR)
@@ -20,6 +20,6 @@ async def reload(call: Call) -> StreamResponse:
     if call.hub.reload is None:
         raise NotFound("this node does not support reloading settings")
     try:
-        return answer(asdict(await call.hub.reload()))
+        return json_response(asdict(await call.hub.reload()))
     except CannotStart as error:
         raise BadRequest(str(error)) from None

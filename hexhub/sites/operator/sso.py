@@ -6,22 +6,22 @@ from dataclasses import asdict
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import group_roles
-from hexhub.domain.audit import OPERATOR as BY_OPERATOR
+from hexhub.domain.core.audit import OPERATOR as BY_OPERATOR
+from hexhub.domain.sso import group_roles
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupMapping
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 from hexhub.sites.shared import sso_status
-from hexhub.tasks.group_roles import apply_to_all
+from hexhub.tasks.sso_group_roles import apply_to_all
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 def _shown(row: GroupMapping) -> dict[str, object]:
     return {
         "group": row.group,
-        "right": group_roles.right(row),
+        "right": group_roles.format_role(row),
         "organization": row.organization or None,
         "role": row.role,
         "created_at": row.created_at,
@@ -31,14 +31,14 @@ def _shown(row: GroupMapping) -> dict[str, object]:
 @routes.get("/sso/status", allow=OPERATOR)
 async def status(call: Call) -> StreamResponse:
     """List the users whom re-checks or SCIM would fail to deprovision."""
-    return answer(asdict(await sso_status.load(call.hub)))
+    return json_response(asdict(await sso_status.load(call.hub)))
 
 
 @routes.get("/sso/groups", allow=OPERATOR)
 async def index(call: Call) -> StreamResponse:
     """List group-to-role mappings."""
     with call.hub.store.view() as view:
-        return answer([_shown(row) for row in group_roles.mappings(view)])
+        return json_response([_shown(row) for row in group_roles.mappings(view)])
 
 
 @routes.post("/sso/groups", allow=OPERATOR)
@@ -49,7 +49,7 @@ async def put(call: Call) -> StreamResponse:
     row = await store.transact(
         group_roles.put, BY_OPERATOR, body.get("group"), organization, role, call.now
     )
-    return answer(_shown(row) | {"people": await apply_to_all(store, call.now)}, 201)
+    return json_response(_shown(row) | {"people": await apply_to_all(store, call.now)}, 201)
 
 
 @routes.post("/sso/groups/remove", allow=OPERATOR)
@@ -61,4 +61,4 @@ async def remove(call: Call) -> StreamResponse:
         group_roles.remove, BY_OPERATOR, str(call.body.get("group", "")), given, call.now
     )
     people = await apply_to_all(store, call.now)
-    return answer({"removed": [_shown(row) for row in rows], "people": people})
+    return json_response({"removed": [_shown(row) for row in rows], "people": people})

@@ -10,14 +10,14 @@ from aiohttp.web import StreamResponse
 
 from cluster import ClusterError
 from hexhub.derived import table_scans
-from hexhub.domain import audit
+from hexhub.domain.core import audit
 from hexhub.errors import BadRequest, HubError, Unavailable
 from hexhub.http import parameters
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.hub import Hub
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 from hexhub.tasks.garbage_collection import GRACE_S
 from hexhub.tasks.storage_integrity import Report
 
@@ -36,7 +36,7 @@ async def _pipeline(call: Call, handler: Handler) -> StreamResponse:
         except OSError as error:
             raise Unavailable(f"the storage cannot be accessed: {error}") from error
 
-    return await control(call, handle)
+    return await operator_pipeline(call, handle)
 
 
 routes = Routes(_pipeline)
@@ -46,13 +46,13 @@ routes = Routes(_pipeline)
 async def stats(call: Call) -> StreamResponse:
     """Number and size of all stored objects, and of the unused ones."""
     hub = call.hub
-    keep = await table_scans.pointed_to(hub.store, settle_s=0)
+    keep = await table_scans.referenced_objects(hub.store, settle_s=0)
     count = size = stray = stray_size = 0
     async for checksum, each, _ in hub.storage.names():
         count, size = count + 1, size + each
         if checksum not in keep:
             stray, stray_size = stray + 1, stray_size + each
-    return answer(
+    return json_response(
         {
             "objects": count,
             "bytes": size,
@@ -73,31 +73,33 @@ async def sweep(call: Call) -> StreamResponse:
     older = call.body.get("older_than_s", GRACE_S)
     if not isinstance(older, int) or older < GRACE_MIN_S:
         raise BadRequest(f"older_than_s: {GRACE_MIN_S} seconds at least")
-    older, collector = min(older, GRACE_MAX_S), hub.collector
+    older, collector = min(older, GRACE_MAX_S), hub.files.collector
     if not parameters.dry_run(call):
         deleted = await collector.sweep(older)
-        return answer({"deleted": deleted, "skipped": None if deleted else collector.skip_reason()})
+        return json_response(
+            {"deleted": deleted, "skipped": None if deleted else collector.skip_reason()}
+        )
     problem = (await collector.ownership.refresh()).problem
     garbage = [] if problem else (await collector.plan(older)).garbage
     listed = [
         {"object": checksum.hex(), "bytes": size, "at": modified.isoformat()}
         for checksum, size, modified in garbage[:LISTED_MAX]
     ]
-    return answer({"would_delete": len(garbage), "objects": listed, "skipped": problem})
+    return json_response({"would_delete": len(garbage), "objects": listed, "skipped": problem})
 
 
 @routes.get("/storage/status", allow=OPERATOR)
 async def status(call: Call) -> StreamResponse:
     """The owner of the storage, other writers, and known damage."""
-    await call.hub.collector.ownership.refresh()
-    return answer(_status(call.hub))
+    await call.hub.files.collector.ownership.refresh()
+    return json_response(_status(call.hub))
 
 
 @routes.post("/storage/claim", allow=OPERATOR)
 async def claim(call: Call) -> StreamResponse:
     """Make this cluster the owner; `dry_run` only reports the effect."""
     hub, dry_run = call.hub, parameters.dry_run(call)
-    ownership = hub.collector.ownership
+    ownership = hub.files.collector.ownership
     await hub.store.barrier()  # a partitioned node may have been removed from its cluster
     before = await ownership.refresh()
     markers = (before.owner, *before.other_writers)
@@ -108,18 +110,20 @@ async def claim(call: Call) -> StreamResponse:
         details = {"node": hub.node.settings.name, "displaced": ", ".join(sorted(displaced))}
         await hub.store.transact(audit.record, audit.OPERATOR, "storage.claim", details, call.now)
         await ownership.claim()
-    return answer(_status(hub) | {"claimed": not dry_run, "displaced": list(displaced.values())})
+    return json_response(
+        _status(hub) | {"claimed": not dry_run, "displaced": list(displaced.values())}
+    )
 
 
 def _status(hub: Hub) -> dict[str, object]:
-    ownership = hub.collector.ownership
+    ownership = hub.files.collector.ownership
     return {
         "cluster": ownership.cluster,
         "ownership": ownership.status.state,
         "owner": ownership.status.owner,
         "other_writers": ownership.status.other_writers,
         "problem": ownership.status.problem,
-        "halted": hub.collector.halted,
+        "halted": hub.files.collector.halted,
         "damaged": len(hub.storage.damage),
         "missing": hub.storage.damage.missing,
     }
@@ -136,7 +140,7 @@ async def verify(call: Call) -> StreamResponse:
 
 async def _verification(hub: Hub, *, deep: bool, repair: bool) -> AsyncIterator[bytes]:
     report = Report()
-    task = asyncio.create_task(hub.integrity.verify(report, deep=deep, repair=repair))
+    task = asyncio.create_task(hub.files.integrity.verify(report, deep=deep, repair=repair))
     try:
         while not task.done():
             yield _line(checked=report.checked, total=report.total, repaired=len(report.repaired))

@@ -6,13 +6,13 @@ from aiohttp.web import StreamResponse
 
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import OPERATOR, answer, control
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 
-routes = Routes(control)
+routes = Routes(operator_pipeline)
 
 
 @routes.post("/compact", allow=OPERATOR)
 async def compact(call: Call) -> StreamResponse:
     """Take a snapshot, truncate the log and rewrite the database files while serving requests."""
     before, after = await call.hub.node.compact()
-    return answer({"bytes_before": before, "bytes_after": after})
+    return json_response({"bytes_before": before, "bytes_after": after})

@@ -15,14 +15,14 @@ import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
-from hexhub.domain import settings
-from hexhub.domain.audit import Origin
+from hexhub.domain.core import settings
+from hexhub.domain.core.audit import Origin
 from hexhub.errors import HubError, NotFound, TooManyRequests, Unauthenticated
 from hexhub.formats.rate_limits import AUTH
 from hexhub.http import auth, bodies, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
-from hexhub.sites.scim.asked import Answer, Asked
+from hexhub.sites.scim.worker_request import WorkerRequest, WorkerResponse
 
 DIRECTORY = Access("the holder of the SCIM token", credentials=True)
 MEDIA_TYPE = "application/scim+json"
@@ -34,7 +34,7 @@ _threads = ThreadPoolExecutor(2, thread_name_prefix="scim")
 async def _scim(call: Call, handler: Handler) -> StreamResponse:
     """Authenticate, and render SCIM errors. Requires SSO, whose claims identify the accounts."""
     try:
-        if call.hub.provider.settings is None:
+        if call.hub.auth.sso.settings is None:
             raise NotFound
         await _authenticate(call)
         return await handler(call)
@@ -47,7 +47,7 @@ async def _scim(call: Call, handler: Handler) -> StreamResponse:
 
 async def _authenticate(call: Call) -> None:
     """Verify the SCIM token. Raises Unauthenticated, or TooManyRequests after repeated failures."""
-    await auth.current(call)
+    await auth.sync_permissions(call)
     kind, _, token = (auth.header(call) or "").partition(" ")
     with call.hub.store.view() as view:
         known = settings.get(view, settings.SCIM_TOKEN)
@@ -68,10 +68,10 @@ routes = Routes(_scim)
 
 async def _serve(call: Call) -> StreamResponse:
     """Handle a SCIM request on a worker thread."""
-    provider = call.hub.provider.settings
+    provider = call.hub.auth.sso.settings
     if provider is None:
         raise NotFound
-    asked = Asked(
+    asked = WorkerRequest(
         hub=call.hub,
         loop=asyncio.get_running_loop(),
         issuer=provider.issuer,
@@ -80,16 +80,16 @@ async def _serve(call: Call) -> StreamResponse:
         path=call.path["path"],
         query=call.query,
         media_type=call.request.headers.get("Content-Type"),
-        body=await bodies.raw(call.request),
+        body=await bodies.read_raw(call.request),
     )
-    answer = await asked.loop.run_in_executor(_threads, copy_context().run, _answer, asked)
+    answer = await asked.loop.run_in_executor(_threads, copy_context().run, _handle, asked)
     return Response(status=answer.status, body=answer.body, headers=answer.headers)
 
 
-def _answer(asked: Asked) -> Answer:
+def _handle(asked: WorkerRequest) -> WorkerResponse:
     from hexhub.sites.scim import protocol
 
-    return protocol.answer(asked)
+    return protocol.handle_request(asked)
 
 
 for _method in ("GET", "POST", "PUT", "PATCH", "DELETE"):

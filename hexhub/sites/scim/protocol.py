@@ -23,8 +23,8 @@ from scim2_server.service import ScimService
 
 from hexhub.formats import bounded_json
 from hexhub.sites.scim import resources
-from hexhub.sites.scim.asked import Answer, Asked
 from hexhub.sites.scim.tables import Tables
+from hexhub.sites.scim.worker_request import WorkerRequest, WorkerResponse
 
 TRIES = 5
 """Attempts for an update that conflicts with a concurrent one."""
@@ -35,7 +35,7 @@ JSON_VALUES_MAX = 300_000
 MANAGER_OR_STRING = re.compile(rf"(?<![^\s(])(manager(?:\.value)? eq )?{_STRING}", re.IGNORECASE)
 
 
-def answer(asked: Asked) -> Answer:
+def handle_request(asked: WorkerRequest) -> WorkerResponse:
     """Handle a request. Raises HubError or ClusterError if the database is unavailable."""
     bounded_json.check_size(asked.body, JSON_VALUES_MAX)
     service = _service(asked.hub.url)
@@ -57,7 +57,7 @@ def answer(asked: Asked) -> Answer:
     except SCIMException as error:
         found = service.error_response(error)
     body = b"" if found.body is None else msgspec.json.encode(found.body)
-    return Answer(int(found.status), found.headers, body)
+    return WorkerResponse(int(found.status), found.headers, body)
 
 
 def _without_manager(filter: str) -> str:

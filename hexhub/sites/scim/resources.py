@@ -43,7 +43,7 @@ ATTRIBUTES_SIZE_MAX = 16 * 1024
 """Maximum size in bytes of a user's optional attributes."""
 SURROGATE = re.compile("[\ud800-\udfff]")
 """JSON can hold half of a surrogate pair, which UTF-8 cannot encode."""
-KEPT = ("name", "displayName", "emails")
+STORED_ATTRIBUTES = ("name", "displayName", "emails")
 
 
 class Name(ComplexAttribute):
@@ -176,7 +176,7 @@ def version(number: int) -> str:
     return f'W/"{number}"'
 
 
-def number(version: str | None) -> int:
+def parse_version(version: str | None) -> int:
     """Parse the expected row version from an ETag; 0 if there is none."""
     return int(version[3:-1]) if version else 0
 
@@ -184,7 +184,7 @@ def number(version: str | None) -> int:
 def user_row(shown: User, id: str, version: int, now: datetime, created_at: datetime) -> ScimUser:
     """Convert a SCIM user to a row. Raises InvalidValueException."""
     dumped = shown.model_dump()
-    attributes = {name: dumped[name] for name in KEPT if name in dumped}
+    attributes = {name: dumped[name] for name in STORED_ATTRIBUTES if name in dumped}
     if len(msgspec.msgpack.encode(attributes)) > ATTRIBUTES_SIZE_MAX:
         raise InvalidValueException(detail=f"user attributes exceed {ATTRIBUTES_SIZE_MAX} bytes")
     return ScimUser(

@@ -24,22 +24,22 @@ from scim2_models.path import CompareOperator, Comparison
 from scim2_server.storage import ScimStorage, SearchPage
 
 from cluster import Transaction, View
-from hexhub.domain import provisioning
-from hexhub.domain.provisioning import Outdated
+from hexhub.domain.sso import scim
+from hexhub.domain.sso.scim import Outdated
 from hexhub.errors import Invalid, NotFound, StateConflict
 from hexhub.schema import ScimGroup, ScimUser
 from hexhub.sites.scim import resources
-from hexhub.sites.scim.asked import Asked
 from hexhub.sites.scim.resources import Group, User
-from hexhub.tasks import rechecks
+from hexhub.sites.scim.worker_request import WorkerRequest
+from hexhub.tasks import sso_rechecks
 
 T = TypeVar("T")
 P = ParamSpec("P")
 Row = ScimUser | ScimGroup
 
-AT_ONCE = 500
+READ_BATCH = 500
 """Rows that are read in one step of the event loop."""
-CHANGED_AT_ONCE = 50
+WRITE_BATCH = 50
 """Users whose permissions change in one transaction."""
 MEMBERS_MAX = 20_000
 """A page of groups is cut off after this many members in total."""
@@ -53,14 +53,14 @@ INDEXES: Mapping[type[Row], Mapping[str, str]] = {
 class Tables(ScimStorage):
     """Runs on a worker thread, and schedules each database operation on the event loop."""
 
-    def __init__(self, asked: Asked) -> None:
+    def __init__(self, asked: WorkerRequest) -> None:
         self._asked = asked
         self._store = asked.hub.store
 
     def _do(self, work: Coroutine[Any, Any, T]) -> T:
         """Run a database operation and translate its errors to SCIM exceptions."""
         try:
-            return self._asked.do(work)
+            return self._asked.run_on_loop(work)
         except NotFound as error:
             raise NotFoundException(detail=str(error)) from error
         except Outdated as error:
@@ -86,8 +86,8 @@ class Tables(ScimStorage):
         response_parameters: ResponseParameters[Any] | None = None,
     ) -> Resource[Any]:
         if resource_type.name == "User":
-            return resources.user(self._do(self._read(provisioning.find_user, resource_id)))
-        row = self._do(self._read(provisioning.find_group, resource_id))
+            return resources.user(self._do(self._read(scim.find_user, resource_id)))
+        row = self._do(self._read(scim.find_group, resource_id))
         bare = response_parameters is not None and _without_members(response_parameters)
         return resources.group(row, None if bare else self._members(row.id))
 
@@ -96,9 +96,9 @@ class Tables(ScimStorage):
         found: list[str] = []
         while True:
             last = found[-1] if found else ""
-            some = self._do(self._read(provisioning.members, group, last, AT_ONCE))
+            some = self._do(self._read(scim.members, group, last, READ_BATCH))
             found += some
-            if len(some) < AT_ONCE:
+            if len(some) < READ_BATCH:
                 return found
 
     def search(
@@ -117,12 +117,12 @@ class Tables(ScimStorage):
         for kind in resource_types:
             for row in self._matching(kind, search_request.filter):
                 if start <= total < stop and members < MEMBERS_MAX:
-                    page.append(self._shown(row, bare=bare))
+                    page.append(self._to_resource(row, bare=bare))
                     members += len(getattr(page[-1], "members", None) or ())
                 total += 1
         return SearchPage(total, page)
 
-    def _shown(self, row: Row, *, bare: bool) -> Resource[Any]:
+    def _to_resource(self, row: Row, *, bare: bool) -> Resource[Any]:
         if isinstance(row, ScimUser):
             return resources.user(row)
         return resources.group(row, None if bare else self._members(row.id))
@@ -140,7 +140,7 @@ class Tables(ScimStorage):
         last = ""
         while rows := self._do(self._read(_following, record, last)):
             for row in rows:
-                if bound is None or bound.match(self._shown(row, bare=bare)):
+                if bound is None or bound.match(self._to_resource(row, bare=bare)):
                     yield row
             last = rows[-1].id
 
@@ -153,7 +153,7 @@ class Tables(ScimStorage):
             return self._put_user(msgspec.structs.replace(new, active=new.is_active))
         assert isinstance(resource, Group)
         members = self._known(resource)
-        put, row = provisioning.put_group, resources.group_row(resource, id, 0, now, now)
+        put, row = scim.put_group, resources.group_row(resource, id, 0, now, now)
         row = self._do(self._store.transact(put, row, now))
         self.change_members(id, members, ())
         return resources.group(row, members)
@@ -167,12 +167,12 @@ class Tables(ScimStorage):
     ) -> Resource[Any]:
         assert resource.id is not None
         id, now = resource.id, self._asked.hub.now()
-        version = resources.number(expected_version)
+        version = resources.parse_version(expected_version)
         if isinstance(resource, User):
-            user = self._do(self._read(provisioning.find_user, id))
+            user = self._do(self._read(scim.find_user, id))
             return self._put_user(resources.user_row(resource, id, version, now, user.created_at))
         assert isinstance(resource, Group)
-        before, wanted = self._do(self._read(provisioning.find_group, id)), self._known(resource)
+        before, wanted = self._do(self._read(scim.find_group, id)), self._known(resource)
         there = dict.fromkeys(self._members(id))
         row = resources.group_row(resource, id, version, now, before.created_at)
         self.change_members(
@@ -182,9 +182,9 @@ class Tables(ScimStorage):
         )
         if (row.display_name, row.external_id) != (before.display_name, before.external_id):
             # Write the group last, so that the provider's retry repeats an interrupted update.
-            for some in _parts(wanted):
-                self._give(provisioning.apply_groups, self._asked.issuer, some, now, row)
-        return resources.group(self._revoke(provisioning.put_group, row, now), wanted)
+            for some in _batches(wanted):
+                self._update_memberships(scim.apply_groups, self._asked.issuer, some, now, row)
+        return resources.group(self._revoke(scim.put_group, row, now), wanted)
 
     def delete(
         self,
@@ -195,15 +195,15 @@ class Tables(ScimStorage):
     ) -> None:
         asked = self._asked
         if resource_type.name == "User":
-            delete = provisioning.delete_user
+            delete = scim.delete_user
             self._revoke(delete, asked.origin, asked.issuer, resource_id, asked.hub.now())
             return
         self.change_members(resource_id, (), self._members(resource_id), ends=False)
-        self._revoke(provisioning.delete_group, resource_id)
+        self._revoke(scim.delete_group, resource_id)
 
     def bare_group(self, id: str) -> Group:
         """A group without its members."""
-        return resources.group(self._do(self._read(provisioning.find_group, id)), None)
+        return resources.group(self._do(self._read(scim.find_group, id)), None)
 
     def change_members(
         self, group: str, add: Collection[str], remove: Collection[str], *, ends: bool = True
@@ -213,37 +213,37 @@ class Tables(ScimStorage):
         `ends=False` skips suspensions when the whole group is deleted. Providers recreate groups
         that they lose track of, which must not lock out every user.
         """
-        asked, change = self._asked, provisioning.change_members
-        for some in _parts(add):
-            self._give(change, asked.issuer, group, some, (), asked.hub.now())
-        for some in _parts(remove):
-            self._give(change, asked.issuer, group, (), some, asked.hub.now())
+        asked, change = self._asked, scim.change_members
+        for some in _batches(add):
+            self._update_memberships(change, asked.issuer, group, some, (), asked.hub.now())
+        for some in _batches(remove):
+            self._update_memberships(change, asked.issuer, group, (), some, asked.hub.now())
             if ends:
-                self._leave(group, some)
+                self._suspend_removed(group, some)
 
-    def _leave(self, group: str, ids: Collection[str]) -> None:
+    def _suspend_removed(self, group: str, ids: Collection[str]) -> None:
         """Suspend users who were removed from the group required for sign-in."""
-        hub, row = self._asked.hub, self._do(self._read(provisioning.find_group, group))
-        settings = hub.provider.settings
+        hub, row = self._asked.hub, self._do(self._read(scim.find_group, group))
+        settings = hub.auth.sso.settings
         if settings is None or settings.required_group is None:
             return
         if settings.required_group not in (row.display_name, row.external_id, row.id):
             return
-        names = self._do(self._read(provisioning.accounts, self._asked.issuer, ids))
-        self._do(rechecks.exclude_removed_members(self._store, settings, names, hub.now()))
+        names = self._do(self._read(scim.accounts, self._asked.issuer, ids))
+        self._do(sso_rechecks.exclude_removed_members(self._store, settings, names, hub.now()))
 
     def _put_user(self, row: ScimUser) -> User:
-        asked, put = self._asked, provisioning.put_user
+        asked, put = self._asked, scim.put_user
         return resources.user(self._revoke(put, asked.origin, asked.issuer, row, row.updated_at))
 
-    def _give(
+    def _update_memberships(
         self,
         work: Callable[Concatenate[Transaction, P], Mapping[str, list[str]]],
         *args: P.args,
         **kwargs: P.kwargs,
     ) -> None:
         """Update group-based memberships, and report seat shortages to administrators."""
-        note, now = self._asked.hub.provider.failures.note, self._asked.hub.now()
+        note, now = self._asked.hub.auth.sso.failures.record, self._asked.hub.now()
         for username, full in self._revoke(work, *args, **kwargs).items():
             for name in full:
                 cause = f"{name} has no seat left for a member of a mapped group"
@@ -261,23 +261,23 @@ class Tables(ScimStorage):
     def _known(self, group: Group) -> dict[str, None]:
         """Return the group's member IDs, after checking that each user exists."""
         wanted = resources.members_of(group)
-        for some in _parts(wanted, AT_ONCE):
-            self._do(self._read(provisioning.check_users, some))
+        for some in _batches(wanted, READ_BATCH):
+            self._do(self._read(scim.check_users, some))
         return wanted
 
 
 def _look_up(view: View, record: type[Row], index: str, value: str) -> Sequence[Row]:
     if record is ScimUser:
-        return provisioning.look_up(view, ScimUser, index, value)
-    return provisioning.look_up(view, ScimGroup, index, value)
+        return scim.look_up(view, ScimUser, index, value)
+    return scim.look_up(view, ScimGroup, index, value)
 
 
 def _following(view: View, record: type[Row], after: str) -> Sequence[Row]:
     """The next rows after an id, in the order of ids."""
-    return list(islice(view.scan(record, after=(after,) if after else None), AT_ONCE))
+    return list(islice(view.scan(record, after=(after,) if after else None), READ_BATCH))
 
 
-def _parts(ids: Collection[str], size: int = CHANGED_AT_ONCE) -> Iterator[tuple[str, ...]]:
+def _batches(ids: Collection[str], size: int = WRITE_BATCH) -> Iterator[tuple[str, ...]]:
     left = iter(ids)
     while part := tuple(islice(left, size)):
         yield part

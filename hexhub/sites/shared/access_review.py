@@ -7,7 +7,7 @@ from collections.abc import Callable
 from typing import Any, TypeVar
 
 from cluster import View
-from hexhub.domain import access_review
+from hexhub.domain.lifecycle import access_review
 from hexhub.http.call import Call
 
 T = TypeVar("T")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.admission import PACKAGE_WINDOW
+from hexhub.domain.publishing.admission import PACKAGE_WINDOW
 from hexhub.errors import NotFound
 from hexhub.formats import resource_path
 from hexhub.http import blobs
@@ -21,7 +21,7 @@ def repository(call: Call) -> str:
     return call.path.get("repository", PUBLIC).removeprefix("hexpm:")
 
 
-def scope(call: Call) -> str:
+def cache_scope(call: Call) -> str:
     """Return the Cache-Control scope: `public` if shared caches may store the response."""
     return "public" if call.actor.anonymous and repository(call) == PUBLIC else "private"
 
@@ -31,13 +31,13 @@ def mirror_of(call: Call) -> Mirror | None:
     return call.hub.mirror if repository(call) == PUBLIC else None
 
 
-def sees_ours(call: Call) -> bool:
+def may_read_hosted(call: Call) -> bool:
     """Whether ANONYMOUS_READ lets the caller read public packages hosted on this hub."""
     return call.hub.anonymous_read == "true" or not call.actor.anonymous
 
 
-def is_ours(call: Call, mirror: Mirror, name: str) -> bool:
-    if name in mirror.preferred or not sees_ours(call):
+def is_hosted(call: Call, mirror: Mirror, name: str) -> bool:
+    if name in mirror.preferred or not may_read_hosted(call):
         return False
     with call.hub.store.view() as view:
         return view.get(Package, PUBLIC, name) is not None
@@ -48,17 +48,17 @@ def allow_caching(
     package: str,
     *,
     for_s: float | None = None,
-    counted: hit_counts.What = (),
+    counted: hit_counts.CounterKey = (),
 ) -> None:
     """Let the response cache store this response, for at most `for_s` seconds.
 
     Call it before reading the package's rows, or at least with no `await` in between.
     """
     hub, where = call.hub, repository(call)
-    if call.actor.anonymous and (where != PUBLIC or not sees_ours(call)):
+    if call.actor.anonymous and (where != PUBLIC or not may_read_hosted(call)):
         return
-    if where != PUBLIC and hub.filtered.rules.of(where).rules:
-        for_s = repo_mirror.BRIEFLY_S
+    if where != PUBLIC and hub.registry.filtered.rules.for_repository(where).rules:
+        for_s = repo_mirror.SHORT_TTL_S
     call.cache_terms = CacheTerms(
         stamp=hub.topics.stamp((where, package)),
         until=None if for_s is None else call.now.timestamp() + for_s,
@@ -72,11 +72,11 @@ async def tarball(call: Call, file: str) -> StreamResponse:
     hub = call.hub
     path = f"tarballs/{file}"
     mirror = mirror_of(call)
-    if mirror is not None and not is_ours(call, mirror, file.partition("-")[0]):
-        return await repo_mirror.tarball(call, mirror, path, scope(call))
+    if mirror is not None and not is_hosted(call, mirror, file.partition("-")[0]):
+        return await repo_mirror.tarball(call, mirror, path, cache_scope(call))
     release = _release(call, path)
-    with repo_mirror.telling(call):
-        hub.filtered.require_free(release)
+    with repo_mirror.report_refusals(call):
+        hub.registry.filtered.require_unblocked(release)
     # A release can be replaced only within the package window; after that it is immutable.
     settled = call.now - release.created_at > PACKAGE_WINDOW and release.repository == PUBLIC
     age = "max-age=604800" if settled else REVALIDATE
@@ -85,14 +85,14 @@ async def tarball(call: Call, file: str) -> StreamResponse:
         call,
         release.package,
         for_s=left if left >= 0 else None,
-        counted=hit_counts.download(release),
+        counted=hit_counts.download_key(release),
     )
-    response = await blobs.answer(
+    response = await blobs.serve(
         call.request,
         hub.storage,
-        hub.small_blobs,
+        hub.files.small_blobs,
         release.outer_checksum,
-        {"Content-Type": OCTETS, "Cache-Control": f"{scope(call)}, {age}"},
+        {"Content-Type": OCTETS, "Cache-Control": f"{cache_scope(call)}, {age}"},
         elsewhere=release.repository == PUBLIC and hub.anonymous_read == "true",
     )
     if call.request.method == "GET" and response.status in (200, 302, 304):
@@ -104,18 +104,22 @@ async def docs_archive(call: Call, file: str) -> StreamResponse:
     """Serve a release's docs archive."""
     path = f"docs/{file}"
     mirror = mirror_of(call)
-    if mirror is not None and not is_ours(call, mirror, file.partition("-")[0]):
-        return await repo_mirror.docs_archive(call, mirror, path, scope(call))
+    if mirror is not None and not is_hosted(call, mirror, file.partition("-")[0]):
+        return await repo_mirror.docs_archive(call, mirror, path, cache_scope(call))
     release = _release(call, path)
     if release.docs_checksum is None:
         raise NotFound
     allow_caching(call, release.package)
-    return await blobs.answer(
+    return await blobs.serve(
         call.request,
         call.hub.storage,
-        call.hub.small_blobs,
+        call.hub.files.small_blobs,
         release.docs_checksum,
-        {"Content-Type": OCTETS, "Cache-Control": f"{scope(call)}, {REVALIDATE}", "Vary": "Accept"},
+        {
+            "Content-Type": OCTETS,
+            "Cache-Control": f"{cache_scope(call)}, {REVALIDATE}",
+            "Vary": "Accept",
+        },
     )
 
 

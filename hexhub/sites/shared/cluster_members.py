@@ -7,7 +7,7 @@ from contextlib import suppress
 import structlog
 
 from cluster import ClusterError, Member, Node, Status
-from hexhub.domain import empty_node
+from hexhub.domain.operations import empty_node
 from hexhub.errors import Invalid, NotFound, StateConflict, Unavailable
 from hexhub.hub import Hub
 
@@ -35,7 +35,7 @@ def state(node: Node, behind: int, *, insider: bool) -> dict[str, object]:
             "former_member": node.former_member,
             "drained": node.drained,
             "schema": node.store.schema_number,
-            "waits_for": waits_for(seen),
+            "waits_for": waiting_reason(seen),
             "refused": seen.refused,
         }
     return value
@@ -50,7 +50,7 @@ def out_of_service(hub: Hub) -> str | None:
     return "drained" if hub.node.drained else None
 
 
-def waits_for(seen: Status) -> str:
+def waiting_reason(seen: Status) -> str:
     """Describe what an unclustered node is waiting for, and how to start it standalone."""
     if not seen.lacks:
         return seen.waits_for
@@ -58,7 +58,7 @@ def waits_for(seen: Status) -> str:
     return f"{more}; set CLUSTER_EXPECT=1 to run a single node"
 
 
-def refusals(seen: Status) -> str:
+def describe_rejected_peers(seen: Status) -> str:
     """Summarize rejected peer connections without revealing addresses or reasons."""
     return f"rejected peer connections: {len(seen.refused)}; see hexhub cluster status"
 
@@ -104,7 +104,7 @@ async def join(hub: Hub, target: object, discard: object) -> dict[str, object]:
         raise StateConflict(str(error)) from error
     if not hub.node.removed:  # a removed node's cluster continues without it
         with suppress(OSError):  # garbage collection then stays disabled until a claim
-            await hub.collector.ownership.dissolve()
+            await hub.files.collector.ownership.dissolve()
     structlog.get_logger().warning("joined a cluster", target=str(peer), was_blank=is_blank)
     hub.reopen.set()
     return {"joined": str(peer)}

@@ -7,26 +7,28 @@ import hashlib
 
 from hexhub.errors import NotFound, Unavailable
 from hexhub.http.call import Call
-from hexhub.rendering import NotYet, TooMuch, docs_entries, docs_text
+from hexhub.sandbox.rendering import RenderLimitExceeded, RenderPending, docs_entries, docs_text
 from hexhub.schema import Release
-from hexhub.unpacked import Pack
+from hexhub.storage.unpacked import Pack
 
 READ_MAX = 8_000_000
 """The maximum page size in bytes."""
-PATIENCE_S = 20.0
+TIMEOUT_S = 20.0
 
 
-async def of(call: Call, pack: Pack, release: Release, stem: str, enough: int | None = None) -> str:
+async def read_page(
+    call: Call, pack: Pack, release: Release, stem: str, enough: int | None = None
+) -> str:
     """Return a whole page, or at least `enough` characters of it. Raises NotFound, Unavailable."""
     if f"{stem}.md" in pack.entries:
         return await _read(pack, release, f"{stem}.md")
-    text = await of_html(call, release, await _read(pack, release, f"{stem}.html"), enough)
+    text = await convert_html(call, release, await _read(pack, release, f"{stem}.html"), enough)
     if not text.strip():
         raise NotFound("there is no text on this page")
     return text
 
 
-async def of_entry(
+async def read_entry(
     call: Call, pack: Pack, release: Release, stem: str, reference: str, enough: int
 ) -> tuple[str, str]:
     """Return the text of the matching entries, and the first one's anchor.
@@ -36,7 +38,7 @@ async def of_entry(
     page = await _read(pack, release, f"{stem}.html")
     entries = await asyncio.to_thread(docs_entries.find, page, reference)
     html = "".join(entry.html for entry in entries)
-    return await of_html(call, release, html, enough), entries[0].anchor
+    return await convert_html(call, release, html, enough), entries[0].anchor
 
 
 async def _read(pack: Pack, release: Release, path: str) -> str:
@@ -48,14 +50,14 @@ async def _read(pack: Pack, release: Release, path: str) -> str:
     return (await asyncio.to_thread(pack.read, file)).decode("utf-8", "replace")
 
 
-async def of_html(call: Call, release: Release, page: str, enough: int | None = None) -> str:
+async def convert_html(call: Call, release: Release, page: str, enough: int | None = None) -> str:
     """Convert HTML documentation to Markdown. Raises NotFound, Unavailable.
 
     Converted chunks are cached, so a retry resumes where the last attempt stopped.
     """
-    until = asyncio.get_running_loop().time() + PATIENCE_S
+    until = asyncio.get_running_loop().time() + TIMEOUT_S
     done: list[str] = []
-    for piece in await asyncio.to_thread(docs_text.pieces, page):
+    for piece in await asyncio.to_thread(docs_text.split_page, page):
         if enough is not None and sum(map(len, done)) > enough:
             break
         done.append(await _piece(call, release, piece, until))
@@ -66,15 +68,15 @@ async def _piece(call: Call, release: Release, page: str, until: float) -> str:
     digest = hashlib.sha256(page.encode()).hexdigest()
     account = release.publisher or f"{release.repository}/{release.package}"
     try:
-        text = await call.hub.rendering.work(
+        text = await call.hub.sandbox.rendering.render(
             ("markdown", digest),
             "markdown",
             account=account,
             patience_s=max(0.0, until - asyncio.get_running_loop().time()),
             page=page,
         )
-    except NotYet:
+    except RenderPending:
         raise Unavailable("this page is still being converted; retry shortly") from None
-    except TooMuch:
+    except RenderLimitExceeded:
         raise NotFound("this page is too complex to convert to Markdown") from None
     return str(text or "")

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from urllib.parse import urlencode
 
-from hexhub.domain import invitations
-from hexhub.domain.audit import Origin
+from hexhub.domain.accounts import invitations
+from hexhub.domain.core.audit import Origin
 from hexhub.errors import TooManyRequests
 from hexhub.http.call import Call
 from hexhub.limits.failed_attempts import MAIL_OF_USER
@@ -21,7 +21,7 @@ async def invite(
     """
     hub, token = call.hub, call.hub.new_token()
     who = str(address).strip().lower()
-    if hub.sender.enabled and hub.attempts.exhausted(MAIL_OF_USER, who, call.now):
+    if hub.sender.enabled and hub.auth.attempts.is_exhausted(MAIL_OF_USER, who, call.now):
         raise TooManyRequests("Too many emails sent to this address. Try again later.")
     link = f"{hub.url}/invitation?{urlencode({'key': token})}"
     row = await hub.store.transact(
@@ -36,11 +36,11 @@ async def invite(
     )
     if not row.mailed:
         return row, link
-    hub.attempts.failed(MAIL_OF_USER, who, call.now)
+    hub.auth.attempts.record_failure(MAIL_OF_USER, who, call.now)
     return row, None
 
 
-def shown(row: Invitation, link: str | None = None) -> dict[str, object]:
+def serialize(row: Invitation, link: str | None = None) -> dict[str, object]:
     """Serialize an invitation. Pass `link` only if the inviter must deliver it."""
     value: dict[str, object] = {
         "email": row.address,

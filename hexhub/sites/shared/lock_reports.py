@@ -8,9 +8,9 @@ from datetime import datetime
 from functools import cached_property
 from typing import Any
 
-from hexhub.derived import turns
-from hexhub.domain import accepted_advisories, lock_findings
-from hexhub.domain.lock_findings import (
+from hexhub.derived import time_slices
+from hexhub.domain.projects import accepted_advisories, lock_findings
+from hexhub.domain.projects.lock_findings import (
     NO_ACCESS,
     NO_UPSTREAM,
     OTHER_REPOSITORY,
@@ -19,7 +19,7 @@ from hexhub.domain.lock_findings import (
     Finding,
 )
 from hexhub.formats.control_characters import for_terminal
-from hexhub.formats.lockfile import External
+from hexhub.formats.lockfile import ExternalDependency
 from hexhub.schema import PUBLIC, AcceptedAdvisory
 
 NOT_CHECKED = {
@@ -37,7 +37,7 @@ class Report:
 
     file: str
     releases: Sequence[CheckedRelease]
-    external: Sequence[External]
+    external: Sequence[ExternalDependency]
 
     @cached_property
     def found(self) -> list[CheckedRelease]:
@@ -84,16 +84,16 @@ async def as_json(report: Report, threshold: str | None = None) -> dict[str, Any
         "outcome": report.outcome(threshold),
         "packages": len(report.releases),
         "worst": report.worst,
-        "findings": await turns.gather(map(_release_json, report.found)),
-        "accepted": await turns.gather(
+        "findings": await time_slices.gather(map(_release_json, report.found)),
+        "accepted": await time_slices.gather(
             _identity(each)
             | _finding_json(one)
             | {"reason": row.reason, "expires_on": row.expires_on}
             for each in report.releases
             for one, row in each.accepted
         ),
-        "not_checked": await turns.gather(_not_checked_json(report)),
-        "not_judged": await turns.gather(report.not_checked()),
+        "not_checked": await time_slices.gather(_not_checked_json(report)),
+        "not_judged": await time_slices.gather(report.not_checked()),
         "stale": [name(each) for each in report.releases if each.stale],
     }
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import replace
 
-from hexhub.domain import advisories, registry
-from hexhub.domain.release_rules import RuleSet, Verdict
+from hexhub.domain.catalog import advisories, registry
+from hexhub.domain.rules.release_rules import RuleSet, Verdict
 from hexhub.errors import HubError, NotFound
 from hexhub.formats import registry as wire
 from hexhub.hub import Hub
@@ -15,17 +15,17 @@ from hexhub.schema import PUBLIC, Organization, Package, Rule
 REMOVED = "the upstream removed it, and only its tarball is kept for lock files"
 
 
-async def verdict(
+async def evaluate_release(
     hub: Hub, repository: str, name: str, version: str, extra: Iterable[Rule] = ()
 ) -> Verdict:
     """Evaluate a release against a repository's rules, plus inactive `extra` rules.
 
     Raises NotFound for an unknown repository.
     """
-    return (await judge(hub, repository, name, extra))(version)
+    return (await package_evaluator(hub, repository, name, extra))(version)
 
 
-async def judge(
+async def package_evaluator(
     hub: Hub, repository: str, name: str, extra: Iterable[Rule] = ()
 ) -> Callable[[str], Verdict]:
     """Load a package's metadata once and return a function that evaluates its versions."""
@@ -40,16 +40,16 @@ async def judge(
         )
         return lambda version: free
     more = [rule for rule in extra if rule.repository == repository]
-    rules = RuleSet([*hub.filtered.rules.of(repository).rules, *more])
+    rules = RuleSet([*hub.registry.filtered.rules.for_repository(repository).rules, *more])
     package = await _facts(hub, repository, name) if rules.needs_facts else None
     if package is not None and repository == PUBLIC and rules.asks_for_licenses and hub.mirror:
         package = await hub.mirror.licenses.attach(package)
     if package is not None and repository == PUBLIC:
         with hub.store.view() as view:
-            package = advisories.beside_theirs(view, package)
+            package = advisories.with_local_advisories(view, package)
 
     def judged(version: str) -> Verdict:
-        found = rules.judge(name, version, package, hub.now())
+        found = rules.evaluate(name, version, package, hub.now())
         if removed_upstream(hub, repository, name, version):
             return replace(found, why=f"{found.why}; {REMOVED}")
         return found
@@ -67,7 +67,7 @@ async def _facts(hub: Hub, repository: str, name: str) -> wire.RegistryPackage |
     """Return a package's registry entry, or None, in which case rules fail closed."""
     if repository != PUBLIC:
         with hub.store.view() as view:
-            return registry.facts(view, repository, name)
+            return registry.package_with_licenses(view, repository, name)
     try:
         return (await hub.mirror.package(name))[1] if hub.mirror is not None else None
     except HubError:

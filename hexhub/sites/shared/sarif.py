@@ -8,7 +8,7 @@ from urllib.parse import quote
 import msgspec
 
 from hexhub import __version__
-from hexhub.domain.lock_findings import CheckedRelease, Finding
+from hexhub.domain.projects.lock_findings import CheckedRelease, Finding
 from hexhub.formats.control_characters import without_controls
 from hexhub.sites.shared import lock_reports
 from hexhub.sites.shared.lock_reports import Report

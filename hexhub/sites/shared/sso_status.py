@@ -4,21 +4,21 @@ from __future__ import annotations
 
 import asyncio
 
-from hexhub.domain import sso_status
-from hexhub.domain.sso_status import Status
+from hexhub.domain.sso import sso_status
+from hexhub.domain.sso.sso_status import Status
 from hexhub.hub import Hub
 
 
 async def load(hub: Hub) -> Status:
     """Build the report off the event loop. It is empty without SSO."""
-    settings = hub.provider.settings
+    settings = hub.auth.sso.settings
     if settings is None:
         return Status([], [], [])
 
     def read() -> Status:
         with hub.store.view() as view:
             return sso_status.status(
-                view, settings.issuer, hub.root, rechecks=bool(settings.recheck)
+                view, settings.issuer, hub.keys.root, rechecks=bool(settings.recheck)
             )
 
     return await asyncio.to_thread(read)

@@ -4,16 +4,17 @@ from __future__ import annotations
 
 import secrets
 
-from hexhub.domain import encryption, hooks
-from hexhub.domain.audit import Origin
+from hexhub.domain.core import encryption
+from hexhub.domain.core.audit import Origin
+from hexhub.domain.webhooks import webhooks
 from hexhub.errors import Invalid
-from hexhub.formats import sealed, webhook
+from hexhub.formats import sealed, webhooks_signature
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.schema import Delivery, Hook
 
 
-class Box:
+class WebhookCipher:
     """Encrypts webhook URLs and secrets with the hub's key."""
 
     def __init__(self, hub: Hub) -> None:
@@ -22,56 +23,58 @@ class Box:
     def seal(self, value: bytes) -> bytes:
         """Encrypt a URL or secret."""
         nonce, hub = secrets.token_bytes(sealed.NONCE_SIZE), self._hub
-        return sealed.wrap(hub.sealing_key, hooks.PURPOSE, value, nonce, hub.store.schema_number)
+        return sealed.wrap(
+            hub.keys.sealing_key, webhooks.PURPOSE, value, nonce, hub.store.schema_number
+        )
 
     def open(self, wrapped: bytes) -> bytes:
         """Decrypt a URL or secret. Raises Malformed."""
-        return sealed.unwrap(self._hub.sealing_key, hooks.PURPOSE, wrapped)
+        return sealed.unwrap(self._hub.keys.sealing_key, webhooks.PURPOSE, wrapped)
 
     def make(self) -> bytes:
         """Generate a signing secret."""
-        return secrets.token_bytes(webhook.SECRET_SIZE)
+        return secrets.token_bytes(webhooks_signature.SECRET_SIZE)
 
 
 async def add(
     call: Call, origin: Origin, organization: str, url: object, format: object, events: object
 ) -> tuple[Hook, str]:
     """Create a webhook. Also returns its secret, which is never shown again. Raises Invalid."""
-    if problem := hooks.url_problem(url):
+    if problem := webhooks.url_problem(url):
         raise Invalid({"url": problem})
-    box = Box(call.hub)
+    box = WebhookCipher(call.hub)
     secret = box.make()
     kept = (box.seal(str(url).encode()), box.seal(secret))
     row = await call.hub.store.transact(
-        encryption.guarded(call.hub.root, hooks.add),
+        encryption.guarded(call.hub.keys.root, webhooks.add),
         origin,
         organization,
         url,
-        format or hooks.usual_format(url),
+        format or webhooks.detect_format(url),
         ["*"] if events is None else events,
         kept,
         call.now,
     )
-    return row, webhook.written(secret)
+    return row, webhooks_signature.encode_secret(secret)
 
 
-async def new_secret(call: Call, origin: Origin, organization: str, id: str) -> tuple[Hook, str]:
+async def rotate_secret(call: Call, origin: Origin, organization: str, id: str) -> tuple[Hook, str]:
     """Rotate the secret. For one day, deliveries are also signed with the previous secret."""
-    box = Box(call.hub)
+    box = WebhookCipher(call.hub)
     secret = box.make()
     kept = box.seal(secret)
     row = await call.hub.store.transact(
-        encryption.guarded(call.hub.root, hooks.change),
+        encryption.guarded(call.hub.keys.root, webhooks.change),
         origin,
         organization,
         id,
         call.now,
         secret=kept,
     )
-    return row, webhook.written(secret)
+    return row, webhooks_signature.encode_secret(secret)
 
 
-def shown(row: Hook) -> dict[str, object]:
+def serialize(row: Hook) -> dict[str, object]:
     """Serialize a webhook without its secrets."""
     return {
         "id": row.id,
@@ -86,7 +89,7 @@ def shown(row: Hook) -> dict[str, object]:
     }
 
 
-def shown_delivery(row: Delivery) -> dict[str, object]:
+def serialize_delivery(row: Delivery) -> dict[str, object]:
     """Serialize a delivery with the receiver's last response."""
     return {
         "id": row.id,

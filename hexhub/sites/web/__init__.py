@@ -6,51 +6,44 @@ from collections.abc import Iterator
 
 from hexhub.http.routes import Route
 from hexhub.metrics.page import Metrics
-from hexhub.sites.web import (
-    addresses,
-    admin,
-    api_keys,
-    assets,
-    authorize,
+from hexhub.sites.web import admin
+from hexhub.sites.web.browse import (
     badges,
-    catalogue,
-    dashboard,
-    device,
-    diff,
     docs_home,
     feeds,
-    first_run,
-    follow,
-    help,
-    hexpm_addresses,
     home,
-    invitations,
-    login,
-    mail_choices,
-    manage,
-    organization,
-    organization_hooks,
-    organization_publishers,
-    organization_publishing,
-    package,
-    pages,
-    passwords,
+    package_list,
     profiles,
-    projects,
-    security,
-    setup,
     short_links,
-    signup,
     sitemap,
+    subscription_urls,
+)
+from hexhub.sites.web.common import assets, pages, theme
+from hexhub.sites.web.common.browser_sessions import authenticate_session
+from hexhub.sites.web.guides import help, setup
+from hexhub.sites.web.orgs import (
+    invitations,
+    organization,
+    organization_publishing,
+    organization_webhooks,
+    projects,
+    trusted_publishing,
+)
+from hexhub.sites.web.packages import approvals, diff, hexpm_redirects, manage, package
+from hexhub.sites.web.sign_in import (
+    authorize,
+    device,
+    first_run,
+    login,
+    passwords,
+    signup,
     sso,
     sso_accounts,
     sso_logout,
-    staged,
-    theme,
 )
-from hexhub.sites.web.browser_sessions import recognise
+from hexhub.sites.web.user import api_keys, dashboard, email_addresses, notifications, security
 
-__all__ = ["recognise", "routes"]
+__all__ = ["authenticate_session", "routes"]
 
 PAGES = (
     home,
@@ -58,13 +51,13 @@ PAGES = (
     passwords,
     theme,
     assets,
-    catalogue,
+    package_list,
     docs_home,
     package,
     diff,
     badges,
     feeds,
-    follow,
+    subscription_urls,
     sitemap,
     login,
     sso,
@@ -72,8 +65,8 @@ PAGES = (
     sso_logout,
     signup,
     dashboard,
-    mail_choices,
-    addresses,
+    notifications,
+    email_addresses,
     api_keys,
     security,
     device,
@@ -81,27 +74,27 @@ PAGES = (
     setup,
     help,
     organization,
-    organization_hooks,
-    organization_publishers,
+    organization_webhooks,
+    trusted_publishing,
     projects,
     organization_publishing,
-    staged,
+    approvals,
     invitations,
     short_links,
-    hexpm_addresses,
+    hexpm_redirects,
     manage,
 )
 
 
 def routes(metrics: Metrics) -> Iterator[Route]:
     """Yield the web routes. Paths shared with the registry or API match only for browsers."""
-    for each in (catalogue, package, profiles, organization):
+    for each in (package_list, package, profiles, organization):
         yield from each.contested.under("", when=pages.wants_page)
     for page in PAGES:
         yield from page.routes.under("")
     yield from admin.routes(metrics)
     yield from passwords.reset_routes.under("")
-    yield from mail_choices.link_routes.under("")
+    yield from notifications.link_routes.under("")
     yield Route(
-        "GET", "/{path*}", pages.ANYONE, pages.nowhere, pages.web, pages.wants_page_anywhere
+        "GET", "/{path*}", pages.ANYONE, pages.not_found, pages.web, pages.wants_page_anywhere
     )

@@ -44,7 +44,7 @@ async def test_service_records_bring_names_and_ports() -> None:
 async def test_while_no_server_answers_the_last_peers_stay(
     fault: str, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(dns, "ASK_SECONDS", 0.1)
+    monkeypatch.setattr(dns, "QUERY_SECONDS", 0.1)
     async with nameserver() as (server, resolver):
         server.zone[NAME, "A"] = ["10.0.0.1"]
         found = Dns(NAME, 5000, resolver)

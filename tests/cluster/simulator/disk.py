@@ -10,7 +10,7 @@ from pathlib import Path
 import msgspec
 
 from cluster import state_machine
-from cluster.disk import Patience
+from cluster.disk import ReadOnlyHandler
 from cluster.state_machine import Applied, Space
 
 Tables = dict[int, dict[bytes, bytes]]
@@ -29,7 +29,7 @@ class MemoryLog:
         for index in self.order[first : bisect.bisect_left(self.order, stop)]:
             yield index, self.stored[index]
 
-    def be_patient(self, patience: Patience) -> None:
+    def be_patient(self, patience: ReadOnlyHandler) -> None:
         """No disk of the simulator becomes read-only."""
 
     def size(self) -> int:
@@ -107,7 +107,7 @@ class MemoryState:
         state_machine.mark(index, term, _Rows(self.tables))
         self.applied = (index, term)
 
-    def be_patient(self, patience: Patience) -> None:
+    def be_patient(self, patience: ReadOnlyHandler) -> None:
         """No disk of the simulator becomes read-only."""
 
     def rows(self) -> dict[bytes, bytes]:

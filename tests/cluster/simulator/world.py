@@ -187,7 +187,7 @@ class World:
             journal.begin(recovery.FIRST, disk.identity)
         meta = copies.load(disk.path / recovery.SNAPSHOTS)
         try:
-            recovery._agree(journal, state, meta, disk.path)
+            recovery._ensure_consistent(journal, state, meta, disk.path)
         except Damaged as error:
             raise Broken(f"{member} does not start: {error}") from None
         journal.commit_floor = state.applied[0]

@@ -21,21 +21,13 @@ from hypothesis.stateful import (
 )
 
 from hexhub import schema
-from hexhub.domain import (
-    accounts,
-    identities,
-    invitations,
-    issuers,
-    keys,
-    organizations,
-    package_moves,
-    provisioning,
-    publishers,
-    publishing_rules,
-    removals,
-    suspension,
-)
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.accounts import invitations, organizations, suspension
+from hexhub.domain.auth import keys
+from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import accounts, package_moves, removals
+from hexhub.domain.sso import identities, scim
+from hexhub.domain.trusted_publishing import issuers, publishers
 from hexhub.errors import HubError
 from tests.hexhub import hubs, packages
 from tests.hexhub.access_model.model import ORG, PUBLIC, Credential, Invitation, Model, Publisher
@@ -213,7 +205,7 @@ class AccessControl(RuleBasedStateMachine):
     def _link(self, user):
         def sign_in(tx, origin, username, now):
             identities.link(tx, origin, username, PROVIDER, username, username, now)
-            provisioning.note_claim(tx, PROVIDER, username, username, now)
+            scim.record_claim(tx, PROVIDER, username, username, now)
 
         return self.model.is_active(user) and self.operate(sign_in, user)
 
@@ -226,7 +218,7 @@ class AccessControl(RuleBasedStateMachine):
         if random.random() < 0.5:
             done = self._provision(user, active=False)
         else:
-            done = self.operate(provisioning.delete_user, PROVIDER, user)
+            done = self.operate(scim.delete_user, PROVIDER, user)
         if done:
             self.model.block(user, "scim")
         return done
@@ -242,7 +234,7 @@ class AccessControl(RuleBasedStateMachine):
             created_at=now,
             updated_at=now,
         )
-        return self.operate(provisioning.put_user, PROVIDER, row)
+        return self.operate(scim.put_user, PROVIDER, row)
 
     @operation
     def suspend_or_resume(self, random):

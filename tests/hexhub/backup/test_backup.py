@@ -13,7 +13,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings as hypothesis_settings, strategies as st
 
 from hexhub import config
-from hexhub.backup import NotWhole, read, restore, secret, write
+from hexhub.backup import InvalidBackup, read, restore, secret, write
 from hexhub.backup.schedule import Schedule
 from hexhub.errors import CannotStart
 from hexhub.node import app, components
@@ -33,8 +33,8 @@ async def backup(hub: TestHub, path: Path, **options: object) -> Path:
 
 async def bring_back(path: Path, folder: Path, *, root: bytes | None = None) -> bytes:
     """Restore a backup into a folder's data directory; the root secret of the new hub."""
-    header, wrapped = read.beginning(path)
-    old = read.root_of(header, wrapped, PASSPHRASE)
+    header, wrapped = read.read_header(path)
+    old = read.decrypt_root_secret(header, wrapped, PASSPHRASE)
     assert old is not None
     loaded = config.load({"DATA_DIR": str(folder / "data")}, checkout=folder)
     loaded.data_dir.mkdir(parents=True, exist_ok=True)
@@ -68,7 +68,7 @@ async def test_a_restored_hub_has_the_same_key_people_and_bytes(
     assert read.verify(path).objects == 2
     root = await bring_back(path, tmp_path / "new", root=NEW_SECRET.encode())
     async with hubs.running(tmp_path / "new", secret_key_base=root.decode()) as hub:
-        assert hub.hub.fingerprint == filled.hub.fingerprint
+        assert hub.hub.keys.fingerprint == filled.hub.keys.fingerprint
         assert {path: (await hub.nobody.get(path)).body for path in paths} == before
         assert mara.authorization is not None
         same = hubs.Person(hub, "nils", mara.authorization)
@@ -116,25 +116,25 @@ async def test_secrets_open_with_the_passphrase_and_nothing_else(
     filled: TestHub, tmp_path: Path
 ) -> None:
     path = await backup(filled, tmp_path / "b")
-    header, wrapped = read.beginning(path)
-    assert read.root_of(header, wrapped, PASSPHRASE) == filled.hub.root
-    with pytest.raises(NotWhole, match="passphrase"):
-        read.root_of(header, wrapped, "another passphrase")
-    with pytest.raises(NotWhole, match="--passphrase-file"):
-        read.root_of(header, wrapped, None)
-    read.prove(header, filled.hub.root)
-    with pytest.raises(NotWhole, match="SECRET_KEY_BASE"):
-        read.prove(header, b"x" * 32)
-    assert filled.hub.root not in path.read_bytes()
+    header, wrapped = read.read_header(path)
+    assert read.decrypt_root_secret(header, wrapped, PASSPHRASE) == filled.hub.keys.root
+    with pytest.raises(InvalidBackup, match="passphrase"):
+        read.decrypt_root_secret(header, wrapped, "another passphrase")
+    with pytest.raises(InvalidBackup, match="--passphrase-file"):
+        read.decrypt_root_secret(header, wrapped, None)
+    read.verify_root_secret(header, filled.hub.keys.root)
+    with pytest.raises(InvalidBackup, match="SECRET_KEY_BASE"):
+        read.verify_root_secret(header, b"x" * 32)
+    assert filled.hub.keys.root not in path.read_bytes()
 
 
 async def test_a_backup_without_secrets_holds_none(filled: TestHub, tmp_path: Path) -> None:
     path = await backup(filled, tmp_path / "b", passphrase=None)
-    header, wrapped = read.beginning(path)
+    header, wrapped = read.read_header(path)
     assert (header.secrets, wrapped) == ("none", None)
     with tarfile.open(path) as opened:
         assert "secret" not in opened.getnames()
-    read.prove(header, filled.hub.root)
+    read.verify_root_secret(header, filled.hub.keys.root)
 
 
 async def test_a_fingerprint_that_is_not_the_key_s_is_refused_before_anything_is_written(
@@ -143,16 +143,16 @@ async def test_a_fingerprint_that_is_not_the_key_s_is_refused_before_anything_is
     import msgspec
 
     path = await backup(filled, tmp_path / "b")
-    header, _ = read.beginning(path)
+    header, _ = read.read_header(path)
     wrong = msgspec.structs.replace(header, fingerprint="SHA256:other")
-    with pytest.raises(NotWhole, match="SHA256:other"):
-        read.prove(wrong, filled.hub.root)
+    with pytest.raises(InvalidBackup, match="SHA256:other"):
+        read.verify_root_secret(wrong, filled.hub.keys.root)
 
 
 async def test_a_restore_needs_an_empty_directory(filled: TestHub, tmp_path: Path) -> None:
     path = await backup(filled, tmp_path / "b")
     before = sorted(str(each) for each in (filled.folder / "data").rglob("*"))
-    with pytest.raises(NotWhole, match="already holds a hub"):
+    with pytest.raises(InvalidBackup, match="already holds a hub"):
         await bring_back(path, filled.folder)
     assert sorted(str(each) for each in (filled.folder / "data").rglob("*")) == before
 
@@ -162,8 +162,8 @@ async def test_a_restore_that_was_cut_off_starts_no_node_and_can_be_run_again(
     filled: TestHub, tmp_path: Path, step: int
 ) -> None:
     path = await backup(filled, tmp_path / "b")
-    header, wrapped = read.beginning(path)
-    old = read.root_of(header, wrapped, PASSPHRASE)
+    header, wrapped = read.read_header(path)
+    old = read.decrypt_root_secret(header, wrapped, PASSPHRASE)
     assert old is not None
     folder = tmp_path / "new"
     loaded = config.load(
@@ -188,7 +188,7 @@ async def test_a_restore_that_was_cut_off_starts_no_node_and_can_be_run_again(
     await restore.restore(path, header, old, target, lambda size: None)
     await storage.close()
     async with app.open_hub(loaded) as hub:
-        assert hub.fingerprint == filled.hub.fingerprint
+        assert hub.keys.fingerprint == filled.hub.keys.fingerprint
 
 
 # --- what is not whole
@@ -218,7 +218,7 @@ def test_a_backup_that_was_cut_or_changed_is_refused(
     path.write_bytes(body)
     try:
         checked = read.verify(path)
-    except NotWhole:
+    except InvalidBackup:
         return
     assert checked == read.verify(whole)  # only bytes that carry nothing were hit
 
@@ -249,22 +249,22 @@ def link(name: str) -> tarfile.TarInfo:
 )
 def test_a_stranger_s_archive_is_refused(tmp_path: Path, member: tarfile.TarInfo) -> None:
     path = archive(tmp_path / "x", (member, b"x"))
-    for look in (read.verify, read.beginning):
-        with pytest.raises(NotWhole):
+    for look in (read.verify, read.read_header):
+        with pytest.raises(InvalidBackup):
             look(path)
 
 
 def test_a_file_that_is_no_archive_is_refused(tmp_path: Path) -> None:
     (tmp_path / "x").write_text("no backup")
-    with pytest.raises(NotWhole):
+    with pytest.raises(InvalidBackup):
         read.verify(tmp_path / "x")
 
 
 def test_a_locked_secret_that_was_changed_does_not_open() -> None:
-    locked = secret.lock(b"r" * 32, PASSPHRASE, b"s" * 16, b"n" * 12)
-    assert secret.unlock(locked, PASSPHRASE) == b"r" * 32
-    with pytest.raises(NotWhole):
-        secret.unlock(locked[:-1] + bytes([locked[-1] ^ 1]), PASSPHRASE)
+    locked = secret.encrypt(b"r" * 32, PASSPHRASE, b"s" * 16, b"n" * 12)
+    assert secret.decrypt(locked, PASSPHRASE) == b"r" * 32
+    with pytest.raises(InvalidBackup):
+        secret.decrypt(locked[:-1] + bytes([locked[-1] ^ 1]), PASSPHRASE)
 
 
 # --- by the clock
@@ -285,14 +285,14 @@ async def test_scheduled_backups_are_made_when_due_and_the_newest_are_kept(
     made = []
     for _ in range(4):
         assert schedule().due(filled.clock())
-        made.append(await schedule().once(filled.hub.backup_source()))
+        made.append(await schedule().create_backup(filled.hub.backup_source()))
         assert not schedule().due(filled.clock())
         filled.clock.ahead += timedelta(hours=6, seconds=1)
     assert sorted((tmp_path / "kept").iterdir()) == made[2:]
     for path in made[2:]:
         read.verify(path)
     (tmp_path / "kept/notes.txt").write_text("not ours")
-    await schedule().once(filled.hub.backup_source())
+    await schedule().create_backup(filled.hub.backup_source())
     assert (tmp_path / "kept/notes.txt").exists()
 
 

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 from aiohttp import test_utils, web
 
-from hexhub.domain import advisories
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.catalog import advisories
+from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats import osv
 from tests.hexhub.cli.commands import Node, Output, operated
 from tests.hexhub.formats.test_osv import advisory

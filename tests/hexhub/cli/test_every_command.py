@@ -13,7 +13,7 @@ import pytest_asyncio
 from click.shell_completion import ShellComplete, get_completion_class
 
 from hexhub.cli import hexhub
-from hexhub.cli.manual import manual
+from hexhub.cli.manual import render_man_page
 from tests.hexhub.cli.commands import Node, operated, run
 
 OTHER_FORMATS = {
@@ -69,7 +69,7 @@ def test_every_command_says_what_it_does_and_how_it_ends(words: str) -> None:
 
 
 def test_the_manual_has_every_command_and_every_code() -> None:
-    page = manual(hexhub).replace("\\-", "-")
+    page = render_man_page(hexhub).replace("\\-", "-")
     for words in ALL:
         assert f".SS hexhub {words}" in page
     assert ".SH EXIT STATUS" in page

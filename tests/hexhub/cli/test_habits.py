@@ -11,7 +11,7 @@ import pytest
 import pytest_asyncio
 
 from hexhub import __version__, cli
-from hexhub.local.nodes import Running
+from hexhub.local.nodes import RunningNode
 from tests.hexhub.cli.commands import Node, Output, operated, run
 from tests.hexhub.packages import package
 
@@ -180,7 +180,7 @@ async def test_paths_are_taken_from_where_they_are_typed(
 
 async def test_the_health_of_a_node_is_asked_where_it_listens(node: Node) -> None:
     """`serve --port` in one terminal, `health` in another."""
-    there = Running("hex_hub1", 1, "127.0.0.1", 9, "http://localhost:9", str(node.data_dir))
+    there = RunningNode("hex_hub1", 1, "127.0.0.1", 9, "http://localhost:9", str(node.data_dir))
     with patch("hexhub.local.nodes.nodes", return_value=[there]):
         assert "127.0.0.1, port 9:" in (await node("health")).err
         assert "127.0.0.1, port 10:" in (await node("health", PORT="10")).err

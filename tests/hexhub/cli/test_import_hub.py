@@ -15,7 +15,7 @@ import pytest
 import pytest_asyncio
 
 from cluster import Transaction
-from hexhub.cli import other_hub
+from hexhub.cli import source_client
 from hexhub.formats import signing_key
 from hexhub.repositories import verification
 from hexhub.schema import Mail, Owner, Release
@@ -39,7 +39,7 @@ class Two:
 
     async def __call__(self, *more: str, **environ: str) -> tuple[Output, dict[str, Any]]:
         pem = self.folder / "source.pem"
-        pem.write_bytes(self.source.hub.public_key_pem)
+        pem.write_bytes(self.source.hub.keys.public_key_pem)
         arguments = ["import", "hub", self.source.url, "--public-key", str(pem), *more]
         done = await self.node(*arguments, "--user", "zoe", "--json", **environ)
         return done, json.loads(done.out) if done.out.startswith("{") else {}
@@ -155,7 +155,7 @@ async def test_a_registry_that_another_key_signed_brings_nothing(two: Two) -> No
         "import", "hub", two.source.url, "--fingerprint", "SHA256:other", "--user", "zoe"
     )
     assert done.code == 7
-    assert two.source.hub.fingerprint in done.err
+    assert two.source.hub.keys.fingerprint in done.err
     pem = two.folder / "another.pem"
     pem.write_bytes(signing_key.public_key_pem(verification.public_key(None)))
     done = await two.node(
@@ -170,13 +170,13 @@ async def test_a_tarball_that_is_not_what_is_signed_is_left_out_and_named(
 ) -> None:
     for body in (package("changed"), package("same")):
         await two.mara.publish(body)
-    real = other_hub.OtherHub.tarball
+    real = source_client.SourceClient.tarball
 
-    async def changed(self: other_hub.OtherHub, name: str, version: str) -> bytes | None:
+    async def changed(self: source_client.SourceClient, name: str, version: str) -> bytes | None:
         body = await real(self, name, version)
         return package(name, text="evil") if name == "changed" else body
 
-    monkeypatch.setattr(other_hub.OtherHub, "tarball", changed)
+    monkeypatch.setattr(source_client.SourceClient, "tarball", changed)
     done, report = await two("--package", "changed", "--package", "same")
     assert done.code == 10
     assert report["skipped"] == {
@@ -190,16 +190,16 @@ async def test_what_was_cut_off_goes_on_where_it_ended(
 ) -> None:
     for number in range(5):
         await two.mara.publish(package("longer", f"1.{number}.0"))
-    real, asked = other_hub.OtherHub.tarball, 0
+    real, asked = source_client.SourceClient.tarball, 0
 
-    async def failing(self: other_hub.OtherHub, name: str, version: str) -> bytes | None:
+    async def failing(self: source_client.SourceClient, name: str, version: str) -> bytes | None:
         nonlocal asked
         asked += 1
         if asked == 3:
-            raise other_hub.Away("the cable is out")
+            raise source_client.SourceUnavailable("the cable is out")
         return await real(self, name, version)
 
-    monkeypatch.setattr(other_hub.OtherHub, "tarball", failing)
+    monkeypatch.setattr(source_client.SourceClient, "tarball", failing)
     done, report = await two("--package", "longer")
     assert done.code == 10
     assert "the cable is out; run this again" in report["skipped"]["what was left"]
@@ -214,7 +214,7 @@ async def test_what_was_cut_off_goes_on_where_it_ended(
 async def test_a_server_that_fails_for_a_moment_is_asked_again(
     two: Two, monkeypatch: pytest.MonkeyPatch, fault: str
 ) -> None:
-    monkeypatch.setattr(other_hub, "WAIT_S", 0.01)
+    monkeypatch.setattr(source_client, "WAIT_S", 0.01)
     name = f"shaky_{fault}"
     await two.mara.publish(package(name))
     async with faults.between(two.source.url) as between:
@@ -224,7 +224,7 @@ async def test_a_server_that_fails_for_a_moment_is_asked_again(
             "hub",
             between.url,
             "--fingerprint",
-            two.source.hub.fingerprint,
+            two.source.hub.keys.fingerprint,
             "--user",
             "zoe",
             "--package",
@@ -244,7 +244,7 @@ async def test_a_hub_that_mirrors_an_upstream_gives_its_own_by_its_shelf(
         assert (await pair.mara.publish(package("our_own"))).status == 201
         arguments = (
             "--fingerprint",
-            pair.hub.hub.fingerprint,
+            pair.hub.hub.keys.fingerprint,
             "--user",
             "zoe",
             "--package",

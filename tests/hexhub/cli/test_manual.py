@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import click
 
 from hexhub.cli import hexhub
-from hexhub.cli.manual import manual
+from hexhub.cli.manual import render_man_page
 from tests.programs import require
 
 
@@ -21,7 +21,7 @@ def leaves(command: click.Command, name: str) -> Iterator[tuple[str, click.Comma
 
 
 def test_every_command_and_option_is_on_the_page() -> None:
-    page = manual(hexhub).replace("\\-", "-")
+    page = render_man_page(hexhub).replace("\\-", "-")
     for name, command in leaves(hexhub, "hexhub"):
         assert f".SS {name}" in page
         for each in command.params:
@@ -34,7 +34,7 @@ def test_roff_takes_the_page() -> None:
     require("groff")
     done = subprocess.run(
         ["groff", "-man", "-Tutf8", "-ww", "-z"],
-        input=manual(hexhub),
+        input=render_man_page(hexhub),
         capture_output=True,
         text=True,
         check=False,

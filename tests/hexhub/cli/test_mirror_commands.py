@@ -36,7 +36,7 @@ class Place:
         assert answer.status == 200, answer.body
         mirror = self.node.hub.hub.mirror
         assert mirror is not None
-        await mirror.copies.landing(path)
+        await mirror.copies.wait_until_stored(path)
         return answer.body
 
 
@@ -195,7 +195,7 @@ async def test_what_is_longest_unused_goes_first_and_the_registry_stays(place: P
     (size,) = [row["size"] for row in rows if row["path"].startswith("tarballs/")]
     mirror = node.hub.hub.mirror
     assert mirror is not None
-    over = await mirror.over_quota(size)
+    over = await mirror.files_to_evict(size)
     assert [row.path for row in over] == ["tarballs/oak-1.0.0.tar"]
     gone = json.loads((await node("mirror", "evict", "--quota", "0", "--json")).out)
     assert {row["path"].partition("/")[0] for row in gone} == {"tarballs"}
@@ -252,7 +252,7 @@ async def test_an_import_tells_of_names_that_nobody_could_look_up(
 ) -> None:
     mirror = place.node.hub.hub.mirror
     assert mirror is not None
-    mirror.mirrored.forget("names")
+    mirror.mirrored.evict("names")
     place.between.fault = "reset"
     folder = _folder(tmp_path / "old", "pine")
     done = await place.node("import", "static", folder, "--repository", "acme", "--user", "mara")

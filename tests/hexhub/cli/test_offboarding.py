@@ -8,17 +8,13 @@ import shlex
 import msgspec
 import pytest
 
-from hexhub.domain import (
-    accounts,
-    audit,
-    group_roles,
-    keys,
-    organizations,
-    publishing_rules,
-    suspension,
-    users,
-)
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.accounts import organizations, suspension, users
+from hexhub.domain.auth import keys
+from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.core import audit
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import accounts
+from hexhub.domain.sso import group_roles
 from hexhub.schema import Delivery, Hook, Invitation, Mail, StagedRelease
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated

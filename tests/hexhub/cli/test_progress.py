@@ -53,7 +53,7 @@ def test_a_log_sees_a_line_now_and_then() -> None:
 
 def test_who_interrupts_long_work_hears_how_far_it_came(monkeypatch: pytest.MonkeyPatch) -> None:
     def interrupted(**_: object) -> None:
-        for item in progress.each(["a", "b", "c"], "tarballs"):
+        for item in progress.track(["a", "b", "c"], "tarballs"):
             if item == "c":
                 raise KeyboardInterrupt
 
@@ -61,5 +61,5 @@ def test_who_interrupts_long_work_hears_how_far_it_came(monkeypatch: pytest.Monk
     output = run("import", environ={})
     said = "hexhub: interrupted after 2/3 tarballs; run it again to resume\n"
     assert (output.code, output.err) == (130, said)
-    assert list(progress.each(["a"], "tarballs")) == ["a"]
+    assert list(progress.track(["a"], "tarballs")) == ["a"]
     assert Progress.reached == ""

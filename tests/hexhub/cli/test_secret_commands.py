@@ -7,10 +7,10 @@ import json
 import pytest
 
 from hexhub.backup import write
-from hexhub.domain import secret_rotation
-from hexhub.domain.encryption import StaleRootSecret
+from hexhub.domain.core.encryption import StaleRootSecret
+from hexhub.domain.operations import secret_rotation
 from hexhub.schema import Hook, Identity, TwoFactor
-from hexhub.tasks import rechecks
+from hexhub.tasks import sso_rechecks
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
 
@@ -32,7 +32,7 @@ async def add_identity(hub, name, root, token="token"):
         issuer="issuer",
         subject=name,
         username=name,
-        refresh_token=rechecks.encrypt_token(hub.store, root, token),
+        refresh_token=sso_rechecks.encrypt_token(hub.store, root, token),
         created_at=hub.now(),
         signed_in_at=hub.now(),
     )
@@ -81,7 +81,7 @@ async def test_rotation_spans_transactions_and_skips_unreadable_values(node, tmp
     hub = node.hub.hub
     await add_identity(hub, "mara", OLD.encode())
     for number in range(12):
-        await add_identity(hub, f"user{number}", hub.root, "t" * 100_000)
+        await add_identity(hub, f"user{number}", hub.keys.root, "t" * 100_000)
     result = await rotate(node, tmp_path / "new")
     assert (result["rewrapped"], len(result["unreadable"])) == (14, 1)
     with hub.store.view() as view:

@@ -5,11 +5,12 @@ from __future__ import annotations
 import json
 from pathlib import Path
 
-from hexhub.domain import identities, organizations, suspension, users
-from hexhub.domain.audit import OPERATOR
-from hexhub.domain.group_roles import OIDC
+from hexhub.domain.accounts import organizations, suspension, users
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.sso import identities
+from hexhub.domain.sso.group_roles import OIDC
 from hexhub.schema import ScimUser
-from hexhub.tasks import group_roles
+from hexhub.tasks import sso_group_roles
 from tests.hexhub.cli.commands import operated
 from tests.support import provider as providers
 
@@ -19,7 +20,7 @@ async def test_a_group_is_mapped_listed_and_removed(tmp_path: Path) -> None:
         hub = node.hub.hub
         await node.hub.user("nils")
         await node.hub.organization("acme", await node.hub.user("mara"))
-        await group_roles.apply(hub.store, "nils", ["/dev: Köln", "ops"], OIDC, hub.now())
+        await sso_group_roles.apply(hub.store, "nils", ["/dev: Köln", "ops"], OIDC, hub.now())
 
         def role() -> str | None:
             with hub.store.view() as view:
@@ -75,7 +76,7 @@ async def test_people_with_many_groups_are_no_obstacle(tmp_path: Path) -> None:
         for number in range(10):
             people[f"person{number}"] = ["dev", *(f"{n:04}{'x' * 200}" for n in range(1_000))]
             await node.hub.user(f"person{number}")
-        assert await group_roles.apply_to_each(hub.store, people, OIDC, hub.now()) == {}
+        assert await sso_group_roles.apply_to_each(hub.store, people, OIDC, hub.now()) == {}
         assert "10 users" in (await node("sso", "map", "dev", "acme:read")).out
 
 
@@ -89,7 +90,7 @@ async def test_status_and_doctor_list_the_gaps_in_deprovisioning(tmp_path):
         await node.hub.user("mara")
         await node.hub.user("nils")
         await store.transact(identities.link, OPERATOR, "mara", acme.url, "1", "", now)
-        await group_roles.apply(store, "nils", ["staff"], "scim", now)
+        await sso_group_roles.apply(store, "nils", ["staff"], "scim", now)
         lena = ScimUser(id="2", user_name="lena", created_at=now, updated_at=now)
         await store.transact(lambda tx: tx.put(lena))
         assert "no refresh token is stored" in (await node("sso", "status")).out

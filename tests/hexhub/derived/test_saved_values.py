@@ -10,7 +10,8 @@ from cluster import Store, Transaction, View
 from hexhub.derived import saved_values
 from hexhub.derived.package_values import Name, PerPackage
 from hexhub.derived.saved_values import Basis, SavedValues
-from hexhub.domain import advisories, audit
+from hexhub.domain.catalog import advisories
+from hexhub.domain.core import audit
 from hexhub.formats import osv
 from hexhub.repositories.chunks import Chunk, Chunks
 from hexhub.schema import PUBLIC, Package, Release
@@ -29,7 +30,7 @@ class Run:
     def __init__(self, store: Store, path: Path) -> None:
         self.made: set[str] = set()
         self.values = PerPackage(store, self._make, changed=lambda key, before, after: None)
-        self.values.keep_in(SavedValues(path, tuple[str, ...]), self._basis)
+        self.values.persist_to(SavedValues(path, tuple[str, ...]), self._basis)
 
     def _make(self, view: View, package: Package) -> tuple[str, ...]:
         self.made.add(package.name)
@@ -43,7 +44,7 @@ class Run:
 async def derived(store: Store, path: Path) -> tuple[set[str], dict[str, tuple[str, ...]]]:
     """The packages that a new run reads, and all its values; they are saved."""
     run = Run(store, path)
-    await run.values.fresh()
+    await run.values.refresh()
     await run.values.save()
     return run.made, {name: value for (_, name), value in run.values.values.items()}
 
@@ -146,12 +147,12 @@ async def test_a_catalogue_from_the_file_is_the_same(
     found = []
     for run in range(2):
         catalogue = Catalogue(hub.hub.store)
-        catalogue.keep_in(tmp_path / "catalogue")
-        await catalogue.ready(today)
+        catalogue.persist_to(tmp_path / "catalogue")
+        await catalogue.refresh(today)
         await catalogue.save()
         found.append((catalogue.listed, catalogue.totals([PUBLIC])))
         if run == 0:  # the next one does without it
-            monkeypatch.delattr("hexhub.search.catalogue._listed")
+            monkeypatch.delattr("hexhub.search.catalogue._summarize")
     assert found[0] == found[1]
     assert len(found[1][0]) == 2
 
@@ -177,7 +178,7 @@ async def test_registry_lists_from_the_file_are_the_same(
 async def _chunks(store: Store, path: Path) -> dict[Name, Chunk]:
     """The parts of both lists, in a new run that saves them."""
     chunks = Chunks(store, PUBLIC)
-    chunks.keep_in(path)
-    await chunks.fresh()
+    chunks.persist_to(path)
+    await chunks.refresh()
     await chunks.packages.save()
     return dict(chunks.packages.values)

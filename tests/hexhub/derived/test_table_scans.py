@@ -20,9 +20,9 @@ MOMENT = datetime(2026, 1, 1, tzinfo=UTC)
 
 @pytest.fixture(autouse=True)
 def one_row_a_turn(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(table_scans, "TURN_S", 0.0)
+    monkeypatch.setattr(table_scans, "TIME_SLICE_S", 0.0)
     monkeypatch.setattr(table_scans, "PAUSE_S", 0)
-    monkeypatch.setattr(package_values, "TURN_S", 0.0)
+    monkeypatch.setattr(package_values, "TIME_SLICE_S", 0.0)
 
 
 def put(tx: Any, name: str, checksum: bytes = bytes(32), repository: str = PUBLIC) -> None:
@@ -75,13 +75,13 @@ async def test_a_part_of_a_table_is_read_as_at_once(hub: TestHub) -> None:
     for _ in range(3):
         assert (await mara.post("/api/keys", {"name": "ci"})).status == 201
         await mara.delete("/api/keys/ci")
-    keys = await table_scans.listed(store, Key, "user:mara", index="owner")
-    users = await table_scans.listed(store, User)
+    keys = await table_scans.collect_rows(store, Key, "user:mara", index="owner")
+    users = await table_scans.collect_rows(store, User)
     with store.view() as view:
         assert keys == list(view.find(Key, "owner", "user:mara"))
         assert users == list(view.scan(User))
     assert len(keys) == 4
-    assert await table_scans.listed(store, Key, "user:nobody", index="owner") == []
+    assert await table_scans.collect_rows(store, Key, "user:nobody", index="owner") == []
 
 
 async def test_a_pointer_that_moves_behind_the_reading_is_not_missed(
@@ -102,7 +102,7 @@ async def test_a_pointer_that_moves_behind_the_reading_is_not_missed(
                 await store.transact(move, "d", "a")
 
     monkeypatch.setattr(table_scans, "rows", moving)
-    found = await table_scans.pointed_to(store, settle_s=0)
+    found = await table_scans.referenced_objects(store, settle_s=0)
     assert moved == ["b"]
     assert found >= {bytes([number]) * 32 for number in range(3)}
 
@@ -136,12 +136,12 @@ async def test_values_are_those_of_the_rows_whatever_happens_meanwhile(hub: Test
     def note(change: Change) -> None:
         for record, key in change.keys or ():
             if record is Package:
-                derived.stale((key[0], key[1]))
+                derived.invalidate((key[0], key[1]))
 
     store.subscribe(note)
     for name in ("b", "c", "d"):
         await store.transact(put, name)
-    stepped = _Stepped(derived.fresh())
+    stepped = _Stepped(derived.refresh())
     stepped.step()
     assert list(derived.values) == [(PUBLIC, "b")]
     await store.transact(put, "a")
@@ -168,11 +168,11 @@ async def test_after_a_snapshot_everything_is_read_again_and_what_is_gone_is_dro
     )
     await store.transact(put, "a")
     await store.transact(put, "b")
-    await derived.fresh()
+    await derived.refresh()
     await store.transact(remove, "a")
     assert len(derived.values) == 2
-    derived.forget()
-    await derived.fresh()
+    derived.invalidate_all()
+    await derived.refresh()
     assert list(derived.values) == [(PUBLIC, "b")]
     assert gone == [(PUBLIC, "a")]
 
@@ -189,7 +189,7 @@ async def test_a_package_that_cannot_be_read_is_tried_again(hub: TestHub) -> Non
     derived = PerPackage(store, make, changed=lambda key, before, after: None)
     await store.transact(put, "a")
     with pytest.raises(RuntimeError):
-        await derived.fresh()
+        await derived.refresh()
     broken = False
-    await derived.fresh()
+    await derived.refresh()
     assert list(derived.values) == [(PUBLIC, "a")]

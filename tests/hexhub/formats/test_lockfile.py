@@ -10,7 +10,7 @@ from hypothesis import given, strategies as st
 
 from hexhub.errors import Malformed
 from hexhub.formats import lockfile
-from hexhub.formats.lockfile import Locked
+from hexhub.formats.lockfile import LockedRelease
 
 A, B = "ab" * 32, "cd" * 32
 
@@ -56,10 +56,10 @@ gleam_stdlib = {{ version = ">= 0.34.0 and < 2.0.0" }}
 def test_mix() -> None:
     lock = lockfile.parse("mix.lock", MIX)
     assert lock.releases == (
-        Locked("jason", "1.4.1", "hexpm", B, ("decimal",)),
-        Locked("leaf_fork", "3.1.4-rc.1+b", "acme", B, ()),
-        Locked("old", "0.1.0", "hexpm", None, ()),
-        Locked("older", "0.1.0", "hexpm", None),
+        LockedRelease("jason", "1.4.1", "hexpm", B, ("decimal",)),
+        LockedRelease("leaf_fork", "3.1.4-rc.1+b", "acme", B, ()),
+        LockedRelease("old", "0.1.0", "hexpm", None, ()),
+        LockedRelease("older", "0.1.0", "hexpm", None),
     )
     assert lock.other == ("patched (git)",)
 
@@ -67,15 +67,15 @@ def test_mix() -> None:
 def test_rebar3() -> None:
     lock = lockfile.parse("rebar.lock", REBAR)
     assert lock.releases == (
-        Locked("bough", "1.1.0", "hexpm", B),
-        Locked("leaf_fork", "3.1.4", "hexpm", A),
+        LockedRelease("bough", "1.1.0", "hexpm", B),
+        LockedRelease("leaf_fork", "3.1.4", "hexpm", A),
     )
     assert lock.other == ("patched (git)",)
 
 
 def test_gleam() -> None:
     lock = lockfile.parse("manifest.toml", GLEAM)
-    assert lock.releases == (Locked("gleam_stdlib", "0.40.0", "hexpm", B, ()),)
+    assert lock.releases == (LockedRelease("gleam_stdlib", "0.40.0", "hexpm", B, ()),)
     assert lock.other == ("local (local)",)
 
 
@@ -88,8 +88,8 @@ def test_mix_of_elixir_1_5_and_older() -> None:
 """
     lock = lockfile.parse("mix.lock", text)
     assert lock.releases == (
-        Locked("first", "1.2.0", requires=("second",)),
-        Locked("second", "0.3.1", requires=()),
+        LockedRelease("first", "1.2.0", requires=("second",)),
+        LockedRelease("second", "0.3.1", requires=()),
     )
     assert lock.other == ("third (git)",)
 

@@ -18,11 +18,11 @@ from hexhub.formats.tarball import (
     CONTENTS_SIZE_MAX,
     METADATA_SIZE_MAX,
     TARBALL_SIZE_MAX,
-    TakesLonger,
+    NotSmall,
     Tarball,
     read,
     read_metadata,
-    read_quickly,
+    read_small,
 )
 from tests.hexhub.formats.archives import (
     END,
@@ -277,8 +277,8 @@ def said(reading: Callable[[bytes], Tarball], data: bytes) -> Tarball | str:
 def test_a_quick_reading_says_the_same_or_nothing(case: dict[str, Any]) -> None:
     (path,) = GOLDEN.glob(f"*/{case['file']}")
     data = path.read_bytes()
-    with contextlib.suppress(TakesLonger):
-        assert said(read_quickly, data) == said(read, data)
+    with contextlib.suppress(NotSmall):
+        assert said(read_small, data) == said(read, data)
 
 
 @pytest.mark.parametrize(
@@ -295,10 +295,10 @@ def test_a_quick_reading_says_the_same_or_nothing(case: dict[str, Any]) -> None:
 )
 def test_what_takes_longer_is_not_begun_quickly(data: bytes, long: bool) -> None:
     if long:
-        with pytest.raises(TakesLonger):
-            read_quickly(data)
+        with pytest.raises(NotSmall):
+            read_small(data)
     else:
-        assert said(read_quickly, data) == said(read, data)
+        assert said(read_small, data) == said(read, data)
 
 
 @given(st.binary(max_size=700))

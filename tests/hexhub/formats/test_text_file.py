@@ -25,13 +25,13 @@ SAVED = {
 @pytest.mark.parametrize("data", SAVED.values(), ids=SAVED)
 def test_the_same_text_comes_out(data: bytes) -> None:
     assert text_file.decode(data) == TEXT
-    assert list(text_file.lines(io.BytesIO(data))) == TEXT.splitlines()
+    assert list(text_file.read_lines(io.BytesIO(data))) == TEXT.splitlines()
 
 
 def test_long_files_are_read_in_pieces() -> None:
     lines = [f"{number} grün" for number in range(20_000)]
     data = codecs.BOM_UTF16_LE + "\r\n".join(lines).encode("utf-16-le")
-    assert list(text_file.lines(io.BytesIO(data))) == lines
+    assert list(text_file.read_lines(io.BytesIO(data))) == lines
 
 
 @pytest.mark.parametrize("end", [b"", b"\nmore"])
@@ -40,4 +40,4 @@ def test_a_code_page_is_refused_with_the_line(end: bytes) -> None:
     with pytest.raises(Malformed, match="line 30001 is not UTF-8: save the file as UTF-8"):
         text_file.decode(data)
     with pytest.raises(Malformed, match="line 30001 is not UTF-8: save the file as UTF-8"):
-        list(text_file.lines(io.BytesIO(data)))
+        list(text_file.read_lines(io.BytesIO(data)))

@@ -155,7 +155,7 @@ async def test_a_mirrored_file_is_cached_while_it_is_fresh(tmp_path, upstream_ke
         pair.hub.clock.ahead += timedelta(seconds=20)
         assert int((await pair.get("/packages/pine")).headers["Age"]) >= 20
         assert len(hits) == 1
-        mirror.mirrored.forget("packages/pine")
+        mirror.mirrored.evict("packages/pine")
         assert (await pair.get("/packages/pine")).headers["X-Cache"] == "MISS"
         await pair.get("/packages/pine")
         pair.hub.clock.ahead += timedelta(seconds=61)
@@ -165,10 +165,10 @@ async def test_a_mirrored_file_is_cached_while_it_is_fresh(tmp_path, upstream_ke
 async def test_publishing_a_name_invalidates_its_capitalized_upstream_namesake(owner):
     hub = owner.hub.hub
     stamp = repo_mirror._stamp(SimpleNamespace(hub=hub), "Pine", "packages/Pine")
-    assert hub.topics.holds(stamp)
+    assert hub.topics.is_current(stamp)
     package = tarball("pine", "1.0.0", {"a": b"x"})
     await owner.request("POST", "/api/repos/acme/publish", data=package)
-    assert not hub.topics.holds(stamp)
+    assert not hub.topics.is_current(stamp)
 
 
 async def test_metrics_name_the_reason_of_each_bypass(owner):
@@ -207,7 +207,7 @@ async def test_the_cache_accounts_for_every_header_that_cacheable_handlers_read(
     owner, tmp_path, upstream_keys, monkeypatch
 ):
     """Requests every GET route, so a handler that becomes cacheable is covered automatically."""
-    read, cacheable, routes, handle = set(), set(), set(), dispatch.Dispatcher._answer
+    read, cacheable, routes, handle = set(), set(), set(), dispatch.Dispatcher._dispatch
 
     def headers(request):
         return RecordedHeaders(request._headers, request._cache.setdefault("read", set()))
@@ -223,7 +223,7 @@ async def test_the_cache_accounts_for_every_header_that_cacheable_handlers_read(
     async with mirroring(tmp_path / "mirror", upstream_keys, hot=True) as pair:
         await pair.publish("pine", "1.0.0")
         monkeypatch.setattr(BaseRequest, "headers", property(headers))
-        monkeypatch.setattr(dispatch.Dispatcher, "_answer", recording)
+        monkeypatch.setattr(dispatch.Dispatcher, "_dispatch", recording)
         for path in ["/packages/pine", "/repo/packages/pine", "/tarballs/pine-1.0.0.tar"] * 2:
             await pair.get(path)
     for pattern in sorted(routes):

@@ -9,7 +9,7 @@ from types import SimpleNamespace
 import pytest
 import uvloop
 
-from hexhub.http.server import Handed, HttpServer
+from hexhub.http.server import HttpServer, TransferredConnection
 from tests.hexhub import hubs
 from tests.hexhub.raw import Wire, wire
 from tests.support.packages import tarball
@@ -58,7 +58,7 @@ async def test_a_hit_never_overtakes_an_earlier_request(tmp_path, servers):
                     await asyncio.sleep(0)
                 connection.data_received(request("/names"))
                 assert [(await client.answer()).status for _ in range(2)] == [404, 200]
-        assert servers[0].answered_hot > 1
+        assert servers[0].cache_hits > 1
 
 
 def test_a_file_is_not_interrupted_on_a_connection_from_a_reader(tmp_path, servers):
@@ -70,16 +70,16 @@ def test_a_file_is_not_interrupted_on_a_connection_from_a_reader(tmp_path, serve
         async with hubs.running(tmp_path) as hub:
             await (await hub.user("mara")).request("POST", "/api/publish", data=package)
             await warm(hub, path)
-            server, hits = servers[0], servers[0].answered_hot
-            handed = Handed(request(path), 0.0, BUSY_READER)
+            server, hits = servers[0], servers[0].cache_hits
+            handed = TransferredConnection(request(path), 0.0, BUSY_READER)
             following = request("/packages/missing")
-            async with connected(lambda: server.handed(handed), following) as (client, _):
+            async with connected(lambda: server.adopt_connection(handed), following) as (client, _):
                 intact = (await client.answer()).body == package
                 assert intact
                 assert (await client.answer()).status == 404
                 client.send(following)
                 assert (await client.answer()).status == 404
-            assert server.answered_hot > hits
+            assert server.cache_hits > hits
 
     uvloop.run(scenario())
 
@@ -91,7 +91,7 @@ async def test_an_idle_connection_is_closed_even_if_it_only_had_hits(
         await warm(hub, "/names")
         monkeypatch.setitem(servers[0]._kwargs, "keepalive_timeout", 0.01)
         monkeypatch.setattr("hexhub.http.server.KEEPALIVE_S", 0.02)
-        handed = Handed(request("/names"), 0.0, BUSY_READER)
-        async with connected(lambda: servers[0].handed(handed)) as (client, _):
+        handed = TransferredConnection(request("/names"), 0.0, BUSY_READER)
+        async with connected(lambda: servers[0].adopt_connection(handed)) as (client, _):
             assert (await client.answer()).status == 200
             assert await client.closed()

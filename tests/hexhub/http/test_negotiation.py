@@ -358,4 +358,6 @@ VALUES = st.recursive(
 async def test_a_value_in_pieces_is_the_encoded_value(value: object, format: str, few: int) -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(negotiation, "FEW", few)
-        assert b"".join(negotiation.pieces(value, format)) == negotiation.encode(value, format)
+        assert b"".join(negotiation.encode_chunks(value, format)) == negotiation.encode(
+            value, format
+        )

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from hexhub.domain import networks
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.operations import networks
 from hexhub.formats.rate_limits import RateLimits
 from hexhub.limits.rate_limit_sync import LimitExchange
 from hexhub.limits.rate_limits import Limits, MemberCounts
@@ -79,8 +79,8 @@ async def test_counts_of_another_node_are_added(hub: TestHub, limits: list[Limit
     here, there = limits
     assert [remaining(there, hub) for _ in range(3)] == [4, 3, 2]
 
-    here.take_counts("there", there.own_counts())
-    here.take_counts("there", there.own_counts())
+    here.update_peer_counts("there", there.own_counts())
+    here.update_peer_counts("there", there.own_counts())
 
     assert remaining(here, hub) == 1
     assert remaining(here, hub, "192.0.2.8") == 4
@@ -90,7 +90,7 @@ async def test_counts_of_another_minute_are_not(hub: TestHub, limits: list[Limit
     here, there = limits
     remaining(there, hub)
     counts = there.own_counts()
-    here.take_counts("there", MemberCounts(counts.window - 1, counts.counts))
+    here.update_peer_counts("there", MemberCounts(counts.window - 1, counts.counts))
 
     assert remaining(here, hub) == 4
 

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.domain import networks
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.operations import networks
 from hexhub.metrics.page import Metrics
 from hexhub.node import app
 from tests.hexhub import hubs
@@ -182,7 +182,7 @@ async def test_a_blocked_network_gets_nothing(hub: TestHub) -> None:
         assert b"Blocked" in answer.body
     assert (await ask(hub.nobody, "198.51.101.1", "/api/packages")).status == 200
 
-    await hub.hub.store.transact(networks.forget, OPERATOR, "198.51.100.0/24", hub.hub.now())
+    await hub.hub.store.transact(networks.remove, OPERATOR, "198.51.100.0/24", hub.hub.now())
     assert (await ask(hub.nobody, "198.51.100.200", "/api/packages")).status == 200
 
 

@@ -10,10 +10,10 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from hexhub.config import find_checkout
-from hexhub.local.nodes import Running, announce, killed, nodes, watch
+from hexhub.local.nodes import RunningNode, announce, killed, nodes, watch
 from tests.support.processes import Started
 
-NODE = Running(
+NODE = RunningNode(
     name="hex_hub1", pid=1, host="127.0.0.1", port=4000, url="http://localhost:4000", data_dir="/d"
 )
 

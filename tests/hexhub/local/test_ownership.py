@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.local.ownership import give_to_owner
+from hexhub.local.ownership import restore_ownership
 
 NOBODY = 65534
 
@@ -21,10 +21,10 @@ def test_only_files_of_root_are_given_and_no_link_is_followed(tmp_path: Path) ->
         (folder / name).touch()
     (folder / "link").symlink_to(outside)
     os.chown(folder / "other", 1234, 1234)
-    assert give_to_owner(folder) == 0  # it is root's own
+    assert restore_ownership(folder) == 0  # it is root's own
     os.chown(folder, NOBODY, NOBODY)
-    assert give_to_owner(folder) == 3
+    assert restore_ownership(folder) == 3
     assert (folder / "cluster/tables").stat().st_uid == NOBODY
     assert (folder / "other").stat().st_uid == 1234
     assert outside.stat().st_uid == 0
-    assert give_to_owner(folder / "none") == 0
+    assert restore_ownership(folder / "none") == 0

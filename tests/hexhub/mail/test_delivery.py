@@ -109,8 +109,8 @@ async def test_the_sender_is_who_the_operator_says(hub: TestHub) -> None:
 
 
 def test_an_ip_address_is_a_literal_in_mail() -> None:
-    assert mail_server.domain_of("fd00::1") == "[IPv6:fd00::1]"
-    assert mail_server.domain_of("10.example.org") == "10.example.org"
+    assert mail_server.email_domain("fd00::1") == "[IPv6:fd00::1]"
+    assert mail_server.email_domain("10.example.org") == "10.example.org"
 
 
 def test_a_url_says_all_of_a_server() -> None:

@@ -11,7 +11,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from hexhub.domain import mails, users
+from hexhub.domain.accounts import users
+from hexhub.domain.core import mail_queue
 from hexhub.schema import Mail
 from hexhub.task_runner import TaskRunner
 from tests.hexhub import hubs
@@ -35,7 +36,7 @@ async def hub(tmp_path: Path, mailbox: Mailbox) -> AsyncIterator[TestHub]:
 
 async def queue(hub: TestHub, to: str, template: str = "email_added", **values: str) -> None:
     values = {"address": "mara@new.example"} | values
-    await hub.hub.store.transact(mails.queue, to, template, values, hub.hub.now())
+    await hub.hub.store.transact(mail_queue.queue, to, template, values, hub.hub.now())
 
 
 def waiting(hub: TestHub) -> list[Mail]:
@@ -127,7 +128,7 @@ async def test_a_recipient_who_is_refused_for_good_is_given_up(
 
     assert waiting(hub) == []
     with hub.hub.store.view() as view:
-        (mail,) = mails.newest(view, 10)
+        (mail,) = mail_queue.newest(view, 10)
     assert mail.sent_at is None
     assert mail.error is not None
     assert reply[:3] in mail.error
@@ -180,7 +181,7 @@ async def test_mails_older_than_a_month_are_forgotten(hub: TestHub, mailbox: Mai
     hub.clock.ahead += timedelta(days=31)
     await queue(hub, "olaf@example.org")
 
-    assert await hub.hub.store.transact(mails.forget_old, hub.hub.now()) == 1
+    assert await hub.hub.store.transact(mail_queue.delete_old, hub.hub.now()) == 1
     with hub.hub.store.view() as view:
         assert [mail.to for mail in view.scan(Mail)] == ["olaf@example.org"]
 
@@ -206,6 +207,6 @@ async def test_without_a_server_mails_stay_to_be_read(tmp_path: Path) -> None:
 
         assert await hub.hub.sender.send_due() == 0
         with hub.hub.store.view() as view:
-            newest = mails.newest(view, 10)[0]
+            newest = mail_queue.newest(view, 10)[0]
         assert newest.template == "key_created"
         assert newest.values == {"name": "laptop", "owner": "mara"}

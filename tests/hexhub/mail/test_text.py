@@ -37,10 +37,10 @@ VALUES = dict.fromkeys(
 )
 
 
-@pytest.mark.parametrize("template", text.names())
+@pytest.mark.parametrize("template", text.template_names())
 @given(value=st.text(max_size=300))
 def test_every_mail_is_written_whatever_its_values_are(template: str, value: str) -> None:
-    written = text.write(template, dict.fromkeys(VALUES, value), "https://hub.example")
+    written = text.render_email(template, dict.fromkeys(VALUES, value), "https://hub.example")
 
     assert "\n" not in written.subject
     assert written.subject.startswith("HexHub - ")
@@ -50,16 +50,16 @@ def test_every_mail_is_written_whatever_its_values_are(template: str, value: str
 
 def test_a_missing_value_is_an_error_and_not_a_gap() -> None:
     with pytest.raises(ValueError, match="package"):
-        text.write("owner_added", {}, "https://hub.example")
+        text.render_email("owner_added", {}, "https://hub.example")
 
 
 def test_an_unknown_template_is_an_error() -> None:
     with pytest.raises(ValueError, match="nowhere"):
-        text.write("nowhere", {}, "https://hub.example")
+        text.render_email("nowhere", {}, "https://hub.example")
 
 
 def test_markup_in_a_value_is_text_in_html() -> None:
-    written = text.write("key_created", VALUES | {"name": "<b>&"}, "https://hub.example")
+    written = text.render_email("key_created", VALUES | {"name": "<b>&"}, "https://hub.example")
 
     assert "&lt;b&gt;&amp;" in written.html
     assert '"<b>&"' in written.text
@@ -75,7 +75,7 @@ def test_markup_in_a_value_is_text_in_html() -> None:
     ],
 )
 def test_an_address_in_a_name_is_no_link(name: str, shown: str) -> None:
-    written = text.write("key_created", VALUES | {"name": name}, "https://hub.example")
+    written = text.render_email("key_created", VALUES | {"name": name}, "https://hub.example")
 
     assert f'"{shown}"' in written.text
     assert shown in written.html

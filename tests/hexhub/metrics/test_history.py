@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import pytest
 
-from hexhub.metrics.history import History, Sample, between
-from hexhub.sites.web.admin import lines
+from hexhub.metrics.history import History, Sample, rates_between
+from hexhub.sites.web.admin import sparklines
 
 
 def test_figures_are_of_the_time_between_two_samples() -> None:
     before = Sample(at=10, requests=100, errors=1, seconds=2.0, timed=100, asked=10, hits=5)
     after = Sample(at=40, requests=400, errors=4, seconds=5.0, timed=400, asked=20, hits=14)
-    found = between(before, after)
+    found = rates_between(before, after)
     assert (found.rate, found.errors) == (10, 6)
     assert found.latency_ms == pytest.approx(10)
     assert found.hits == pytest.approx(0.9)
-    quiet = between(after, Sample(at=70, requests=400, errors=4, seconds=5.0, timed=400, asked=20))
+    quiet = rates_between(
+        after, Sample(at=70, requests=400, errors=4, seconds=5.0, timed=400, asked=20)
+    )
     assert (quiet.rate, quiet.latency_ms, quiet.hits) == (0, None, None)
 
 
@@ -24,13 +26,13 @@ def test_lines_end_now_and_stay_in_their_drawing() -> None:
     for at in range(500):
         history.samples.append(Sample(at=at * 30.0, requests=at * at, timed=at, seconds=at / 100))
     now = Sample(at=500 * 30.0, requests=500 * 500, timed=500, seconds=5)
-    found = lines.points(history, now)
+    found = sparklines.points(history, now)
     corners = [tuple(map(float, each.split(","))) for each in found["rate:line"].split()]
-    assert corners[-1] == (lines.WIDTH, lines.MARGIN), "the most of the hour is now"
-    assert all(0 <= x <= lines.WIDTH and 0 <= y <= lines.HEIGHT for x, y in corners)
+    assert corners[-1] == (sparklines.WIDTH, sparklines.MARGIN), "the most of the hour is now"
+    assert all(0 <= x <= sparklines.WIDTH and 0 <= y <= sparklines.HEIGHT for x, y in corners)
     assert [x for x, _ in corners] == sorted(x for x, _ in corners)
     assert found["hits:line"] == "", "nobody asked for a file of the upstream"
 
 
 def test_a_node_that_has_just_started_has_no_lines() -> None:
-    assert set(lines.points(History(), Sample(at=1.0)).values()) == {""}
+    assert set(sparklines.points(History(), Sample(at=1.0)).values()) == {""}

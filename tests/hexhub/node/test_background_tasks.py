@@ -50,10 +50,12 @@ async def test_an_unreadable_backup_folder_is_reported_until_backups_resume(
     node, tasks, tmp_path, monkeypatch
 ):
     hub = node.hub
-    options = SimpleNamespace(ask=lambda *request: control_socket.ask(node.data_dir, *request)[1])
+    options = SimpleNamespace(
+        request=lambda *request: control_socket.request(node.data_dir, *request)[1]
+    )
 
     async def doctor():
-        findings = await asyncio.to_thread(list, checks_cluster.background_tasks(options))
+        findings = await asyncio.to_thread(list, checks_cluster.check_background_tasks(options))
         return {finding.about: finding.level for finding in findings}
 
     def unreadable(_):

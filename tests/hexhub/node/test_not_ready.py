@@ -11,7 +11,7 @@ from aiohttp import ClientSession
 from aiohttp.web import Server, ServerRunner, TCPSite
 
 from cluster import Node, NodeSettings
-from hexhub.node.not_ready import Waiting
+from hexhub.node.not_ready import NotReadyHandler
 from hexhub.schema import schema
 
 
@@ -22,7 +22,7 @@ async def _ask(
     async with asyncio.timeout(120):
         while about is not None and not node.status().waits_for:  # noqa: ASYNC110
             await asyncio.sleep(0.01)
-    runner = ServerRunner(Server(Waiting(node, insider=False)))
+    runner = ServerRunner(Server(NotReadyHandler(node, insider=False)))
     await runner.setup()
     try:
         await TCPSite(runner, "127.0.0.1", 0).start()

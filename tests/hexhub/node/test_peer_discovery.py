@@ -29,7 +29,7 @@ def announced(tmp_path: Path) -> Iterator[None]:
     """A node `b` that runs from this checkout with the cluster port 5501."""
     seen = nodes.announce(
         tmp_path / "data",
-        nodes.Running("b", os.getpid(), "127.0.0.1", 4501, "http://h", "/d", "127.0.0.1", 5501),
+        nodes.RunningNode("b", os.getpid(), "127.0.0.1", 4501, "http://h", "/d", "127.0.0.1", 5501),
     )
     assert seen is not None
     yield
@@ -106,10 +106,14 @@ def test_a_name_to_advertise_is_not_where_a_node_listens(tmp_path: Path) -> None
     config = _config(
         tmp_path, HEXHUB_HOST="0.0.0.0", CLUSTER_ADVERTISE="hub1", HEXHUB_PLAIN_HTTP="true"
     )
-    assert peer_discovery.advertised(config) == ("hub1", 5000)
-    assert peer_discovery.bound(config) == ("0.0.0.0", 5000)
+    assert peer_discovery.advertised_address(config) == ("hub1", 5000)
+    assert peer_discovery.bind_address(config) == ("0.0.0.0", 5000)
     config = _config(tmp_path, CLUSTER_ADVERTISE="10.0.0.1")
-    assert peer_discovery.advertised(config) == peer_discovery.bound(config) == ("10.0.0.1", 5000)
+    assert (
+        peer_discovery.advertised_address(config)
+        == peer_discovery.bind_address(config)
+        == ("10.0.0.1", 5000)
+    )
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ import pytest
 from hexhub.config import declared, load
 from hexhub.errors import CannotStart
 from hexhub.hub import Hub
-from hexhub.node.reloading import Reloading, apply
+from hexhub.node.reloading import SettingsReloader, apply
 from hexhub.sites import web
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.s3 import S3Storage
@@ -63,8 +63,8 @@ LIVE: dict[str, Seen] = {
     "upstream_retry_delay": ("77", lambda hub: upstream(hub).retry_delay_s, 0.077),
     "upstream_connections": ("3", lambda hub: upstream(hub).connections, 3),
     "upstream_wait": ("4321", lambda hub: upstream(hub).wait_s, 4.321),
-    "apply": ("/hub.yaml", lambda hub: hub.set_up_file.path, Path("/hub.yaml")),
-    "apply_prune": ("true", lambda hub: hub.set_up_file.prune, True),
+    "apply": ("/hub.yaml", lambda hub: hub.config_file.path, Path("/hub.yaml")),
+    "apply_prune": ("true", lambda hub: hub.config_file.prune, True),
     "mirror_quota": ("5000", lambda hub: hub.mirror and hub.mirror.quota, 5000),
 }
 
@@ -117,7 +117,7 @@ PROVIDER = {
 
 async def test_people_may_sign_in_elsewhere_from_now_on(hub: hubs.TestHub, tmp_path: Path) -> None:
     apply(load(PROVIDER, checkout=tmp_path), hub.hub)
-    found = hub.hub.provider.settings
+    found = hub.hub.auth.sso.settings
     assert found is not None
     assert (found.issuer, found.client_id) == ("https://login.example.org/", "hub")
     assert (found.client_secret, found.name) == ("secret", "Acme")
@@ -130,7 +130,7 @@ async def test_people_may_sign_in_elsewhere_from_now_on(hub: hubs.TestHub, tmp_p
     assert found.scim_claim == "oid"
     assert not hub.hub.password_sign_in
     apply(load({}, checkout=tmp_path), hub.hub)
-    assert hub.hub.provider.settings is None
+    assert hub.hub.auth.sso.settings is None
 
 
 def test_an_issuer_needs_a_client(tmp_path: Path) -> None:
@@ -166,7 +166,7 @@ async def test_what_everybody_could_read_is_not_answered_from_memory_afterwards(
 
 async def test_unsafe_changes_are_named_and_not_made(tmp_path: Path) -> None:
     environ = {"REGISTRATION": "closed", "PORT": "4000"}
-    reloading = Reloading(
+    reloading = SettingsReloader(
         load(environ, checkout=tmp_path), lambda: load(environ, checkout=tmp_path)
     )
     assert (await reloading.reload()).changed == []
@@ -183,7 +183,7 @@ async def test_unsafe_changes_are_named_and_not_made(tmp_path: Path) -> None:
 async def test_settings_that_are_wrong_change_nothing(tmp_path: Path) -> None:
     environ = {"HEXHUB_HOST": "0.0.0.0", "BEHIND_PROXY": "10.0.0.1"}
     before = load(environ, checkout=tmp_path)
-    reloading = Reloading(before, lambda: load(environ, checkout=tmp_path))
+    reloading = SettingsReloader(before, lambda: load(environ, checkout=tmp_path))
     environ |= {"REGISTRATION": "open", "RATE_LIMITS": "many"}
     with pytest.raises(CannotStart, match="RATE_LIMITS"):
         await reloading.reload()

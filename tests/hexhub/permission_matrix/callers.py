@@ -124,7 +124,7 @@ class Site:
     async def operator(self, method: str, path: str, **body: object) -> Any:
         """What the operator's command of this path would do."""
         status, value = await asyncio.to_thread(
-            control_socket.ask, self._data_dir, method, path, body
+            control_socket.request, self._data_dir, method, path, body
         )
         assert status < 300, (method, path, status, value)
         return value

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from hexhub.domain import cached_files
+from hexhub.domain.operations import cached_files
 from hexhub.repositories.cache_index import CacheIndex
 from hexhub.schema import CachedFile
 from tests.hexhub.hubs import TestHub
@@ -25,7 +25,7 @@ async def test_a_file_that_comes_while_uses_are_written_is_written_too(hub: Test
         return await transact(work, *arguments)
 
     index.put(file(hub, "tarballs/early-1.0.0.tar"))
-    index.used("tarballs/early-1.0.0.tar", hub.hub.now())
+    index.record_use("tarballs/early-1.0.0.tar", hub.hub.now())
     store.transact = slowly
     try:
         assert await index.flush()

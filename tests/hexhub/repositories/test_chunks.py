@@ -100,10 +100,10 @@ async def test_any_past_gives_the_same_bytes_and_they_hold_every_package(
     for step in steps:
         for name, count in step:
             tables.releases[name] = count
-            chunks.packages.stale((PUBLIC, name))
-        await chunks.fresh()
+            chunks.packages.invalidate((PUBLIC, name))
+        await chunks.refresh()
         fresh = Chunks(tables, PUBLIC)  # type: ignore[arg-type]
-        await fresh.fresh()
+        await fresh.refresh()
         here = {name: count for name, count in tables.releases.items() if count}
         decode: dict[str, Callable[[bytes], Any]] = {
             "names": wire.decode_names,
@@ -129,19 +129,19 @@ async def test_a_publish_compresses_the_runs_about_it_and_not_the_registry(
     monkeypatch.setattr(module, "RUN", 8)
     monkeypatch.setattr(envelope, "WINDOW", 64)
     chunks = Chunks(tables, PUBLIC)  # type: ignore[arg-type]
-    await chunks.fresh()
+    await chunks.refresh()
     body(chunks, "versions")
     sizes: list[int] = []
-    real = wire.deflated
+    real = wire.deflate_part
 
     def deflated(part: bytes, before: bytes) -> bytes:
         sizes.append(len(part))
         return real(part, before)
 
-    monkeypatch.setattr(wire, "deflated", deflated)
+    monkeypatch.setattr(wire, "deflate_part", deflated)
     tables.releases["p0100"] = 4
-    chunks.packages.stale((PUBLIC, "p0100"))
-    await chunks.fresh()
+    chunks.packages.invalidate((PUBLIC, "p0100"))
+    await chunks.refresh()
     assert chunks.seal("versions", chunks.runs("versions"), KEY)
     whole = sum(len(joined) for _, joined in chunks.runs("versions"))
     assert 0 < sum(sizes) < whole / 2
@@ -153,7 +153,7 @@ def test_parts_sealed_together_inflate_to_what_was_sealed(data: bytes, cuts: lis
     edges = [0, *sorted(min(cut, len(data)) for cut in cuts), len(data)]
     parts = [data[start:stop] for start, stop in pairwise(edges)]
     compressed = [
-        (part, wire.deflated(part, b"".join(parts[:at]))) for at, part in enumerate(parts)
+        (part, wire.deflate_part(part, b"".join(parts[:at]))) for at, part in enumerate(parts)
     ]
     sealed = wire.seal_parts(compressed, b"tail", KEY)
     assert wire.unseal(sealed, KEY.public_key(), size_max=10_000) == data + b"tail"

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from hexhub.errors import Unreachable
-from hexhub.limits.retry_after import NOT_BY_ITSELF_S, WAITED_OUT
+from hexhub.limits.retry_after import NO_AUTO_RETRY_S, RETRY_WINDOW
 from hexhub.repositories.circuit import (
     FAILURES_MAX,
     HOLD_MAX,
@@ -91,13 +91,13 @@ def test_each_failed_trial_doubles_the_time_up_to_a_bound() -> None:
 def test_clients_wait_a_short_trouble_out_and_are_told_to_give_up_in_a_long_one() -> None:
     """Erlang's HTTP client comes again by itself, for ever, when it is told less than 100 s."""
     circuit, clock = _opened()
-    assert circuit.again_in(5) == 5
-    clock.time += WAITED_OUT + timedelta(seconds=1)
-    assert circuit.again_in(5) == NOT_BY_ITSELF_S > 99
-    assert circuit.again_in(600) == 600
+    assert circuit.retry_after_s(5) == 5
+    clock.time += RETRY_WINDOW + timedelta(seconds=1)
+    assert circuit.retry_after_s(5) == NO_AUTO_RETRY_S > 99
+    assert circuit.retry_after_s(600) == 600
     circuit.succeeded()
     circuit.failed("no answer")
-    assert circuit.again_in(0.2) == 1
+    assert circuit.retry_after_s(0.2) == 1
 
 
 def test_an_upstream_that_asks_to_be_left_alone_is_for_a_bounded_time() -> None:

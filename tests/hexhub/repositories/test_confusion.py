@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.domain import upstream_names
-from hexhub.domain.audit import OPERATOR
-from hexhub.domain.upstream_names import CLASH
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.rules import upstream_names
+from hexhub.domain.rules.upstream_names import CLASH
 from hexhub.formats import registry as wire
 from tests.hexhub.mirrors import Pair, mirroring
 from tests.hexhub.packages import Requirement, package

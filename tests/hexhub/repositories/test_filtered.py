@@ -6,8 +6,9 @@ from datetime import timedelta
 
 import pytest
 
-from hexhub.domain import release_rules, removals
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import removals
+from hexhub.domain.rules import release_rules
 from hexhub.errors import NotFound
 from hexhub.schema import PUBLIC
 from hexhub.sites.shared import rule_verdicts
@@ -28,7 +29,7 @@ async def rule(
     repository: str = "acme",
 ) -> None:
     """Switch a rule on."""
-    made = release_rules.make(kind, pattern, requirement, value, hub.hub.now(), repository)
+    made = release_rules.build_rule(kind, pattern, requirement, value, hub.hub.now(), repository)
     await hub.hub.store.transact(release_rules.add, OPERATOR, made)
 
 
@@ -151,18 +152,18 @@ async def test_no_rule_is_set_for_a_repository_that_is_not_there(acme: TestHub) 
 async def test_what_is_explained_is_what_happens(acme: TestHub) -> None:
     hub = acme.hub
     await rule(acme, "deny", "core", "> 1.0.0")
-    assert (await rule_verdicts.verdict(hub, "acme", "core", "1.1.0")).refused
-    assert not (await rule_verdicts.verdict(hub, "acme", "core", "1.0.0")).refused
-    extra = release_rules.make("cooldown", "*", None, "7d", hub.now(), "acme")
-    tried = await rule_verdicts.verdict(hub, "acme", "ui", "1.0.0", [extra])
+    assert (await rule_verdicts.evaluate_release(hub, "acme", "core", "1.1.0")).refused
+    assert not (await rule_verdicts.evaluate_release(hub, "acme", "core", "1.0.0")).refused
+    extra = release_rules.build_rule("cooldown", "*", None, "7d", hub.now(), "acme")
+    tried = await rule_verdicts.evaluate_release(hub, "acme", "ui", "1.0.0", [extra])
     assert tried.refused
-    assert not (await rule_verdicts.verdict(hub, "acme", "ui", "1.0.0")).refused
-    unknown = await rule_verdicts.verdict(hub, "acme", "ui", "9.0.0", [extra])
+    assert not (await rule_verdicts.evaluate_release(hub, "acme", "ui", "1.0.0")).refused
+    unknown = await rule_verdicts.evaluate_release(hub, "acme", "ui", "9.0.0", [extra])
     assert (unknown.refused, unknown.why) == (True, "registry data for this release is unavailable")
     await rule(acme, "deny", "*", repository=PUBLIC)
-    assert not (await rule_verdicts.verdict(hub, PUBLIC, "open", "1.0.0")).refused
+    assert not (await rule_verdicts.evaluate_release(hub, PUBLIC, "open", "1.0.0")).refused
     with pytest.raises(NotFound):
-        await rule_verdicts.verdict(hub, "nowhere", "ui", "1.0.0")
+        await rule_verdicts.evaluate_release(hub, "nowhere", "ui", "1.0.0")
 
 
 async def test_an_administrator_sets_explains_and_removes_them_on_a_page(acme: TestHub) -> None:
@@ -172,14 +173,14 @@ async def test_an_administrator_sets_explains_and_removes_them_on_a_page(acme: T
     made = {"kind": "deny", "pattern": "core", "repository": "acme"}
     await root.send("/admin/rules", "/admin/rules/new", **made)
     with acme.hub.store.view() as view:
-        (found,) = release_rules.everyone(view)
+        (found,) = release_rules.list_all(view)
     assert (found.repository, found.id) == ("acme", "deny core")
     about = "/admin/rules?name=core&version=1.0.0&repository="
     assert "core 1.0.0 is blocked" in (await root.get(about + "acme")).text
     assert "core 1.0.0 is allowed" in (await root.get(about + "hexpm")).text
     await root.send("/admin/rules", "/admin/rules/remove")
     with acme.hub.store.view() as view:
-        assert release_rules.everyone(view) == []
+        assert release_rules.list_all(view) == []
 
 
 async def test_rules_go_with_their_organization(acme: TestHub, mara: Person) -> None:
@@ -190,4 +191,4 @@ async def test_rules_go_with_their_organization(acme: TestHub, mara: Person) -> 
     hub = acme.hub
     await hub.store.transact(removals.remove_organization, OPERATOR, "brief", "over", hub.now())
     with hub.store.view() as view:
-        assert [each.repository for each in release_rules.everyone(view)] == ["acme"]
+        assert [each.repository for each in release_rules.list_all(view)] == ["acme"]

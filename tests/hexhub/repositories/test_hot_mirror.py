@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.domain import upstream_names
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.rules import upstream_names
 from tests.hexhub.mirrors import Pair, mirroring
 from tests.hexhub.packages import package
 from tests.hexhub.repositories.test_confusion import _reserve as reserve

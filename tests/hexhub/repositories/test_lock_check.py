@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from hexhub.domain import release_rules
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.rules import release_rules
 from hexhub.repositories import lock_check
-from tests.hexhub.domain.test_advisories import put
+from tests.hexhub.domain.catalog.test_advisories import put
 from tests.hexhub.formats.test_osv import advisory
 from tests.hexhub.mirrors import Pair
 from tests.support.locks import mix_lock
@@ -28,7 +28,7 @@ async def test_packages_of_the_upstream_are_judged(pair: Pair) -> None:
     lock = mix_lock({"pine": "1.0.0", "nowhere": "1.0.0"})
     assert await judged(pair, lock) == {"nowhere": ["unknown missing"]}
 
-    rule = release_rules.make("deny", "pine", "< 1.1.0", None, pair.hub.hub.now())
+    rule = release_rules.build_rule("deny", "pine", "< 1.1.0", None, pair.hub.hub.now())
     await pair.hub.hub.store.transact(release_rules.add, OPERATOR, rule)
     answer = await pair.hub.nobody.post("/api/check", data=lock)
     (pine,) = [each for each in answer.value["findings"] if each["package"] == "pine"]
@@ -62,7 +62,7 @@ async def test_stored_advisories_and_deny_rules_apply_during_an_outage(pair):
     pair.between.fault = "reset"
     await put(pair.hub, advisory())
     for line in ("deny pine", "cooldown 7d"):
-        rule = release_rules.read(line, pair.hub.hub.now())
+        rule = release_rules.parse_rule(line, pair.hub.hub.now())
         await pair.hub.hub.store.transact(release_rules.add, OPERATOR, rule)
     lock = {"acorn": "1.0.0", "pine": "1.0.0", "elm": "1.0.0"}
     assert await judged(pair, mix_lock(lock)) == {

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest_asyncio
 
-from hexhub.cli import checks_around
+from hexhub.cli import checks_network
 from hexhub.config import load
 from tests.hexhub import faults, hubs
 from tests.hexhub.browser import Browser
@@ -41,10 +41,10 @@ async def test_a_closed_hub_is_mirrored_by_its_address_and_two_keys(
     environ = {name.upper(): value for name, value in settings.items()}
     async with operated(tmp_path / "first", upstream_enabled="true", **settings) as node:
         shown = await node("mirror", "key", **environ)
-        assert upstream.hub.fingerprint in shown.out
+        assert upstream.hub.keys.fingerprint in shown.out
         wrong = await node("mirror", "key", "SHA256:abc", **environ)
         assert (wrong.code, "not SHA256:abc" in wrong.err) == (7, True)
-        done = await node("mirror", "key", upstream.hub.fingerprint, **environ)
+        done = await node("mirror", "key", upstream.hub.keys.fingerprint, **environ)
     pem = tmp_path / "first/data/upstream.pem"
     assert f"set UPSTREAM_PUBLIC_KEY_FILE={pem} " in done.out
     settings |= {"upstream_enabled": "true", "upstream_public_key_file": str(pem)}
@@ -72,5 +72,5 @@ async def test_of_an_upstream_whose_key_nobody_gave_nothing_is_believed_nor_aske
         assert "hexhub mirror key SHA256:" in (await browser.get("/admin/upstream")).text
     assert between.total == 0
     config = load({"UPSTREAM_URL": between.url}, checkout=tmp_path)
-    found = next(checks_around.upstream(config))
+    found = next(checks_network.check_upstream(config))
     assert (found.level, found.fix) == ("bad", "hexhub mirror key SHA256:…")

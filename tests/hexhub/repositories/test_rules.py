@@ -6,8 +6,9 @@ from datetime import timedelta
 
 import pytest
 
-from hexhub.domain import advisories, release_rules
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.catalog import advisories
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.rules import release_rules
 from hexhub.errors import Unreachable
 from hexhub.formats import osv, registry as wire
 from hexhub.sites.shared import rule_verdicts
@@ -28,7 +29,7 @@ async def rule(
 ) -> None:
     """Switch a rule on."""
     hub = pair.hub.hub
-    made = release_rules.make(kind, pattern, requirement, value, hub.now())
+    made = release_rules.build_rule(kind, pattern, requirement, value, hub.now())
     await hub.store.transact(release_rules.add, OPERATOR, made)
 
 
@@ -119,7 +120,7 @@ async def test_an_advisory_that_only_this_hub_was_given_counts_too(pair: Pair) -
     assert (await pair.get("/tarballs/pine-1.1.0.tar")).status == 200
     found = wire.decode_package(await read(pair, "/repo/packages/pine"))
     assert [release.version for release in found.releases] == ["1.1.0"]
-    assert (await rule_verdicts.verdict(hub, "hexpm", "pine", "1.0.0")).refused
+    assert (await rule_verdicts.evaluate_release(hub, "hexpm", "pine", "1.0.0")).refused
 
 
 async def test_rules_fail_closed_when_nothing_is_known_of_a_release(pair: Pair) -> None:
@@ -166,7 +167,7 @@ async def test_a_licence_is_asked_of_the_upstream_and_blocks_by_every_way(pair: 
         assert "licence deny AGPL-*" in answer.headers["X-Hex-Message"]
     for path in ("/repo/packages/oak", "/tarballs/oak-1.0.0.tar"):
         assert (await pair.get(path)).status == 200
-    found = await rule_verdicts.verdict(pair.hub.hub, "hexpm", "oak", "1.0.0")
+    found = await rule_verdicts.evaluate_release(pair.hub.hub, "hexpm", "oak", "1.0.0")
     assert (found.refused, found.why) == (False, "its license is MIT")
 
 

@@ -8,8 +8,9 @@ from datetime import timedelta
 import msgspec
 import pytest_asyncio
 
-from hexhub.domain import release_rules, removals
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import removals
+from hexhub.domain.rules import release_rules
 from hexhub.sites.shared import rule_verdicts
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirrors import Pair
@@ -142,20 +143,20 @@ async def test_kept_tarballs_of_removed_releases_are_marked_until_they_come_back
     assert "1 cached release removed upstream" in (await root.get("/admin")).text
     assert "1 removed upstream" in (await root.get("/admin/kept")).text
     assert "removed upstream" in (await root.get("/admin/kept/larch")).text
-    said = await rule_verdicts.verdict(hub.hub, "hexpm", "larch", "1.0.0")
+    said = await rule_verdicts.evaluate_release(hub.hub, "hexpm", "larch", "1.0.0")
     assert (said.refused, rule_verdicts.REMOVED in said.why) == (False, True)
 
     # What is read anew after a start, or when another node's tables come as a whole.
     copies.removed.clear()
     copies._surveyed = False
-    await copies.survey()
+    await copies.load_removed()
     assert copies.removed == {"tarballs/larch-1.0.0.tar"}
 
     # A rule that needs facts has none of it.
     await hub.hub.store.transact(
         release_rules.add,
         OPERATOR,
-        release_rules.make("retired", "*", None, None, hub.hub.now(), "hexpm"),
+        release_rules.build_rule("retired", "*", None, None, hub.hub.now(), "hexpm"),
     )
     assert await staff.later("/tarballs/larch-1.0.0.tar") == 403
 
@@ -169,9 +170,9 @@ async def test_a_release_that_is_back_at_the_upstream_loses_its_mark(staff: Staf
     copies.put(msgspec.structs.replace(kept, removed_at=pair.hub.hub.now()))
     old = copies.get("packages/pine")
     assert old is not None
-    now = await pair.hub.hub.mirror.verified.package_of(old)
+    now = await pair.hub.hub.mirror.verified.read_package(old)
     before = replace(now, releases=now.releases[:1])
-    pair.hub.hub.mirror.verified._removals.follow(before, now)
+    pair.hub.hub.mirror.verified._removals.record_changes(before, now)
     back = copies.get("tarballs/pine-1.1.0.tar")
     assert back is not None
     assert back.removed_at is None

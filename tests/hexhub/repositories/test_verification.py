@@ -80,19 +80,19 @@ def _names(**changed: int) -> dict[str, bytes]:
 def test_names_with_older_dates_are_a_replay_and_with_newer_ones_are_not() -> None:
     old = _names(**{f"p{n}": 9 for n in range(9)})
     newer = old | _names(p1=1)
-    verification.no_older_list(old, newer, dated=True)
+    verification.refuse_list_rollback(old, newer, dated=True)
     for older in (
         old | _names(**{f"p{n}": 20 for n in range(9)}),
         # One date is enough, whatever else is new: a package that was removed since, for one.
         old | _names(p1=10, p2=1, removed=20),
     ):
         with pytest.raises(BadUpstreamResponse, match="rolled back"):
-            verification.no_older_list(old, older, dated=True)
+            verification.refuse_list_rollback(old, older, dated=True)
 
 
 def test_names_that_are_missing_while_no_date_went_back_were_removed() -> None:
     old = _names(**{f"p{n}": 9 for n in range(9)})
-    verification.no_older_list(old, _names(p1=9), dated=True)
+    verification.refuse_list_rollback(old, _names(p1=9), dated=True)
 
 
 def _versions(count: int, releases: int) -> dict[str, bytes]:
@@ -106,11 +106,11 @@ def _versions(count: int, releases: int) -> dict[str, bytes]:
 
 def test_versions_that_only_lost_are_a_replay() -> None:
     with pytest.raises(BadUpstreamResponse, match="rolled back"):
-        verification.no_older_list(_versions(9, 3), _versions(9, 2), dated=False)
+        verification.refuse_list_rollback(_versions(9, 3), _versions(9, 2), dated=False)
     with pytest.raises(BadUpstreamResponse, match="rolled back"):
-        verification.no_older_list(_versions(9, 3), _versions(2, 3), dated=False)
-    verification.no_older_list(_versions(9, 3), _versions(9, 4), dated=False)
-    verification.no_older_list(_versions(9, 3), _versions(8, 3), dated=False)
+        verification.refuse_list_rollback(_versions(9, 3), _versions(2, 3), dated=False)
+    verification.refuse_list_rollback(_versions(9, 3), _versions(9, 4), dated=False)
+    verification.refuse_list_rollback(_versions(9, 3), _versions(8, 3), dated=False)
 
 
 def test_lists_are_split_and_joined_without_a_change() -> None:
@@ -142,7 +142,7 @@ ARCHIVES = sorted((GOLDEN / "docs").glob("*.tar.gz"))
 
 def _is_refused(body: bytes) -> bool:
     try:
-        verification.archive(body)
+        verification.verify_archive(body)
     except BadUpstreamResponse:
         return True
     return False

@@ -57,7 +57,7 @@ def test_a_kept_order_is_what_sorting_gives(
     order = Order(here.values(), sort_key(sort))
     for item, stays in changes:
         key = (item.repository, item.name)
-        order.move(here.get(key), item if stays else None)
+        order.update(here.get(key), item if stays else None)
         here.pop(key, None)
         if stays:
             here[key] = item
@@ -84,7 +84,7 @@ def test_the_newest_are_the_newest_until_too_many_have_gone(
         recent = Recent(here, lambda each: MOMENT + timedelta(hours=each))
         for gone, come in changes:
             gone &= here
-            recent.move(sorted(gone), sorted(come - here))
+            recent.update(sorted(gone), sorted(come - here))
             here = (here - gone) | come
             if recent.exhausted:
                 recent = Recent(here, lambda each: MOMENT + timedelta(hours=each))
@@ -117,7 +117,7 @@ def package(name: str, version: str, at: datetime) -> list[Record]:
 
 
 async def test_lists_totals_and_what_is_new_follow_each_publish(hub: TestHub) -> None:
-    catalogue, store = hub.hub.catalogue, hub.hub.store
+    catalogue, store = hub.hub.search.packages, hub.hub.store
     today = hub.hub.now().date()
     for number, name in enumerate(("b", "c")):
         await store.transact(_put, package(name, "1.0.0", MOMENT + timedelta(hours=number)))
@@ -143,19 +143,19 @@ async def test_lists_totals_and_what_is_new_follow_each_publish(hub: TestHub) ->
 
 
 async def test_downloads_of_today_count_from_tomorrow_on(hub: TestHub) -> None:
-    catalogue, store = hub.hub.catalogue, hub.hub.store
+    catalogue, store = hub.hub.search.packages, hub.hub.store
     today = date(2026, 5, 5)
     await store.transact(_put, package("a", "1.0.0", MOMENT))
-    await catalogue.ready(today)
+    await catalogue.refresh(today)
     day = Downloads(repository=PUBLIC, package="a", version="1.0.0", day="2026-05-05", count=7)
     await store.transact(_put, [day])
-    await catalogue.ready(today)
+    await catalogue.refresh(today)
     assert catalogue.totals([PUBLIC]) == (1, 1, 0)
-    await catalogue.ready(today + timedelta(days=1))
+    await catalogue.refresh(today + timedelta(days=1))
     assert catalogue.totals([PUBLIC]) == (1, 1, 7)
     listed = catalogue.get(PUBLIC, "a")
     assert listed is not None
     assert listed.recent_downloads == 7
-    await catalogue.ready(today + timedelta(days=100))
+    await catalogue.refresh(today + timedelta(days=100))
     later = catalogue.get(PUBLIC, "a")
     assert later == replace(listed, recent_downloads=0)

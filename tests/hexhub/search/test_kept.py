@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from hexhub.domain import upstream_names
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.rules import upstream_names
 from hexhub.search import docs as docs_search
 from tests.hexhub.mirrors import Pair
 from tests.support.packages import docs_archive
@@ -23,11 +23,11 @@ async def document(pair: Pair, name: str, version: str, text: str) -> None:
 
 async def found(pair: Pair, text: str) -> list[tuple[str, str]]:
     """What the search finds once everything that is kept is known."""
-    mirror, search = pair.hub.hub.mirror, pair.hub.hub.docs_search
+    mirror, search = pair.hub.hub.mirror, pair.hub.hub.search.docs
     assert mirror is not None
     await pair.hub.settled(lambda: mirror.mirrored.under_way == 0)
     await mirror.copies.flush()
-    await search.settled()
+    await search.wait_until_indexed()
     return [(hit.package, hit.version) for hit in await search.find(text, ["hexpm"])]
 
 

@@ -75,18 +75,20 @@ async def shelf(hub: TestHub, mara: Person) -> TestHub:
 )
 async def test_packages_are_found(shelf: TestHub, text: str, found: set[str]) -> None:
     today = shelf.hub.now().date()
-    hits = await shelf.hub.catalogue.find(["hexpm"], Query.parse(text), "name", today)
+    hits = await shelf.hub.search.packages.find(["hexpm"], Query.parse(text), "name", today)
     assert {hit.name for hit in hits} == found
 
 
 async def test_the_catalogue_follows_every_change(shelf: TestHub, mara: Person) -> None:
     today = shelf.hub.now().date()
-    await shelf.hub.catalogue.ready(today)
+    await shelf.hub.search.packages.refresh(today)
     await mara.publish(tarball("jason", "1.1.0", {"a": b"a"}, description="New words"))
-    (hit,) = await shelf.hub.catalogue.find(["hexpm"], Query.parse("name:jason"), "name", today)
+    (hit,) = await shelf.hub.search.packages.find(
+        ["hexpm"], Query.parse("name:jason"), "name", today
+    )
     assert (hit.latest, hit.description) == ("1.1.0", "New words")
     await mara.delete("/api/packages/web/releases/1.0.0")
-    assert not await shelf.hub.catalogue.find(["hexpm"], Query.parse("web"), "name", today)
+    assert not await shelf.hub.search.packages.find(["hexpm"], Query.parse("web"), "name", today)
 
 
 async def docs(person: Person, name: str, **pages: str) -> None:
@@ -102,14 +104,14 @@ async def test_documentation_is_found_by_its_text_until_it_is_deleted(
 ) -> None:
     page = "<title>Changesets</title><body>Cast and validate<script>hidden()</script></body>"
     await docs(mara, "jason", index_html=page)
-    search = shelf.hub.docs_search
-    await search.settled()
+    search = shelf.hub.search.docs
+    await search.wait_until_indexed()
     (hit,) = await search.find("valid", ["hexpm"])
     assert (hit.package, hit.title, hit.ref) == ("jason", "Changesets", "index.html")
     assert not await search.find("hidden", ["hexpm"])
     assert not await search.find("valid", ["acme"])
     await mara.delete("/api/packages/jason/releases/1.0.0/docs")
-    await search.settled()
+    await search.wait_until_indexed()
     assert not await search.find("valid", ["hexpm"])
 
 
@@ -129,16 +131,16 @@ async def test_search_data_of_strangers_is_believed_in_nothing(
 ) -> None:
     files = {"index.html": b"<body>fine", "dist/search_data-0123ABCD.js": data.encode()}
     await mara.post("/api/packages/jason/releases/1.0.0/docs", data=docs_archive(files))
-    await shelf.hub.docs_search.settled()
-    assert not await shelf.hub.docs_search.find("evil", ["hexpm"])
-    assert await shelf.hub.docs_search.find("fine", ["hexpm"])
+    await shelf.hub.search.docs.wait_until_indexed()
+    assert not await shelf.hub.search.docs.find("evil", ["hexpm"])
+    assert await shelf.hub.search.docs.find("fine", ["hexpm"])
 
 
 @pytest.mark.parametrize(
     "text", ['"', "a OR b", "NEAR(a b)", "*", "title:x", "(((", "x" * 5000, "\0"]
 )
 async def test_no_question_is_an_expression_of_the_index(shelf: TestHub, text: str) -> None:
-    assert await shelf.hub.docs_search.find(text, ["hexpm"]) == []
+    assert await shelf.hub.search.docs.find(text, ["hexpm"]) == []
 
 
 async def test_what_is_found_reads_as_text_and_not_as_markdown(
@@ -151,8 +153,8 @@ async def test_what_is_found_reads_as_text_and_not_as_markdown(
     data = json.dumps({"items": [{"title": "Glow", "ref": "glow.html", "doc": doc}]})
     files = {"index.html": b"x", "dist/search_data-0123ABCD.js": f"searchData={data}".encode()}
     await mara.post("/api/packages/jason/releases/1.0.0/docs", data=docs_archive(files))
-    await shelf.hub.docs_search.settled()
-    (hit,) = await shelf.hub.docs_search.find("fade", ["hexpm"])
+    await shelf.hub.search.docs.wait_until_indexed()
+    (hit,) = await shelf.hub.search.docs.find("fade", ["hexpm"])
     assert "".join(hit.excerpt) == (
         "Glow See Glow.fade/2 and the guide, a lamp. Glow.fade(:lamp) "
         "Careful with snake_case and 2 * 3."

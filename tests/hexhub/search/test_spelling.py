@@ -21,9 +21,9 @@ NAMES = ("phoenix", "phoenix_html", "postgrex", "jason", "ecto", "plug", "nimble
     ],
 )
 def test_a_slip_leads_to_the_name(typed: str, meant: str) -> None:
-    assert spelling.close(typed, NAMES)[0] == meant
+    assert spelling.suggest_names(typed, NAMES)[0] == meant
 
 
 @pytest.mark.parametrize("typed", ["", "plu", "phoenix", "something else", "\0\0\0\0\0", "ü" * 500])
 def test_other_texts_mean_nothing(typed: str) -> None:
-    assert "phoenix" not in spelling.close(typed, NAMES)
+    assert "phoenix" not in spelling.suggest_names(typed, NAMES)

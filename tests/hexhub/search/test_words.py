@@ -6,7 +6,7 @@ from hypothesis import given, strategies as st
 
 from hexhub.derived.package_values import Name
 from hexhub.search.query import ANYWHERE_MIN, stems
-from hexhub.search.words import Words
+from hexhub.search.words import TextIndex
 
 NAMES = st.sampled_from(["ab", "aB", "abC", "b_abc"])
 """Few, so that packages go and come again."""
@@ -41,12 +41,12 @@ def matches(key: Name, said: frozenset[str], text: str) -> bool:
 def test_what_is_found_is_what_each_package_says(
     changes: list[tuple[Name, set[str] | None]], texts: list[str]
 ) -> None:
-    words, here = Words(), dict[Name, frozenset[str]]()
+    words, here = TextIndex(), dict[Name, frozenset[str]]()
     for key, said in changes:
         before = here.pop(key, None)
         after = None if said is None else stems(" ".join(said))
         if before is not None or after is not None:
-            words.move(key, before, after)
+            words.update(key, before, after)
         if after is not None:
             here[key] = after
         for text in texts:

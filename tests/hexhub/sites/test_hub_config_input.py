@@ -5,11 +5,11 @@ import random
 
 import pytest
 
-from hexhub.config import hub_files
+from hexhub.config import hub_config_files
 from hexhub.errors import Malformed
-from hexhub.formats import hub_file
-from tests.hexhub.cli.test_hub_setup import WHOLE
-from tests.hexhub.sites.test_set_up_pairs import Choices
+from hexhub.formats import hub_config_file
+from tests.hexhub.cli.test_hub_config import WHOLE
+from tests.hexhub.sites.test_hub_config_pairs import Choices
 
 FRAGMENTS = (
     *"[]{}:,-?|>'\"#%\t\n\r\0\u2028é",
@@ -50,7 +50,7 @@ VALUES = (*TEXTS, None, True, 0, -1, 10**14, "999999999999999T", [], {}, [[]], [
     ],
 )
 def test_common_spellings_are_understood(text, clean):
-    assert hub_file.read(text) == hub_file.read(clean)
+    assert hub_config_file.read(text) == hub_config_file.read(clean)
 
 
 REFUSED = {
@@ -75,7 +75,7 @@ REFUSED = {
 @pytest.mark.parametrize("message", REFUSED)
 def test_unsupported_or_oversized_input_is_refused(message):
     with pytest.raises(Malformed, match=message):
-        hub_file.read(REFUSED[message])
+        hub_config_file.read(REFUSED[message])
 
 
 def test_mutated_text_is_refused_or_round_trips():
@@ -86,11 +86,11 @@ def test_mutated_text_is_refused_or_round_trips():
             at = rng.randrange(len(text))
             text = text[:at] + rng.choice(FRAGMENTS) + text[at + rng.randrange(4) :]
         try:
-            file = hub_file.read(text)
+            file = hub_config_file.read(text)
         except Malformed:
             continue
         accepted += 1
-        assert hub_file.read(hub_file.written(file)) == file
+        assert hub_config_file.read(hub_config_file.to_yaml(file)) == file
     assert accepted > 10
 
 
@@ -126,6 +126,6 @@ def test_a_broken_link_in_a_directory_is_not_skipped(tmp_path):
     (tmp_path / "teams").mkdir()
     (tmp_path / "teams/rules.yaml").symlink_to(tmp_path / ".mounted")
     with pytest.raises(Malformed, match=r"rules\.yaml: No such file"):
-        hub_files.read(tmp_path)
+        hub_config_files.read(tmp_path)
     (tmp_path / ".mounted").write_text("rules: [cooldown 7d]")
-    assert len(hub_files.read(tmp_path)) == 2
+    assert len(hub_config_files.read(tmp_path)) == 2

@@ -5,25 +5,27 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from hexhub.domain import hub_parts, hub_setup, publishers, upstream_names
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.hub_config import config_items, hub_config
+from hexhub.domain.rules import upstream_names
+from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import Invalid
-from hexhub.formats import hub_file
+from hexhub.formats import hub_config_file
 from hexhub.schema import AppliedPart
-from hexhub.sites.shared import hub_setup as service
-from tests.hexhub.sites.test_set_up_pairs import Choices, without_secrets
+from hexhub.sites.shared import hub_config as service
+from tests.hexhub.sites.test_hub_config_pairs import Choices, without_secrets
 
 ACME = "organizations: {acme: {members: {mara: admin}, %s}}"
 
 
 async def apply(hub, *texts, **options):
-    files = [hub_file.read(text, secrets=True) for text in texts]
+    files = [hub_config_file.read(text, secrets=True) for text in texts]
     return (await service.apply(hub.hub, OPERATOR, files, hub.hub.now(), **options))[0]
 
 
 def state(hub):
     with hub.hub.store.view() as view:
-        kinds = hub_parts.KINDS
+        kinds = config_items.KINDS
         return {(kind.word, name): value for kind in kinds for name, value in kind.there(view)}
 
 
@@ -38,7 +40,7 @@ def predicted(before, plan):
     for change in plan:
         old = change.name
         if (change.kind, change.sign) == ("publisher", "~"):
-            old = (*old[:2], hub_parts.identity(change.before))
+            old = (*old[:2], config_items.identity(change.before))
         if change.sign != "+":
             assert after.pop((change.kind, old)) == change.before
         if change.sign != "-":
@@ -62,7 +64,7 @@ async def test_the_plan_equals_the_effect(hub, seed):
         after = state(hub)
         assert after == predicted(before, plan)
 
-        wanted = hub_setup.parts([hub_file.read(text, secrets=True)], hub.hub.now())
+        wanted = hub_config.collect_items([hub_config_file.read(text, secrets=True)], hub.hub.now())
         named = {(kind, name) for kind, items in wanted.items() for name in items}
         unmanaged = {key: value for key, value in unmanaged.items() if key not in named}
         assert {key: value for key, value in after.items() if key not in named} == unmanaged
@@ -78,7 +80,7 @@ async def test_the_first_administrator_is_pruned(hub):
 
 
 async def test_more_items_than_one_transaction_holds_are_adopted(hub):
-    names, now = [f"team_{n}" for n in range(hub_setup.CHANGES_MAX + 150)], hub.hub.now()
+    names, now = [f"team_{n}" for n in range(hub_config.CHANGES_MAX + 150)], hub.hub.now()
     await hub.hub.store.transact(
         lambda tx: [upstream_names.reserve(tx, OPERATOR, name, now) for name in names]
     )

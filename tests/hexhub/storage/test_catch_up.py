@@ -14,7 +14,7 @@ import pytest
 
 from cluster import Node, NodeSettings, Store, Transaction
 from hexhub.derived import table_scans
-from hexhub.domain import objects
+from hexhub.domain.core import objects
 from hexhub.schema import CachedFile, schema
 from hexhub.storage import backfill
 from hexhub.storage.backfill import Backfill
@@ -37,9 +37,9 @@ async def _catching_up(node: One, store: Store) -> AsyncIterator[None]:
     work = Backfill(
         node.storage,
         store,
-        objects.CARRIERS,
-        objects.of,
-        partial(table_scans.pointed_to, settle_s=0),
+        objects.REFERENCING_TABLES,
+        objects.checksums_of,
+        partial(table_scans.referenced_objects, settle_s=0),
     )
     task = asyncio.create_task(TaskRunner().run(work.task()))
     try:
@@ -68,7 +68,7 @@ async def _until_held(node: One) -> None:
 @pytest.fixture(autouse=True)
 def _short(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(backfill, "SETTLE_S", 0.0)
-    monkeypatch.setattr(backfill, "AGAIN_S", 0.02)
+    monkeypatch.setattr(backfill, "RETRY_S", 0.02)
 
 
 async def test_what_was_missed_is_brought_at_the_start(tmp_path: Path) -> None:

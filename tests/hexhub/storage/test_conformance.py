@@ -43,7 +43,7 @@ async def storage(
             await bucket.close()
         else:
             hybrid = HybridStorage(bucket, local, Spool(tmp_path / "spool-cache"), 1 << 20)
-            await hybrid.begin()
+            await hybrid.load_cache()
             yield hybrid
             await hybrid.close()
 

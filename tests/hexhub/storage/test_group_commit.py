@@ -412,7 +412,7 @@ async def test_a_journal_holds_few_objects_however_small_they_are(
 
 
 async def test_a_quiet_journal_is_emptied(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(group_commit, "REST_S", 0.01)
+    monkeypatch.setattr(group_commit, "IDLE_S", 0.01)
     storage = opened(tmp_path)
     for body in (b"one", b"two"):
         await put(storage, tmp_path, body)
@@ -423,7 +423,7 @@ async def test_a_quiet_journal_is_emptied(tmp_path: Path, monkeypatch: pytest.Mo
 async def test_where_nothing_syncs_a_whole_file_system_each_is_synced_by_itself(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hexhub.storage.file_system.WHOLE", {})
+    monkeypatch.setattr("hexhub.storage.file_system.SYNCFS_TYPES", {})
     storage = opened(tmp_path)
     checksums = await put(storage, tmp_path, *BODIES)
     assert journals(tmp_path) == []

@@ -87,8 +87,8 @@ async def test_scrub_hashes_every_object_within_its_period(hub):
 async def test_bucket_outage_clears_without_traffic_and_cache_repairs_bucket(
     tmp_path, s3_server, monkeypatch
 ):
-    monkeypatch.setattr(s3, "LOOK_AGAIN_S", 0)
-    monkeypatch.setattr(s3, "LOOK_S", 60)
+    monkeypatch.setattr(s3, "PROBE_INTERVAL_S", 0)
+    monkeypatch.setattr(s3, "PROBE_TIMEOUT_S", 60)
     monkeypatch.setattr(s3_client, "TRIES", 1)
     bucket = await buckets.make_bucket(s3_server)
     async with (
@@ -136,7 +136,7 @@ async def cache_and_lose(pair, *paths):
     await hub.mirror.copies.flush()
     for row in hub.mirror.copies.all():
         await hub.storage.erase(row.checksum)
-    hub.small_blobs.__init__()
+    hub.files.small_blobs.__init__()
     hub.mirror.verified._decoded.clear()
     hub.mirror.verified._lists.clear()
 
@@ -166,7 +166,7 @@ async def test_lost_mirror_object_is_503_when_the_upstream_cannot_supply_it(pair
     await cache_and_lose(pair, TARBALL, "/names")
     pair.between.fault = fault
     with pytest.raises(Unavailable):
-        await pair.hub.hub.mirror.vouch("packages/oak", None)
+        await pair.hub.hub.mirror.fetch_for_peer("packages/oak", None)
     for path in (TARBALL, "/packages/oak", "/repo/packages/oak", "/names") * 2:
         assert (await pair.get(path)).status == 503, path
 
@@ -175,7 +175,7 @@ async def test_importing_a_cached_file_restores_its_lost_object(pair):
     await cache_and_lose(pair, TARBALL)
     mirror = pair.hub.hub.mirror
     fetched = Fetched.small((await pair.author.get(TARBALL)).body, None)
-    await mirror.mirrored.bring(TARBALL[1:], mirror.verified.tarball, fetched, mirror.now())
+    await mirror.mirrored.import_file(TARBALL[1:], mirror.verified.tarball, fetched, mirror.now())
     assert await pair.hub.hub.storage.missing([fetched.checksum]) == []
 
 
@@ -185,7 +185,7 @@ async def test_scrub_repairs_from_the_upstream(pair):
     await run_task(pair.hub, "storage_scrub")
     assert pair.hub.hub.storage.damaged == 0
     report = storage_integrity.Report()
-    await pair.hub.hub.integrity.verify(report, deep=True, repair=False)
+    await pair.hub.hub.files.integrity.verify(report, deep=True, repair=False)
     assert (report.checked, report.damaged) == (4, [])
 
 

@@ -6,8 +6,8 @@ import shutil
 
 import pytest
 
-from hexhub.domain import removals
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import removals
 from hexhub.schema import AuditRecord
 from hexhub.storage.ownership import DeletionRefused
 from hexhub.storage.probe import probe
@@ -87,7 +87,7 @@ async def test_second_writer_blocks_both_clusters_until_a_claim(start, shared):
         await publish(owner.hub, "acorn")
         await assert_deletes_nothing(other, shared)
         assert not any(
-            step.wrong for step in await probe(other.hub.hub.storage, other.hub.hub.spool)
+            step.wrong for step in await probe(other.hub.hub.storage, other.hub.hub.files.spool)
         )
         await assert_collects(owner, shared)
 
@@ -225,5 +225,5 @@ async def test_bucket_and_cache_follow_the_ownership_rule(start, shared, s3_serv
                 await node.hub.hub.storage.sweep([], older_than_s=-60)
         assert on_disk.exists()
         assert (await owner("storage", "claim")).code == 0
-        assert await owner.hub.hub.collector.sweep(-60) == 1
+        assert await owner.hub.hub.files.collector.sweep(-60) == 1
         assert (await owner("storage", "verify", "--deep")).code == 0

@@ -58,7 +58,7 @@ async def test_a_member_that_joins_does_not_count_yet(tmp_path: Path) -> None:
 async def test_a_member_that_stalls_counts_as_away(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(peers, "STEP_S", 0.2)
+    monkeypatch.setattr(peers, "FRAME_TIMEOUT_S", 0.2)
     async with several(tmp_path, 3) as nodes:
         for node in nodes[1:]:
             node.streams.serve(peers.SERVICE, lambda *_: asyncio.sleep(30))
@@ -110,7 +110,7 @@ async def test_what_nobody_has_is_not_found(tmp_path: Path) -> None:
 async def test_an_early_read_gives_up_with_a_typed_error(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(peers, "EARLY_READ_S", 0.1)
+    monkeypatch.setattr(peers, "FETCH_WAIT_S", 0.1)
     async with several(tmp_path, 2) as nodes:
         nodes[1].streams.serve(peers.SERVICE, lambda *_: asyncio.sleep(30))
         with pytest.raises(Unavailable, match="still being replicated"):

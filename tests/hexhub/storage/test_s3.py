@@ -177,7 +177,7 @@ async def test_an_older_object_does_not_stand_in_for_an_upload_that_failed(
 ) -> None:
     storage, faults = proxied
     await put(storage, spool, LARGE)
-    monkeypatch.setattr(s3, "YOUNG", timedelta(0))  # so that it is put again
+    monkeypatch.setattr(s3, "REUPLOAD_AFTER", timedelta(0))  # so that it is put again
     faults.refuse_completion = True
     with pytest.raises(Unavailable):
         await put(storage, spool, LARGE)
@@ -207,7 +207,7 @@ async def test_an_erased_object_leaves_no_version(
     versioned: tuple[S3Storage, Faults], spool: Spool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     storage, _ = versioned
-    monkeypatch.setattr(s3, "YOUNG", timedelta(0))
+    monkeypatch.setattr(s3, "REUPLOAD_AFTER", timedelta(0))
     swept, kept = await put(storage, spool, b"secret"), await put(storage, spool, b"kept")
     await put(storage, spool, b"secret")
     assert await storage.sweep([kept], older_than_s=-60) == 1
@@ -255,7 +255,7 @@ async def hybrid(
     storage, faults = proxied
     local = LocalStorage(tmp_path / "cache")
     found = HybridStorage(storage, local, Spool(tmp_path / "spool-cache"), 100_000)
-    await found.begin()
+    await found.load_cache()
     yield found, faults
     await local.close()
 
@@ -321,7 +321,7 @@ async def test_copies_of_an_earlier_run_are_taken_up(
     checksum = await put(storage, spool, b"kept" * 100)
     local = LocalStorage(tmp_path / "cache")
     again = HybridStorage(storage.bucket, local, Spool(tmp_path / "spool-again"), 100_000)
-    await again.begin()
+    await again.load_cache()
     assert again.cached_bytes == 400
     faults.down = True
     assert await read(again, checksum) == b"kept" * 100

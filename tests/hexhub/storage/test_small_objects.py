@@ -129,7 +129,7 @@ async def test_what_is_another_object_than_was_said_is_not_kept(tmp_path: Path) 
 async def test_only_a_few_idle_streams_are_kept(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(stream_pool, "KEPT_MAX", 1)
+    monkeypatch.setattr(stream_pool, "IDLE_MAX", 1)
     async with several(tmp_path, 2) as nodes:
         puts = [nodes[0].storage.put(small(nodes[0], number)) for number in range(3)]
         await asyncio.gather(*puts)

@@ -16,7 +16,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
-from hexhub.domain import advisories
+from hexhub.domain.catalog import advisories
 from hexhub.errors import Malformed
 from hexhub.tasks.advisory_feed import AdvisoryFeed
 from tests.hexhub.formats.test_osv import advisory
@@ -66,7 +66,7 @@ async def test_an_export_is_fetched_and_kept(hub: TestHub, address: Address) -> 
     assert await feed(hub, address).fetch() == 45
     assert await feed(hub, address).fetch() == 0
     with hub.hub.store.view() as view:
-        assert len(advisories.everything(view)) == 45
+        assert len(advisories.list_all(view)) == 45
 
 
 @pytest.mark.parametrize("body", [b"", b"<html>", b"PK\x03\x04", b"[" * 100_000])
@@ -77,7 +77,7 @@ async def test_what_is_no_export_changes_nothing(
     with suppress(Malformed):
         assert await feed(hub, address).fetch() == 0
     with hub.hub.store.view() as view:
-        assert advisories.everything(view) == []
+        assert advisories.list_all(view) == []
 
 
 async def test_the_address_may_have_moved(hub: TestHub, address: Address) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from hexhub.domain import audit
+from hexhub.domain.core import audit
 from hexhub.errors import Malformed
 from hexhub.tasks import audit_chain
 from tests.hexhub.hubs import Person, TestHub
@@ -18,7 +18,7 @@ from tests.hexhub.hubs import Person, TestHub
 async def exported(hub: TestHub) -> list[dict[str, Any]]:
     """The chain as an export writes and reads it."""
     with hub.hub.store.view() as view:
-        lines = [json.dumps(audit.exported(row)) for row in audit.chain(view)]
+        lines = [json.dumps(audit.export_record(row)) for row in audit.chain(view)]
     return [json.loads(line) for line in lines]
 
 

@@ -7,10 +7,10 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from hexhub.domain import hooks
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.webhooks import webhooks
 from hexhub.schema import Delivery, Mail
-from hexhub.tasks import expiring_keys, hook_messages
+from hexhub.tasks import expiring_keys, webhooks_payloads
 from tests.hexhub.documented_events import examples
 from tests.hexhub.hubs import TestHub
 
@@ -18,7 +18,7 @@ from tests.hexhub.hubs import TestHub
 async def hook(hub: TestHub, organization: str) -> None:
     kinds = ["key.expiring"]
     arguments = (organization, "https://ci.example", "json", kinds, (b"", b""), hub.hub.now())
-    await hub.hub.store.transact(hooks.add, OPERATOR, *arguments)
+    await hub.hub.store.transact(webhooks.add, OPERATOR, *arguments)
 
 
 def mails(hub: TestHub) -> list[tuple[str, str]]:
@@ -43,37 +43,37 @@ async def end(hub: TestHub) -> datetime:
 
 async def test_it_is_told_once_a_week_before(hub: TestHub, end: datetime) -> None:
     store = hub.hub.store
-    assert await expiring_keys.tell_due(store, end - timedelta(days=8)) == 0
-    assert await expiring_keys.tell_due(store, end - timedelta(days=6)) == 2
-    assert await expiring_keys.tell_due(store, end - timedelta(days=5)) == 0
+    assert await expiring_keys.send_reminders(store, end - timedelta(days=8)) == 0
+    assert await expiring_keys.send_reminders(store, end - timedelta(days=6)) == 2
+    assert await expiring_keys.send_reminders(store, end - timedelta(days=5)) == 0
     assert mails(hub) == [("mara@example.org", f"{end:%Y-%m-%d}")] * 2
 
 
 async def test_a_hub_that_was_off_tells_late_but_not_too_late(hub: TestHub, end: datetime) -> None:
-    assert await expiring_keys.tell_due(hub.hub.store, end + timedelta(minutes=1)) == 0
+    assert await expiring_keys.send_reminders(hub.hub.store, end + timedelta(minutes=1)) == 0
     assert mails(hub) == []
 
 
 async def test_a_key_made_later_is_told_too(hub: TestHub, end: datetime) -> None:
     store = hub.hub.store
-    assert await expiring_keys.tell_due(store, end - timedelta(days=6)) == 2
+    assert await expiring_keys.send_reminders(store, end - timedelta(days=6)) == 2
     await hub.key("mara", "api", revoke_at=end + timedelta(days=1))
-    assert await expiring_keys.tell_due(store, end - timedelta(days=5.5)) == 1
+    assert await expiring_keys.send_reminders(store, end - timedelta(days=5.5)) == 1
 
 
 async def test_hooks_hear_of_it_as_documented(hub: TestHub, end: datetime) -> None:
     now = end - timedelta(days=6)
-    await expiring_keys.tell_due(hub.hub.store, now)
+    await expiring_keys.send_reminders(hub.hub.store, now)
     with hub.hub.store.view() as view:
         rows = list(view.scan(Delivery))
-        found = [(hooks.find(view, row.organization, row.hook), row) for row in rows]
-        records = [hooks.record_of(view, row) for row in rows]
+        found = [(webhooks.find(view, row.organization, row.hook), row) for row in rows]
+        records = [webhooks.record_of(view, row) for row in rows]
 
     assert [row.organization for row in rows] == ["", "", "acme"]
     assert len({row.id for row in rows}) == 2, "one id for each event"
     for (made, row), record in zip(found, records, strict=True):
         assert record is not None
-        event = json.loads(hook_messages.body(made, row, record, "https://hub.example"))
+        event = json.loads(webhooks_payloads.build_body(made, row, record, "https://hub.example"))
         assert event["actor"] == {"type": "hub", "name": None}
         assert event["data"].keys() == examples()["key.expiring"][1].keys()
         name = "acme" if event["organization"] else "mara"

@@ -7,8 +7,8 @@ import contextlib
 
 import pytest
 
-from hexhub.domain import removals
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import removals
 from hexhub.errors import CannotStart, NotFound
 from hexhub.schema import Release
 from hexhub.task_runner import TaskRunner

@@ -7,8 +7,10 @@ from datetime import timedelta
 
 import pytest
 
-from hexhub.domain import downloads, mails, retention
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.catalog import downloads
+from hexhub.domain.core import mail_queue
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import retention
 from hexhub.errors import Invalid
 from hexhub.schema import ExpiredRelease, Release, Removed, Retention
 from hexhub.tasks import retention as job
@@ -30,12 +32,12 @@ async def mara(hub: TestHub) -> Person:
 
 
 async def rules(hub: TestHub, package: str = "", **given: object) -> Retention:
-    row = retention.make("acme", package, given, hub.hub.now())
+    row = retention.build_policy("acme", package, given, hub.hub.now())
     return await hub.hub.store.transact(retention.put, OPERATOR, row, hub.hub.now())
 
 
 async def going(hub: TestHub, **given: object) -> Mapping[str, list[str]]:
-    row = retention.make("acme", "", given, hub.hub.now())
+    row = retention.build_policy("acme", "", given, hub.hub.now())
     return await job.preview(hub.hub.store, row, hub.hub.now())
 
 
@@ -70,16 +72,18 @@ async def test_what_somebody_uses_stays(hub: TestHub, mara: Person) -> None:
 
 async def test_what_went_is_told_and_comes_back_within_a_week(hub: TestHub, mara: Person) -> None:
     row = await rules(hub, keep=3)
-    assert not retention.due(row, hub.hub.now())
+    assert not retention.is_due(row, hub.hub.now())
     hub.clock.ahead = timedelta(days=100)
-    assert retention.due(row, hub.hub.now())
+    assert retention.is_due(row, hub.hub.now())
     gone = await job.apply(hub.hub.store, row, hub.hub.now())
     assert gone == {"core": ["1.0.0-dev.2", "1.0.0-dev.1"]}
     assert (await mara.get("/repos/acme/tarballs/core-1.0.0-dev.1.tar")).status == 404
     taken = await mara.publish(package("core", "1.0.0-dev.1"), repository="acme")
     assert taken.errors == {"version": "is reserved"}
     with hub.hub.store.view() as view:
-        (mail,) = [each for each in mails.newest(view, 9) if each.template == "releases_expired"]
+        (mail,) = [
+            each for each in mail_queue.newest(view, 9) if each.template == "releases_expired"
+        ]
     assert (mail.to, "core 1.0.0-dev.1" in mail.values["releases"]) == ("mara@example.org", True)
 
     back = await mara.post("/api/repos/acme/packages/core/releases/1.0.0-dev.1/restore", {})
@@ -88,7 +92,7 @@ async def test_what_went_is_told_and_comes_back_within_a_week(hub: TestHub, mara
     assert await job.apply(hub.hub.store, row, hub.hub.now()) == {}
 
     later = hub.hub.now() + timedelta(days=8)
-    assert await hub.hub.store.transact(retention.forget_old, later) == 1
+    assert await hub.hub.store.transact(retention.purge_expired, later) == 1
     with hub.hub.store.view() as view:
         assert view.count(ExpiredRelease) == 0
         assert view.get(Removed, "acme", "core", "1.0.0-dev.2") is not None
@@ -121,4 +125,4 @@ async def test_the_api_shows_what_would_go_before_it_does(hub: TestHub, mara: Pe
 @pytest.mark.parametrize("given", [{"keep": "1"}, {"keep_days": 0}, {"only": "old"}, {"kept": 3}])
 async def test_rules_that_mean_nothing_are_refused(hub: TestHub, given: dict[str, object]) -> None:
     with pytest.raises(Invalid):
-        retention.make("acme", "", given, hub.hub.now())
+        retention.build_policy("acme", "", given, hub.hub.now())

@@ -8,8 +8,11 @@ from msgspec.structs import replace
 
 from cluster import Conflict
 from hexhub.config import load
-from hexhub.domain import mails, release_rules, resolver, retention
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.catalog import resolver
+from hexhub.domain.core import mail_queue
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import retention
+from hexhub.domain.rules import release_rules
 from hexhub.formats.version import Version, latest
 from hexhub.node import background_tasks
 from hexhub.schema import ExpiredRelease, Package, Release, Requirement, Retirement, StagedRelease
@@ -51,7 +54,7 @@ class Acme:
         await self.store.transact(lambda tx: [tx.put(row) for row in rows])
 
     async def deny(self, text):
-        rule = release_rules.read(f"deny {text}", self.hub.hub.now(), "acme")
+        rule = release_rules.parse_rule(f"deny {text}", self.hub.hub.now(), "acme")
         await self.store.transact(release_rules.add, OPERATOR, rule)
 
     def versions(self, name):
@@ -169,7 +172,9 @@ async def test_a_failing_package_does_not_stop_the_others(acme, monkeypatch):
         await acme.run()
     with acme.store.view() as view:
         assert retention.of(view, "acme").ran_at is None
-        (mail,) = [each for each in mails.newest(view, 9) if each.template == "releases_expired"]
+        (mail,) = [
+            each for each in mail_queue.newest(view, 9) if each.template == "releases_expired"
+        ]
     assert mail.values["releases"] == "web 1.0.0"
 
 

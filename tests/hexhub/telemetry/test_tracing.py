@@ -30,11 +30,11 @@ def exported() -> Iterator[InMemorySpanExporter]:
     """What is recorded, as long as the test runs."""
     exporter = InMemorySpanExporter()
     spans = Spans(SimpleSpanProcessor(exporter), node="hub1")
-    tracing.record_with(spans)
+    tracing.set_recorder(spans)
     try:
         yield exporter
     finally:
-        tracing.record_with(None)
+        tracing.set_recorder(None)
         spans.close()
 
 
@@ -129,7 +129,7 @@ def test_without_the_extra_a_node_says_what_is_missing() -> None:
 async def test_nothing_is_recorded_when_nobody_asked(hub: TestHub) -> None:
     with tracing.span("work") as span:
         assert span is None
-        assert tracing.carried() == {}
+        assert tracing.context_headers() == {}
         assert tracing.trace_id() == ""
 
 

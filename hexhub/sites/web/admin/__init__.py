@@ -9,21 +9,21 @@ from hexhub.metrics.page import Metrics
 from hexhub.sites.web.admin import (
     accounts,
     backups,
-    hooks,
-    identity,
     jobs,
-    kept,
     keys,
-    names,
+    mirror_cache,
+    name_conflicts,
     overview,
     records,
     repositories,
     rules,
     secrets,
+    sso,
     storage,
     upstream,
     usage,
     user_access,
+    webhooks,
 )
 
 
@@ -35,12 +35,12 @@ def routes(metrics: Metrics) -> Iterator[Route]:
         yield from summed.routes(used).under("/admin")
     for subject in (
         accounts,
-        hooks,
-        identity,
+        webhooks,
+        sso,
         jobs,
-        kept,
+        mirror_cache,
         keys,
-        names,
+        name_conflicts,
         records,
         rules,
         secrets,

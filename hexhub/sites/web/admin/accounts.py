@@ -6,28 +6,28 @@ from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain import emails, organizations, suspension, users
+from hexhub.domain.accounts import emails, organizations, suspension, users
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization, Package, User
-from hexhub.sites.shared import account_mails
-from hexhub.sites.web import form_errors, key_facts, lockouts, pages
-from hexhub.sites.web.account import text
-from hexhub.sites.web.admin import gate
+from hexhub.sites.shared import account_emails
+from hexhub.sites.web.admin import pipeline
+from hexhub.sites.web.common import api_key_forms, form_errors, lockouts, pages
+from hexhub.sites.web.common.form_pipelines import form_text
 
-routes = Routes(gate.administration)
+routes = Routes(pipeline.administration)
 
 NOT_YOURSELF = "You cannot disable, suspend or demote your own account. Ask another administrator."
 
 
-@routes.get("/users", allow=gate.LOOKS)
+@routes.get("/users", allow=pipeline.READ_ACCESS)
 async def list_users(call: Call) -> StreamResponse:
     """List the users that match the search."""
-    return _users(call)
+    return _render_users(call)
 
 
-def _users(
+def _render_users(
     call: Call,
     *,
     status: int = 200,
@@ -35,15 +35,19 @@ def _users(
     errors: Mapping[str, str] = form_errors.NONE,
     link: object = None,
 ) -> Response:
-    wanted = gate.wanted(call)
+    wanted = pipeline.search_text(call)
     with call.hub.store.view() as view:
-        found = [user for user in view.scan(User) if wanted in user.username or _has(user, wanted)]
-        part, pager = gate.paged(call, found)
+        found = [
+            user
+            for user in view.scan(User)
+            if wanted in user.username or _matches_email(user, wanted)
+        ]
+        part, pager = pipeline.paged(call, found)
         in_use = {
-            user.username: key_facts.in_use(view, f"user:{user.username}", call.now)
+            user.username: api_key_forms.usage_summary(view, f"user:{user.username}", call.now)
             for user in part
         }
-    return gate.page(
+    return pipeline.page(
         "users.html",
         in_use=in_use,
         errors=errors,
@@ -57,42 +61,42 @@ def _users(
     )
 
 
-def _has(user: User, wanted: str) -> bool:
+def _matches_email(user: User, wanted: str) -> bool:
     return any(wanted in email.address for email in user.emails)
 
 
-@routes.post("/users/new", allow=gate.CHANGES)
+@routes.post("/users/new", allow=pipeline.WRITE_ACCESS)
 async def create_user(call: Call) -> StreamResponse:
     """Create a verified account and show a link to set its password."""
     try:
         user = await call.hub.store.transact(
             users.create,
             call.origin,
-            text(call, "username"),
-            text(call, "email"),
+            form_text(call, "username"),
+            form_text(call, "email"),
             None,
             call.now,
             verified=True,
             admin="admin" in call.body,
         )
     except Invalid as error:
-        return _users(call, status=422, errors=form_errors.sentences(error.errors))
-    return _users(
+        return _render_users(call, status=422, errors=form_errors.field_messages(error.errors))
+    return _render_users(
         call,
         link={
             "name": user.username,
-            "address": await account_mails.password_link(call, call.origin, user.username),
+            "address": await account_emails.password_link(call, call.origin, user.username),
         },
     )
 
 
-@routes.post("/users/{name}/{act}", allow=gate.CHANGES)
+@routes.post("/users/{name}/{act}", allow=pipeline.WRITE_ACCESS)
 async def change_user(call: Call) -> StreamResponse:
     """Disable, enable, suspend, resume, promote, demote, verify an email, or create a reset link."""
     name, act, revoke = call.path["name"], call.path["act"], call.hub.store.revoke
     me = call.actor.user.username if call.actor.user else ""
     if name == me and act in ("disable", "suspend", "demote"):
-        return _users(call, status=422, wrong=NOT_YOURSELF)
+        return _render_users(call, status=422, wrong=NOT_YOURSELF)
     match act:
         case "disable":
             await revoke(users.disable, call.origin, name, call.now)
@@ -110,43 +114,45 @@ async def change_user(call: Call) -> StreamResponse:
                     emails.mark_verified,
                     call.origin,
                     name,
-                    text(call, "email"),
+                    form_text(call, "email"),
                     call.now,
                     proven=True,
                 )
             except Invalid as error:
-                return _users(call, status=422, wrong=form_errors.sentence(error.errors))
+                return _render_users(call, status=422, wrong=form_errors.format_error(error.errors))
         case "link":
-            return _users(
+            return _render_users(
                 call,
                 link={
                     "name": name,
-                    "address": await account_mails.password_link(call, call.origin, name),
+                    "address": await account_emails.password_link(call, call.origin, name),
                 },
             )
         case _:
-            return _users(call, status=422, wrong="Unknown action. Reload the page and try again.")
+            return _render_users(
+                call, status=422, wrong="Unknown action. Reload the page and try again."
+            )
     return pages.redirect("/admin/users")
 
 
-@routes.get("/organizations", allow=gate.LOOKS)
+@routes.get("/organizations", allow=pipeline.READ_ACCESS)
 async def list_organizations(call: Call) -> StreamResponse:
     """List organizations and their members."""
-    return _organizations(call)
+    return _render_organizations(call)
 
 
-def _organizations(
+def _render_organizations(
     call: Call, *, status: int = 200, wrong: str = "", errors: Mapping[str, str] = form_errors.NONE
 ) -> Response:
-    wanted = gate.wanted(call)
+    wanted = pipeline.search_text(call)
     with call.hub.store.view() as view:
         found = [each for each in view.scan(Organization) if wanted in each.name]
-        part, pager = gate.paged(call, found)
+        part, pager = pipeline.paged(call, found)
         rows = [
             (each, organizations.members(view, each.name), view.count(Package, each.name))
             for each in part
         ]
-    return gate.page(
+    return pipeline.page(
         "organizations.html",
         status=status,
         found=rows,
@@ -158,25 +164,31 @@ def _organizations(
     )
 
 
-@routes.post("/organizations", allow=gate.CHANGES)
+@routes.post("/organizations", allow=pipeline.WRITE_ACCESS)
 async def create_organization(call: Call) -> StreamResponse:
     """Create an organization with its first administrator."""
     try:
         await call.hub.store.transact(
-            organizations.create, call.origin, text(call, "name"), text(call, "admin"), call.now
+            organizations.create,
+            call.origin,
+            form_text(call, "name"),
+            form_text(call, "admin"),
+            call.now,
         )
     except Invalid as error:
-        return _organizations(call, status=422, errors=form_errors.sentences(error.errors))
+        return _render_organizations(
+            call, status=422, errors=form_errors.field_messages(error.errors)
+        )
     except NotFound:
-        errors = {"admin": form_errors.sentence("unknown user")}
-        return _organizations(call, status=422, errors=errors)
+        errors = {"admin": form_errors.format_error("unknown user")}
+        return _render_organizations(call, status=422, errors=errors)
     return pages.redirect("/admin/organizations")
 
 
-@routes.post("/organizations/{name}/members", allow=gate.CHANGES)
+@routes.post("/organizations/{name}/members", allow=pipeline.WRITE_ACCESS)
 async def put_member(call: Call) -> StreamResponse:
     """Add a member, change a role, or remove a member (`role` is empty)."""
-    name, who, role = call.path["name"], text(call, "who"), text(call, "role")
+    name, who, role = call.path["name"], form_text(call, "who"), form_text(call, "role")
     lockouts.check_member_role(call, name, who, role, can_undo=True)
     store, origin, now = call.hub.store, call.origin, call.now
     with store.view() as view:
@@ -189,5 +201,5 @@ async def put_member(call: Call) -> StreamResponse:
         else:
             await store.transact(organizations.add_member, origin, name, who, role, now)
     except Invalid as error:
-        return _organizations(call, status=422, wrong=form_errors.sentence(error.errors))
+        return _render_organizations(call, status=422, wrong=form_errors.format_error(error.errors))
     return pages.redirect("/admin/organizations")

@@ -9,18 +9,18 @@ from datetime import datetime
 import msgspec
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import jobs
+from hexhub.domain.operations import jobs
 from hexhub.errors import NotFound
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Job
 from hexhub.sites.shared import task_status
-from hexhub.sites.web import pages
-from hexhub.sites.web.admin import gate
-from hexhub.sites.web.formatting import counted, size
+from hexhub.sites.web.admin import pipeline
+from hexhub.sites.web.common import pages
+from hexhub.sites.web.common.formatting import pluralize, size
 
-routes = Routes(gate.administration)
+routes = Routes(pipeline.administration)
 
 TICKS, TICK_S = 20, 0.5
 """Streams are short so that the browser reconnects and its session is validated again."""
@@ -35,29 +35,29 @@ KINDS = {
 }
 
 
-@routes.get("/jobs", allow=gate.LOOKS)
+@routes.get("/jobs", allow=pipeline.READ_ACCESS)
 async def list_jobs(call: Call) -> StreamResponse:
     """List recent jobs on all nodes and the background tasks of this node."""
     with call.hub.store.view() as view:
         found = jobs.newest(view)
-    return gate.page(
+    return pipeline.page(
         "jobs.html",
-        found=[shown(job, call.now) for job in found],
+        found=[describe_job(job, call.now) for job in found],
         tasks=task_status.report(call.hub.tasks),
         node_name=call.hub.node.settings.name,
     )
 
 
-@routes.get("/jobs/{id}", allow=gate.LOOKS)
+@routes.get("/jobs/{id}", allow=pipeline.READ_ACCESS)
 async def show(call: Call) -> StreamResponse:
     """Show the progress of a job."""
     with call.hub.store.view() as view:
         job = jobs.find(view, call.path["id"])
-    return gate.page("job.html", shown=shown(job, call.now))
+    return pipeline.page("job.html", shown=describe_job(job, call.now))
 
 
-@routes.get("/jobs/{id}/live", allow=gate.LOOKS)
-async def live(call: Call) -> StreamResponse:
+@routes.get("/jobs/{id}/live", allow=pipeline.READ_ACCESS)
+async def stream_progress(call: Call) -> StreamResponse:
     """Stream job progress as server-sent events. The final event sets `ended`."""
     id, hub = call.path["id"], call.hub
     with hub.store.view() as view:
@@ -71,31 +71,31 @@ async def live(call: Call) -> StreamResponse:
                     job = jobs.find(view, id)
                 except NotFound:
                     return
-            values = shown(job, hub.now())
+            values = describe_job(job, hub.now())
             told = {name: values[name] for name in ("progress", "failed", "share", "ended")}
             yield b"data: " + msgspec.json.encode(told) + b"\n\n"
             if values["ended"]:
                 return
             await asyncio.sleep(TICK_S)
 
-    return Streamed(200, gate.EVENTS, ticks())
+    return Streamed(200, pipeline.EVENT_STREAM_HEADERS, ticks())
 
 
-@routes.post("/jobs/{id}/stop", allow=gate.CHANGES)
+@routes.post("/jobs/{id}/stop", allow=pipeline.WRITE_ACCESS)
 async def stop(call: Call) -> StreamResponse:
     """Ask the node that runs the job to stop it."""
     await call.hub.store.transact(jobs.stop, call.origin, call.path["id"], call.now)
     return pages.redirect(f"/admin/jobs/{call.path['id']}", message="Stop requested.")
 
 
-def to(id: str) -> StreamResponse:
+def redirect_to_job(id: str) -> StreamResponse:
     """Redirect to the page of a job."""
     return pages.redirect(f"/admin/jobs/{id}", message="")
 
 
-def shown(job: Job, now: datetime) -> dict[str, object]:
+def describe_job(job: Job, now: datetime) -> dict[str, object]:
     """Return the template values for a job."""
-    alive = jobs.alive(job, now)
+    alive = jobs.is_running(job, now)
     state = job.state if alive or job.state != "running" else "interrupted"
     return {
         "job": job,
@@ -105,7 +105,7 @@ def shown(job: Job, now: datetime) -> dict[str, object]:
             state, "warn"
         ),
         "progress": _progress(job),
-        "failed": counted(job.failed, "failure") if job.failed else "",
+        "failed": pluralize(job.failed, "failure") if job.failed else "",
         "share": min(1.0, job.done / job.total) if job.total else None,
         "ended": not alive,
     }
@@ -116,5 +116,5 @@ def _progress(job: Job) -> str:
         of = f" of about {size(job.total)}" if job.total and job.state == "running" else ""
         return size(job.done) + of
     if job.total is None:
-        return counted(job.done, job.unit) if job.unit else f"{job.done:,}"
-    return f"{job.done:,} of {counted(job.total, job.unit or 'step')}"
+        return pluralize(job.done, job.unit) if job.unit else f"{job.done:,}"
+    return f"{job.done:,} of {pluralize(job.total, job.unit or 'step')}"

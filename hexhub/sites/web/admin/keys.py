@@ -8,18 +8,18 @@ from datetime import datetime, timedelta
 from aiohttp.web import StreamResponse
 
 from hexhub.derived import table_scans
-from hexhub.domain import keys
+from hexhub.domain.auth import keys
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Key, KeyUse
-from hexhub.sites.web import pages
-from hexhub.sites.web.account import text
-from hexhub.sites.web.admin import gate
+from hexhub.sites.web.admin import pipeline
+from hexhub.sites.web.common import pages
+from hexhub.sites.web.common.form_pipelines import form_text
 
-routes = Routes(gate.administration)
+routes = Routes(pipeline.administration)
 
-SHOWS = (
+FILTERS = (
     ("", "All keys"),
     ("user", "User keys"),
     ("org", "Organization keys"),
@@ -53,11 +53,11 @@ class Row:
         ]
 
 
-@routes.get("/keys", allow=gate.LOOKS)
+@routes.get("/keys", allow=pipeline.READ_ACCESS)
 async def list_keys(call: Call) -> StreamResponse:
     """List the active keys that match the filter, sorted by owner."""
-    wanted, show = gate.wanted(call), str(call.query.get("show", ""))
-    show = show if show in dict(SHOWS) else ""
+    wanted, show = pipeline.search_text(call), str(call.query.get("show", ""))
+    show = show if show in dict(FILTERS) else ""
     store, now = call.hub.store, call.now
     found = []
     async for some in table_scans.rows(store, Key, pause_s=0):
@@ -65,8 +65,10 @@ async def list_keys(call: Call) -> StreamResponse:
             rows = [Row(key, view.get(KeyUse, key.lookup)) for key in some if not key.revoked(now)]
         found += [row for row in rows if _matches(row, wanted, show, now)]
     found.sort(key=lambda row: (row.key.owner, row.key.name))
-    part, pager = gate.paged(call, found)
-    return gate.page("keys.html", found=part, pager_of=pager, wanted=wanted, show=show, shows=SHOWS)
+    part, pager = pipeline.paged(call, found)
+    return pipeline.page(
+        "keys.html", found=part, pager_of=pager, wanted=wanted, show=show, shows=FILTERS
+    )
 
 
 def _matches(row: Row, wanted: str, show: str, now: datetime) -> bool:
@@ -84,19 +86,19 @@ def _used_at(row: Row) -> datetime:
     return row.use.used_at if row.use else row.key.created_at
 
 
-@routes.post("/keys/revoke", allow=gate.CHANGES)
+@routes.post("/keys/revoke", allow=pipeline.WRITE_ACCESS)
 async def revoke(call: Call) -> StreamResponse:
     """Revoke a key on all nodes and notify its owner."""
     try:
         await call.hub.store.revoke(
-            keys.revoke, call.origin, text(call, "owner"), text(call, "name"), call.now
+            keys.revoke, call.origin, form_text(call, "owner"), form_text(call, "name"), call.now
         )
     except NotFound:
         raise NotFound("This API key has expired or was already revoked.") from None
-    return pages.redirect(pages_after(call))
+    return pages.redirect(return_path(call))
 
 
-def pages_after(call: Call) -> str:
+def return_path(call: Call) -> str:
     """Return the path of the key list, preserving the search and page number."""
     back = call.body.get("back")
     return back if isinstance(back, str) and back.startswith("/admin/keys?") else "/admin/keys"

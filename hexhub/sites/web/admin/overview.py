@@ -10,24 +10,26 @@ import msgspec
 from aiohttp.web import StreamResponse
 
 from cluster import Member
-from hexhub.domain import jobs, upstream_names, users
+from hexhub.domain.accounts import users
+from hexhub.domain.operations import jobs
+from hexhub.domain.rules import upstream_names
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.metrics.history import History, Sample, between, sample
+from hexhub.metrics.history import History, Sample, rates_between, sample
 from hexhub.metrics.page import Metrics
 from hexhub.schema import Organization, Package, User
 from hexhub.sites.shared import cluster_members
-from hexhub.sites.web.admin import gate, lights, lines, upstream, usage
-from hexhub.sites.web.formatting import ago, short, size
+from hexhub.sites.web.admin import pipeline, sparklines, status_indicators, upstream, usage
+from hexhub.sites.web.common.formatting import ago, short, size
 from hexhub.storage.hybrid import HybridStorage
-from hexhub.tasks import unattended
+from hexhub.tasks import missing_administrators
 
 TICKS, TICK_S = 5, 2.0
 """Streams are short so that the browser reconnects and its session is validated again."""
 
-SOME_S = 5.0
+SAMPLE_AGE_MIN_S = 5.0
 
 Value: TypeAlias = "str | tuple[str, str]"
 """Display text, optionally paired with the CSS class of its badge."""
@@ -35,9 +37,9 @@ Value: TypeAlias = "str | tuple[str, str]"
 
 def routes(metrics: Metrics, used: usage.Usage) -> Routes:
     """Build the routes of the overview page and its event stream."""
-    found = Routes(gate.administration)
+    found = Routes(pipeline.administration)
 
-    @found.get("", allow=gate.LOOKS)
+    @found.get("", allow=pipeline.READ_ACCESS)
     async def show(call: Call) -> StreamResponse:
         """Show status indicators, warnings, totals and cluster members."""
         hub, sums = call.hub, await used.sums(call.hub)
@@ -49,25 +51,25 @@ def routes(metrics: Metrics, used: usage.Usage) -> Routes:
                 "releases": sums.releases.count,
             }
             alone = len(users.administrators(view)) == 1
-            working = [job for job in jobs.newest(view) if jobs.alive(job, call.now)]
+            working = [job for job in jobs.newest(view) if jobs.is_running(job, call.now)]
             clashes = len(upstream_names.clashes(view))
-        return gate.page(
+        return pipeline.page(
             "overview.html",
             counts=counts,
             alone=alone,
             working=len(working),
             clashes=clashes,
-            unattended=await unattended.find(hub.store),
+            unattended=await missing_administrators.find(hub.store),
             removed=len(hub.mirror.copies.removed) if hub.mirror else 0,
             cluster=cluster_members.state(hub.node, hub.storage.behind, insider=True),
-            numbers=numbers(hub, sums, metrics.history, *_lately(metrics, hub)),
-            width=lines.WIDTH,
-            height=lines.HEIGHT,
+            numbers=format_live_metrics(hub, sums, metrics.history, *_recent_samples(metrics, hub)),
+            width=sparklines.WIDTH,
+            height=sparklines.HEIGHT,
             upstream=upstream.state(hub),
             damaged=hub.storage.damaged,
         )
 
-    @found.get("/live", allow=gate.LOOKS)
+    @found.get("/live", allow=pipeline.READ_ACCESS)
     async def live(call: Call) -> StreamResponse:
         """Stream the live metrics as server-sent events."""
 
@@ -78,28 +80,28 @@ def routes(metrics: Metrics, used: usage.Usage) -> Routes:
             for _ in range(TICKS):
                 await asyncio.sleep(TICK_S)
                 now = sample(metrics.tallies, hub.mirror)
-                found = numbers(hub, used.known(), metrics.history, before, now)
+                found = format_live_metrics(hub, used.cached_totals(), metrics.history, before, now)
                 body = msgspec.json.encode(found)
                 before = now
                 yield b"data: " + body + b"\n\n"
 
-        return Streamed(200, gate.EVENTS, ticks())
+        return Streamed(200, pipeline.EVENT_STREAM_HEADERS, ticks())
 
     return found
 
 
-def _lately(metrics: Metrics, hub: Hub) -> tuple[Sample, Sample]:
+def _recent_samples(metrics: Metrics, hub: Hub) -> tuple[Sample, Sample]:
     """Return a sample from a few seconds ago and a current one."""
     now = sample(metrics.tallies, hub.mirror)
-    older = [each for each in metrics.history.samples if now.at - each.at > SOME_S]
+    older = [each for each in metrics.history.samples if now.at - each.at > SAMPLE_AGE_MIN_S]
     return (older[-1] if older else Sample(now.at)), now
 
 
-def numbers(
+def format_live_metrics(
     hub: Hub, sums: usage.Sums, history: History, before: Sample, now: Sample
 ) -> dict[str, Value]:
     """Format the live metrics. Rate and latency are computed between the two samples."""
-    status, lately = hub.node.status(), between(before, now)
+    status, lately = hub.node.status(), rates_between(before, now)
     elapsed, latency = now.at - before.at, lately.latency_ms
     found: dict[str, Value] = {
         "requests": short(int(now.requests)),
@@ -118,7 +120,12 @@ def numbers(
         found["copies"] = f"{hub.storage.hits / reads:.0%}" if reads else "–"
     for member in status.members:
         found |= _member(member)
-    return found | _mirror(hub) | lights.all_of(hub) | lines.points(history, now)
+    return (
+        found
+        | _mirror(hub)
+        | status_indicators.collect_indicators(hub)
+        | sparklines.points(history, now)
+    )
 
 
 def _member(member: Member) -> dict[str, Value]:

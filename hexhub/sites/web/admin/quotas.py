@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from hexhub.domain import quotas
+from hexhub.domain.catalog import quotas
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
-from hexhub.sites.web import form_errors, lockouts
-from hexhub.sites.web.account import text
+from hexhub.sites.web.common import form_errors, lockouts
+from hexhub.sites.web.common.form_pipelines import form_text
 
 MEBIBYTE = 1 << 20
 DIGITS_MAX = 9
@@ -17,7 +17,7 @@ NO_REPOSITORY = "Repository not found. Check the name."
 
 async def put(call: Call) -> dict[str, str]:
     """Set a quota, or remove it if both limits are blank. Return errors by field."""
-    repository, store = text(call, "repository"), call.hub.store
+    repository, store = form_text(call, "repository"), call.hub.store
     try:
         size, packages = _number(call, "mebibytes"), _number(call, "packages")
         if size is None and packages is None:
@@ -28,7 +28,7 @@ async def put(call: Call) -> dict[str, str]:
             lockouts.check_quota(call, repository, most)
             await store.transact(quotas.put, call.origin, repository, most, packages, call.now)
     except Invalid as error:
-        return form_errors.sentences(error.errors, bytes="mebibytes")
+        return form_errors.field_messages(error.errors, bytes="mebibytes")
     except NotFound:
         return {"repository": NO_REPOSITORY}
     return {}
@@ -36,7 +36,7 @@ async def put(call: Call) -> dict[str, str]:
 
 def _number(call: Call, field: str) -> int | None:
     """Parse an optional integer field. Raises Invalid."""
-    typed = text(call, field).strip()
+    typed = form_text(call, field).strip()
     if not typed:
         return None
     if not typed.isascii() or not typed.isdigit() or len(typed) > DIGITS_MAX:

@@ -6,34 +6,35 @@ from collections import Counter
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain import mails, notices
+from hexhub.domain.core import mail_queue
+from hexhub.domain.operations import notices
 from hexhub.errors import Errors, Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Mail
-from hexhub.sites.web import audit_log, pages
-from hexhub.sites.web.account import text
-from hexhub.sites.web.admin import gate
+from hexhub.sites.web.admin import pipeline
+from hexhub.sites.web.common import audit_log, pages
+from hexhub.sites.web.common.form_pipelines import form_text
 
-routes = Routes(gate.administration)
+routes = Routes(pipeline.administration)
 
 MAILS_SHOWN = 1_000
 
 
-@routes.get("/audit", allow=gate.LOOKS)
+@routes.get("/audit", allow=pipeline.READ_ACCESS)
 async def show_audit_log(call: Call) -> StreamResponse:
     """Show or export the matching audit records, newest first."""
     if "export" in call.query:
         return await audit_log.export(call, None)
-    return gate.page("audit.html", results=await audit_log.search(call, None))
+    return pipeline.page("audit.html", results=await audit_log.search(call, None))
 
 
-@routes.get("/mails", allow=gate.LOOKS)
-async def mail_queue(call: Call) -> StreamResponse:
+@routes.get("/mails", allow=pipeline.READ_ACCESS)
+async def show_email_queue(call: Call) -> StreamResponse:
     """List recent emails with their delivery status."""
-    wanted, state = gate.wanted(call), str(call.query.get("state", ""))
+    wanted, state = pipeline.search_text(call), str(call.query.get("state", ""))
     with call.hub.store.view() as view:
-        newest = mails.newest(view, MAILS_SHOWN)
+        newest = mail_queue.newest(view, MAILS_SHOWN)
     states = Counter(_state(mail) for mail in newest)
     found = [
         mail
@@ -41,8 +42,8 @@ async def mail_queue(call: Call) -> StreamResponse:
         if (not state or _state(mail) == state)
         and any(wanted in word.lower() for word in (mail.to, mail.template))
     ]
-    part, pager = gate.paged(call, found)
-    return gate.page(
+    part, pager = pipeline.paged(call, found)
+    return pipeline.page(
         "mails.html",
         found=[(mail, _state(mail)) for mail in part],
         pager_of=pager,
@@ -62,16 +63,16 @@ def _state(mail: Mail) -> str:
     return "failed" if mail.error else "waiting"
 
 
-@routes.post("/mails/again", allow=gate.CHANGES)
-async def send_again(call: Call) -> StreamResponse:
+@routes.post("/mails/again", allow=pipeline.WRITE_ACCESS)
+async def retry_email(call: Call) -> StreamResponse:
     """Retry an email immediately, even if it has failed permanently."""
-    key = (text(call, "moment"), text(call, "to"), text(call, "n"))
-    await call.hub.store.transact(mails.try_again, call.origin, key, call.now)
+    key = (form_text(call, "moment"), form_text(call, "to"), form_text(call, "n"))
+    await call.hub.store.transact(mail_queue.retry_now, call.origin, key, call.now)
     return pages.redirect("/admin/mails")
 
 
-@routes.get("/notice", allow=gate.LOOKS)
-async def notice(call: Call) -> StreamResponse:
+@routes.get("/notice", allow=pipeline.READ_ACCESS)
+async def show_notice(call: Call) -> StreamResponse:
     """Show the current announcement and the form to replace it."""
     return _notice(call)
 
@@ -79,24 +80,24 @@ async def notice(call: Call) -> StreamResponse:
 def _notice(call: Call, *, status: int = 200, errors: Errors | None = None) -> Response:
     with call.hub.store.view() as view:
         found = notices.current(view)
-    return gate.page(
+    return pipeline.page(
         "notice.html", status=status, current=found, levels=notices.LEVELS, errors=errors or {}
     )
 
 
-@routes.post("/notice", allow=gate.CHANGES)
+@routes.post("/notice", allow=pipeline.WRITE_ACCESS)
 async def set_notice(call: Call) -> StreamResponse:
     """Publish an announcement to all pages and Hex clients."""
     try:
         await call.hub.store.transact(
-            notices.put, call.origin, text(call, "text"), text(call, "level"), call.now
+            notices.put, call.origin, form_text(call, "text"), form_text(call, "level"), call.now
         )
     except Invalid as error:
         return _notice(call, status=422, errors=error.errors)
     return pages.redirect("/admin/notice")
 
 
-@routes.post("/notice/clear", allow=gate.CHANGES)
+@routes.post("/notice/clear", allow=pipeline.WRITE_ACCESS)
 async def clear_notice(call: Call) -> StreamResponse:
     """Remove the announcement."""
     await call.hub.store.transact(notices.clear, call.origin, call.now)

@@ -6,29 +6,31 @@ from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain import owners, packages, release_rules, removals, upstream_names
+from hexhub.domain.catalog import owners, packages
+from hexhub.domain.lifecycle import removals
+from hexhub.domain.rules import release_rules, upstream_names
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, AllowedName, Membership, Organization, Package, Quota
 from hexhub.search import Query
-from hexhub.sites.web import form_errors, pages, visibility
-from hexhub.sites.web.account import text
-from hexhub.sites.web.admin import gate, quotas, usage
+from hexhub.sites.web.admin import pipeline, quotas, usage
+from hexhub.sites.web.common import form_errors, pages, visibility
+from hexhub.sites.web.common.form_pipelines import form_text
 
 SORTS = (("name", "Name"), ("updated_at", "Updated"), ("total_downloads", "Downloads"))
 
 
 def routes(used: usage.Usage) -> Routes:
     """Build the repository and package routes. `used` provides the storage totals."""
-    found = Routes(gate.administration)
+    found = Routes(pipeline.administration)
 
-    @found.get("/repositories", allow=gate.LOOKS)
+    @found.get("/repositories", allow=pipeline.READ_ACCESS)
     async def list_repositories(call: Call) -> StreamResponse:
         """List the public repository and each organization's repository."""
         return await listing(call)
 
-    @found.post("/repositories/quota", allow=gate.CHANGES)
+    @found.post("/repositories/quota", allow=pipeline.WRITE_ACCESS)
     async def put_quota(call: Call) -> StreamResponse:
         """Set or remove the quota of a repository."""
         errors = await quotas.put(call)
@@ -50,8 +52,8 @@ def routes(used: usage.Usage) -> Routes:
                 }
                 for name in names
             ]
-        part, pager = gate.paged(call, rows)
-        return gate.page(
+        part, pager = pipeline.paged(call, rows)
+        return pipeline.page(
             "repositories.html",
             status=422 if errors else 200,
             found=part,
@@ -60,9 +62,9 @@ def routes(used: usage.Usage) -> Routes:
             errors=errors,
         )
 
-    found.get("/packages", allow=gate.LOOKS)(list_packages)
-    found.get("/packages/{repository}/{name}", allow=gate.LOOKS)(show_package)
-    found.post("/packages/{repository}/{name}/remove", allow=gate.CHANGES)(remove)
+    found.get("/packages", allow=pipeline.READ_ACCESS)(list_packages)
+    found.get("/packages/{repository}/{name}", allow=pipeline.READ_ACCESS)(show_package)
+    found.post("/packages/{repository}/{name}/remove", allow=pipeline.WRITE_ACCESS)(remove)
     return found
 
 
@@ -73,18 +75,18 @@ async def list_packages(call: Call) -> StreamResponse:
         clashes = {(each.repository, each.name) for each in upstream_names.clashes(view)}
     chosen = str(call.query.get("repository", ""))
     sort = str(call.query.get("sort", "name"))
-    listed = await call.hub.catalogue.find(
+    listed = await call.hub.search.packages.find(
         [chosen] if chosen in every else every,
-        Query.parse(gate.wanted(call)),
+        Query.parse(pipeline.search_text(call)),
         sort if sort in dict(SORTS) else "name",
         call.now.date(),
     )
-    part, pager = gate.paged(call, listed)
-    return gate.page(
+    part, pager = pipeline.paged(call, listed)
+    return pipeline.page(
         "packages.html",
         found=part,
         pager_of=pager,
-        wanted=gate.wanted(call),
+        wanted=pipeline.search_text(call),
         every=every,
         chosen=chosen,
         sort=sort,
@@ -112,7 +114,7 @@ def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Respon
             repository == PUBLIC
             or view.get(Membership, repository, call.actor.name or "") is not None
         )
-    return gate.page(
+    return pipeline.page(
         "package.html",
         status=422 if errors else 200,
         package=package,
@@ -131,10 +133,14 @@ def _package(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Respon
 
 async def remove(call: Call) -> StreamResponse:
     """Delete a release or an entire package. The user must type its name to confirm."""
-    repository, name, version = call.path["repository"], call.path["name"], text(call, "version")
-    if text(call, "confirm") != name:
+    repository, name, version = (
+        call.path["repository"],
+        call.path["name"],
+        form_text(call, "version"),
+    )
+    if form_text(call, "confirm") != name:
         return _package(call, {"confirm": f"The name does not match. Type {name}."})
-    reason = text(call, "reason")
+    reason = form_text(call, "reason")
     try:
         if version:
             await call.hub.store.transact(
@@ -145,7 +151,7 @@ async def remove(call: Call) -> StreamResponse:
                 removals.remove_package, call.origin, repository, name, reason, call.now
             )
     except Invalid as error:
-        return _package(call, form_errors.sentences(error.errors))
+        return _package(call, form_errors.field_messages(error.errors))
     with call.hub.store.view() as view:
         left = view.get(Package, repository, name) is not None
     return pages.redirect(f"/admin/packages/{repository}/{name}" if left else "/admin/packages")

@@ -6,18 +6,18 @@ from collections.abc import Mapping
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain import license_rules, release_rules
+from hexhub.domain.rules import license_rules, release_rules
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Package, Rule
 from hexhub.sites.shared import rule_verdicts
-from hexhub.sites.web import form_errors, pages
-from hexhub.sites.web.account import text
-from hexhub.sites.web.admin import gate, kept
-from hexhub.sites.web.formatting import counted
+from hexhub.sites.web.admin import mirror_cache, pipeline
+from hexhub.sites.web.common import form_errors, pages
+from hexhub.sites.web.common.form_pipelines import form_text
+from hexhub.sites.web.common.formatting import pluralize
 
-routes = Routes(gate.administration)
+routes = Routes(pipeline.administration)
 
 KINDS = (
     ("cooldown", "Cooldown: require a minimum release age"),
@@ -30,14 +30,14 @@ KINDS = (
 SEVERITIES = tuple(each for each in release_rules.SEVERITIES if each != "none")
 
 
-@routes.get("/rules", allow=gate.LOOKS)
+@routes.get("/rules", allow=pipeline.READ_ACCESS)
 async def show(call: Call) -> StreamResponse:
     """List the rules and, if the query names a release, evaluate it."""
     verdict = None
     name, version = str(call.query.get("name", "")), str(call.query.get("version", ""))
     if name and version:
         where = str(call.query.get("repository", PUBLIC))
-        verdict = await rule_verdicts.verdict(call.hub, where, name, version)
+        verdict = await rule_verdicts.evaluate_release(call.hub, where, name, version)
     return _rules(call, name=name, version=version, verdict=verdict)
 
 
@@ -52,9 +52,9 @@ def _rules(
     verdict: object = None,
 ) -> Response:
     with call.hub.store.view() as view:
-        found = release_rules.everyone(view)
+        found = release_rules.list_all(view)
         repositories = [PUBLIC, *(row.name for row in view.scan(Organization))]
-    return gate.page(
+    return pipeline.page(
         "rules.html",
         status=status,
         repositories=repositories,
@@ -71,25 +71,27 @@ def _rules(
     )
 
 
-@routes.post("/rules/new", allow=gate.CHANGES)
+@routes.post("/rules/new", allow=pipeline.WRITE_ACCESS)
 async def add_rule(call: Call) -> StreamResponse:
     """Add a rule. A rule that denies every package requires confirmation."""
-    kind, value = text(call, "kind"), text(call, "value")
+    kind, value = form_text(call, "kind"), form_text(call, "value")
     if kind == "advisory":
-        value = text(call, "severity") or value
+        value = form_text(call, "severity") or value
     if kind == license_rules.KIND:
-        value = f"{text(call, 'action') or 'deny'} {text(call, 'licence')}"
+        value = f"{form_text(call, 'action') or 'deny'} {form_text(call, 'licence')}"
     try:
-        rule: Rule = release_rules.make(
+        rule: Rule = release_rules.build_rule(
             kind,
-            text(call, "pattern") or "*",
-            text(call, "requirement") or None,
+            form_text(call, "pattern") or "*",
+            form_text(call, "requirement") or None,
             value or None,
             call.now,
-            text(call, "repository") or PUBLIC,
+            form_text(call, "repository") or PUBLIC,
         )
     except Invalid as error:
-        return _rules(call, status=422, errors=form_errors.sentences(error.errors, age="value"))
+        return _rules(
+            call, status=422, errors=form_errors.field_messages(error.errors, age="value")
+        )
     if rule.kind == "deny" and not rule.pattern.strip("*") and "sure" not in call.body:
         return _rules(call, status=422, blocks=await _in_use(call, rule.repository))
     await call.hub.store.transact(release_rules.add, call.origin, rule)
@@ -100,16 +102,16 @@ async def _in_use(call: Call, repository: str) -> str:
     """Return the formatted number of packages that a deny-all rule would block."""
     if repository != PUBLIC:
         with call.hub.store.view() as view:
-            return counted(view.count(Package, repository), "package")
-    cached = await kept.sums(call.hub) if call.hub.mirror is not None else {}
-    return counted(len([name for name in cached if name != kept.REGISTRY]), "package")
+            return pluralize(view.count(Package, repository), "package")
+    cached = await mirror_cache.totals_by_package(call.hub) if call.hub.mirror is not None else {}
+    return pluralize(len([name for name in cached if name != mirror_cache.REGISTRY]), "package")
 
 
-@routes.post("/rules/remove", allow=gate.CHANGES)
+@routes.post("/rules/remove", allow=pipeline.WRITE_ACCESS)
 async def remove_rule(call: Call) -> StreamResponse:
     """Remove a rule."""
-    where = text(call, "repository") or PUBLIC
+    where = form_text(call, "repository") or PUBLIC
     await call.hub.store.transact(
-        release_rules.remove, call.origin, text(call, "id"), call.now, where
+        release_rules.remove, call.origin, form_text(call, "id"), call.now, where
     )
     return pages.redirect("/admin/rules")

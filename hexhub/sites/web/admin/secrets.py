@@ -4,35 +4,37 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain import secret_scans
+from hexhub.domain.publishing import secret_scans
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Release
-from hexhub.sites.web.admin import gate, jobs
-from hexhub.tasks.secret_scans import scanning
+from hexhub.sites.web.admin import jobs, pipeline
+from hexhub.tasks.secret_scans import rescan_job
 
-routes = Routes(gate.administration)
+routes = Routes(pipeline.administration)
 
 
-@routes.get("/secrets", allow=gate.LOOKS)
+@routes.get("/secrets", allow=pipeline.READ_ACCESS)
 async def show(call: Call) -> StreamResponse:
     """List releases with findings or an incomplete scan."""
     with call.hub.store.view() as view:
-        marked = list(secret_scans.marked(view))
-    part, pager = gate.paged(call, marked, "/admin/secrets")
-    return gate.page(
+        marked = list(secret_scans.flagged_scans(view))
+    part, pager = pipeline.paged(call, marked, "/admin/secrets")
+    return pipeline.page(
         "secrets.html", marked=part, pager_of=pager, mode=call.hub.access_settings.secret_scan
     )
 
 
-@routes.post("/secrets/scan", allow=gate.CHANGES)
+@routes.post("/secrets/scan", allow=pipeline.WRITE_ACCESS)
 async def scan(call: Call) -> StreamResponse:
     """Start a job that scans all releases."""
     hub = call.hub
     with hub.store.view() as view:
         total = view.count(Release)
-    work = scanning(hub.store, hub.storage, hub.secrets, hub.secret_hash, hub.now, None, None)
-    return jobs.to(
+    work = rescan_job(
+        hub.store, hub.storage, hub.sandbox.secret_scan, hub.secret_hash, hub.now, None, None
+    )
+    return jobs.redirect_to_job(
         await hub.jobs.begin(
             call.origin, "release.scan", "all releases", work, total=total, unit="release"
         )

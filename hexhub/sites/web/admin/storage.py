@@ -8,39 +8,41 @@ from hexhub.derived import table_scans
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.sites.web.admin import gate, jobs, usage
-from hexhub.sites.web.formatting import counted, size
+from hexhub.sites.web.admin import jobs, pipeline, usage
+from hexhub.sites.web.common.formatting import pluralize, size
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.probe import Step, probe
 from hexhub.storage.s3 import S3Storage
 from hexhub.tasks.jobs import Progress, Work
 
-COUNTED_AT_ONCE = 500
+PROGRESS_BATCH_SIZE = 500
 
 
 def routes(used: usage.Usage) -> Routes:
     """Build the storage routes. `used` provides the totals."""
-    found = Routes(gate.administration)
+    found = Routes(pipeline.administration)
 
-    @found.get("/storage", allow=gate.LOOKS)
+    @found.get("/storage", allow=pipeline.READ_ACCESS)
     async def show(call: Call) -> StreamResponse:
         """Show the storage backend and its usage."""
         return await _page(call, used)
 
-    @found.post("/storage/test", allow=gate.CHANGES)
+    @found.post("/storage/test", allow=pipeline.WRITE_ACCESS)
     async def test(call: Call) -> StreamResponse:
         """Write an object, read it back, delete it."""
-        steps = await probe(call.hub.storage, call.hub.spool)
+        steps = await probe(call.hub.storage, call.hub.files.spool)
         return await _page(call, used, steps)
 
-    @found.post("/storage/count", allow=gate.CHANGES)
+    @found.post("/storage/count", allow=pipeline.WRITE_ACCESS)
     async def count(call: Call) -> StreamResponse:
         """Check all objects in the background."""
         begin = call.hub.jobs.begin
         node = call.hub.node.settings.name
-        return jobs.to(
-            await begin(call.origin, "storage.count", node, counting(call.hub), unit="object")
+        return jobs.redirect_to_job(
+            await begin(
+                call.origin, "storage.count", node, object_count_job(call.hub), unit="object"
+            )
         )
 
     return found
@@ -48,27 +50,27 @@ def routes(used: usage.Usage) -> Routes:
 
 async def _page(call: Call, used: usage.Usage, steps: list[Step] | None = None) -> Response:
     hub = call.hub
-    status, ownership = hub.node.status(), hub.collector.ownership.status
+    status, ownership = hub.node.status(), hub.files.collector.ownership.status
     cached = hub.storage if isinstance(hub.storage, HybridStorage) else None
-    return gate.page(
+    return pipeline.page(
         "storage.html",
-        kind=kind_of(hub),
+        kind=describe_backend(hub),
         node=status.node,
         several=len(status.members) > 1,
         sums=await used.sums(hub),
-        disk=await usage.disk(hub),
+        disk=await usage.measure_disk(hub),
         free=status.disk_free,
         damaged=hub.storage.damaged,
         behind=hub.storage.behind,
         gc_disabled=None if ownership.state == "unknown" else ownership.problem,
-        gc_halted=hub.collector.halted,
+        gc_halted=hub.files.collector.halted,
         cached=cached,
         steps=steps,
         failed=next((step for step in steps or () if step.wrong), None),
     )
 
 
-def kind_of(hub: Hub) -> str:
+def describe_backend(hub: Hub) -> str:
     """Describe the storage backend, completing the sentence "Tarballs are stored ..."."""
     storage = hub.storage
     if isinstance(storage, S3Storage):
@@ -80,12 +82,12 @@ def kind_of(hub: Hub) -> str:
     return "on the disk of this node"
 
 
-def counting(hub: Hub) -> Work:
+def object_count_job(hub: Hub) -> Work:
     """Return a job that counts stored, unreferenced and missing objects."""
 
     async def work(progress: Progress) -> str:
-        keep = await table_scans.pointed_to(hub.store, settle_s=0)
-        progress.expect(len(keep))
+        keep = await table_scans.referenced_objects(hub.store, settle_s=0)
+        progress.set_total(len(keep))
         count = total = stray = stray_size = since = 0
         async for checksum, octets, _ in hub.storage.names():
             count, total, since = count + 1, total + octets, since + 1
@@ -93,18 +95,20 @@ def counting(hub: Hub) -> Work:
                 keep.discard(checksum)
             else:
                 stray, stray_size = stray + 1, stray_size + octets
-            if since == COUNTED_AT_ONCE:
+            if since == PROGRESS_BATCH_SIZE:
                 progress.step(since)
                 since = 0
         progress.step(since)
-        said = f"{counted(count, 'object')}, {size(total)}."
+        said = f"{pluralize(count, 'object')}, {size(total)}."
         if stray:
-            collects = not (hub.collector.ownership.status.problem or hub.collector.halted)
+            collects = not (
+                hub.files.collector.ownership.status.problem or hub.files.collector.halted
+            )
             said += f" {stray:,} of them are unused ({size(stray_size)})"
             said += " and will be deleted." if collects else "."
         if keep:
             progress.step(0, failed=True, note=f"missing: {sorted(keep)[0].hex()}")
-            said += f" {counted(len(keep), 'object')} missing from this node's storage."
+            said += f" {pluralize(len(keep), 'object')} missing from this node's storage."
         return said
 
     return work

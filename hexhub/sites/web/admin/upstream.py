@@ -6,19 +6,19 @@ from typing import Any
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain import mirror_settings
+from hexhub.domain.operations import mirror_settings
 from hexhub.errors import Errors, Invalid, NotFound
 from hexhub.formats import signing_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.repositories import upstream_check
-from hexhub.repositories.upstream import KEY_LINE, Site
-from hexhub.sites.web import pages
-from hexhub.sites.web.account import text
-from hexhub.sites.web.admin import gate
+from hexhub.repositories.upstream import KEY_COMMAND, Site
+from hexhub.sites.web.admin import pipeline
+from hexhub.sites.web.common import pages
+from hexhub.sites.web.common.form_pipelines import form_text
 
-routes = Routes(gate.administration)
+routes = Routes(pipeline.administration)
 
 SITES: tuple[tuple[Site, str], ...] = (
     ("repo", "Repository"),
@@ -36,7 +36,7 @@ FIELDS = (
 """The name, label and unit of each setting, and the environment variable that it overrides."""
 
 
-@routes.get("/upstream", allow=gate.LOOKS)
+@routes.get("/upstream", allow=pipeline.READ_ACCESS)
 async def show(call: Call) -> StreamResponse:
     """Show the upstream status and settings."""
     return _page(call)
@@ -51,15 +51,15 @@ def _page(
     trials: list[upstream_check.CheckResult] | None = None,
 ) -> Response:
     hub = call.hub
-    if hub.mirror is None or hub.settings_override is None:
-        return gate.page("upstream.html", upstream=None)
+    if hub.mirror is None or hub.registry.settings_override is None:
+        return pipeline.page("upstream.html", upstream=None)
     with hub.store.view() as view:
         current = mirror_settings.current(view)
     values = typed or {
         name: "" if getattr(current, name) is None else str(getattr(current, name))
         for name in mirror_settings.BOUNDS
     }
-    return gate.page(
+    return pipeline.page(
         "upstream.html",
         status=status,
         upstream=state(hub),
@@ -70,7 +70,7 @@ def _page(
                 label,
                 unit,
                 configured,
-                getattr(hub.settings_override.configured, name),
+                getattr(hub.registry.settings_override.configured, name),
                 values[name],
             )
             for name, label, unit, configured in FIELDS
@@ -84,11 +84,11 @@ def _page(
 
 def state(hub: Hub) -> dict[str, Any] | None:
     """Return the upstream status on this node, or None if mirroring is disabled."""
-    if hub.mirror is None or hub.settings_override is None:
+    if hub.mirror is None or hub.registry.settings_override is None:
         return None
     upstream = hub.mirror.upstream
     circuit = upstream.circuit
-    if hub.settings_override.offline:
+    if hub.registry.settings_override.offline:
         words, mark = "offline mode", "warn"
     elif upstream.settings.key_unknown:
         words, mark = "key unknown", "bad"
@@ -110,9 +110,9 @@ def state(hub: Hub) -> dict[str, Any] | None:
         "words": words,
         "mark": mark,
         "circuit": circuit.state,
-        "offline": hub.settings_override.offline,
+        "offline": hub.registry.settings_override.offline,
         "key_unknown": upstream.settings.key_unknown,
-        "key_line": KEY_LINE,
+        "key_line": KEY_COMMAND,
         "last_answer": circuit.last_answer,
         "last_error": circuit.last_error,
         "results": dict(upstream.results),
@@ -120,23 +120,23 @@ def state(hub: Hub) -> dict[str, Any] | None:
     }
 
 
-@routes.post("/upstream", allow=gate.CHANGES)
-async def change(call: Call) -> StreamResponse:
+@routes.post("/upstream", allow=pipeline.WRITE_ACCESS)
+async def update_settings(call: Call) -> StreamResponse:
     """Change the mirror's settings on all nodes."""
     if call.hub.mirror is None:
         raise NotFound
-    fields = {name: text(call, name) for name in mirror_settings.BOUNDS}
+    fields = {name: form_text(call, name) for name in mirror_settings.BOUNDS}
     try:
-        new = mirror_settings.typed(fields, paused="paused" in call.body)
+        new = mirror_settings.parse_form(fields, paused="paused" in call.body)
     except Invalid as error:
         return _page(call, status=422, wrong=error.errors, typed=fields)
     await call.hub.store.transact(mirror_settings.put, call.origin, new, call.now)
     return pages.redirect("/admin/upstream")
 
 
-@routes.post("/upstream/test", allow=gate.CHANGES)
-async def test(call: Call) -> StreamResponse:
+@routes.post("/upstream/test", allow=pipeline.WRITE_ACCESS)
+async def check_connection(call: Call) -> StreamResponse:
     """Send a request to the upstream now, and show the result."""
     if call.hub.mirror is None:
         raise NotFound
-    return _page(call, trials=await upstream_check.ask(call.hub.mirror, call.hub.store))
+    return _page(call, trials=await upstream_check.run_checks(call.hub.mirror, call.hub.store))

@@ -12,7 +12,7 @@ from hexhub.derived import table_scans
 from hexhub.hub import Hub
 from hexhub.schema import CachedFile, Release
 
-GOOD_FOR_S = 30.0
+CACHE_TTL_S = 30.0
 PARTS = (("tables", "state"), ("log", "raft"), ("snapshot", "snapshots"))
 """The disk usage categories and their directories."""
 
@@ -40,11 +40,11 @@ class Sums:
 
     @property
     def releases(self) -> Sum:
-        return _together(self.own)
+        return _combine(self.own)
 
     @property
     def files(self) -> Sum:
-        return _together(self.kept)
+        return _combine(self.kept)
 
     @property
     def size(self) -> int:
@@ -52,7 +52,7 @@ class Sums:
         return self.releases.size + self.files.size
 
 
-def _together(sums: dict[str, Sum]) -> Sum:
+def _combine(sums: dict[str, Sum]) -> Sum:
     found = list(sums.values())
     return Sum(sum(each.count for each in found), sum(each.size for each in found))
 
@@ -68,11 +68,11 @@ class Usage:
     async def sums(self, hub: Hub) -> Sums:
         """Return the totals, recomputing them if the cache has expired."""
         async with self._turn:
-            if time.monotonic() - self._at > GOOD_FOR_S:
+            if time.monotonic() - self._at > CACHE_TTL_S:
                 self._sums, self._at = await _read(hub), time.monotonic()
             return self._sums
 
-    def known(self) -> Sums:
+    def cached_totals(self) -> Sums:
         """Return the cached totals without refreshing them."""
         return self._sums
 
@@ -90,7 +90,7 @@ async def _read(hub: Hub) -> Sums:
     return sums
 
 
-async def disk(hub: Hub) -> dict[str, int]:
+async def measure_disk(hub: Hub) -> dict[str, int]:
     """Return the bytes used by the database, Raft log and snapshots on this node."""
     return await asyncio.to_thread(_disk, hub.node.settings.directory)
 

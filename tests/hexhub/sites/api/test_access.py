@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 import pytest
 import pytest_asyncio
 
-from hexhub.domain import organization_keys
+from hexhub.domain.accounts import organization_keys
 from hexhub.metrics.page import Metrics
 from hexhub.node import app
 from hexhub.sites.api import testing

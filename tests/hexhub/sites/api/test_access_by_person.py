@@ -5,9 +5,9 @@ from __future__ import annotations
 import pytest
 import pytest_asyncio
 
-from hexhub.domain import users
-from hexhub.domain.audit import OPERATOR
-from hexhub.domain.permissions import READS_ONLY
+from hexhub.domain.accounts import users
+from hexhub.domain.accounts.permissions import READS_ONLY
+from hexhub.domain.core.audit import OPERATOR
 from tests.hexhub.grants import bearer, code, let_in, second_factor
 from tests.hexhub.hubs import Answer, Person, TestHub
 from tests.hexhub.sites.api.test_access import (
@@ -32,7 +32,7 @@ OPEN_TO_ALL = ("/api/short_url",)
 async def people(hub: TestHub, callers: dict[str, Person]) -> dict[str, Person]:
     """The owner of everything in the table, by what they may show."""
     assert callers["owner"].name == "mara"
-    hashed = await hub.hub.passwords.hash(PASSWORD)
+    hashed = await hub.hub.auth.passwords.hash(PASSWORD)
     await hub.hub.store.transact(users.set_password, OPERATOR, "mara", hashed, hub.hub.now())
     return {
         "password": hub.basic("mara", PASSWORD),

@@ -12,8 +12,8 @@ from packageurl import PackageURL
 from spdx_tools.spdx.parser.jsonlikedict.json_like_dict_parser import JsonLikeDictParser
 from spdx_tools.spdx.validation.document_validator import validate_full_spdx_document
 
-from hexhub.formats import bill_of_materials, spdx
-from hexhub.formats.bill_of_materials import Component
+from hexhub.formats import sbom, spdx
+from hexhub.formats.sbom import Component
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.sites.api.test_projects import AFFECTED, LOCK, PROJECTS, mara
 from tests.support.locks import mix_lock
@@ -75,7 +75,7 @@ def test_package_urls_are_canonical() -> None:
 
 def test_every_id_that_we_write_is_one_to_cyclonedx() -> None:
     """Its schema lists them, and refuses a bill with another."""
-    licenses = [bill_of_materials.license_of(text) for text in sorted(spdx.ids())]
+    licenses = [sbom.cyclonedx_license(text) for text in sorted(spdx.ids())]
     bill = {
         "bomFormat": "CycloneDX",
         "specVersion": "1.6",

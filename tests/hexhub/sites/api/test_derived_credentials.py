@@ -5,15 +5,10 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from hexhub.domain import (
-    access_review,
-    issuers,
-    job_keys,
-    package_moves,
-    permissions,
-    principals,
-    suspension,
-)
+from hexhub.domain.accounts import permissions, suspension
+from hexhub.domain.auth import job_keys, principals
+from hexhub.domain.lifecycle import access_review, package_moves
+from hexhub.domain.trusted_publishing import issuers
 from hexhub.errors import Forbidden, Unauthenticated
 from hexhub.schema import Key, Publisher, Token
 from tests.hexhub.grants import bearer, code, exchange, let_in, second_factor

@@ -5,9 +5,9 @@ from __future__ import annotations
 import json
 from datetime import timedelta
 
-from hexhub.domain import removals
-from hexhub.domain.audit import OPERATOR
-from tests.hexhub.domain.test_advisories import put
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import removals
+from tests.hexhub.domain.catalog.test_advisories import put
 from tests.hexhub.formats.test_lockfile import mutations
 from tests.hexhub.formats.test_osv import advisory
 from tests.hexhub.sites.api.test_projects import AFFECTED, FILE, LOCK, PROJECTS, mara

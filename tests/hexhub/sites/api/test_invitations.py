@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from hexhub.domain import invitations
+from hexhub.domain.accounts import invitations
 from hexhub.schema import Mail
 from tests.hexhub import hubs
 from tests.hexhub.hubs import Person, TestHub
@@ -59,5 +59,5 @@ async def test_expired_invitations_do_not_count_toward_the_limit(hub, mara, monk
     monkeypatch.setattr(invitations, "INVITATIONS_MAX", 1)
     assert (await mara.post(PATH, {"email": "a@example.org"})).status == 201
     assert (await mara.post(PATH, {"email": "b@example.org"})).status == 422
-    hub.clock.ahead = invitations.GOOD_FOR + hub.minute
+    hub.clock.ahead = invitations.LIFETIME + hub.minute
     assert (await mara.post(PATH, {"email": "b@example.org"})).status == 201

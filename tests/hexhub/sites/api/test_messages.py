@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from hexhub.domain import notices
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.operations import notices
 from hexhub.errors import Invalid
 from tests.hexhub import hubs
 from tests.hexhub.hubs import Answer, Person, TestHub

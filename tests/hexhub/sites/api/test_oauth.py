@@ -12,8 +12,9 @@ from urllib.parse import urlencode
 
 import pytest
 
-from hexhub.domain import authorization_codes, clients, device_codes, permissions, sessions, users
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.accounts import permissions, sessions, users
+from hexhub.domain.auth import authorization_codes, device_codes, oauth_clients
+from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats.access_token import Claims, TokenKey
 from hexhub.schema import DeviceCode, Membership, OauthClient, Session, Token
 from tests.hexhub.grants import (
@@ -92,9 +93,9 @@ async def test_a_device_authorization_is_refused(
 
 async def test_a_client_without_the_grant_may_not_begin(hub: TestHub) -> None:
     await hub.hub.store.transact(
-        clients.put,
+        oauth_clients.put,
         OPERATOR,
-        OauthClient(client_id=CONFIDENTIAL, name="web", grants=(clients.CODE,)),
+        OauthClient(client_id=CONFIDENTIAL, name="web", grants=(oauth_clients.CODE,)),
         hub.hub.now(),
     )
     refused(
@@ -245,9 +246,9 @@ async def test_forged_and_foreign_tokens_do_not_count(hub: TestHub, mara: Person
     head, body, signature = tokens["access_token"].split(".")
     forged = [
         TokenKey(b"another root secret").sign(good, now),
-        hub.hub.token_key.sign(Claims("user:nils", row.jti, (), good.expires_at), now),
-        hub.hub.token_key.sign(Claims("user:mara", "unknown", (), good.expires_at), now),
-        hub.hub.token_key.sign(good, now + timedelta(minutes=5)),
+        hub.hub.keys.token_key.sign(Claims("user:nils", row.jti, (), good.expires_at), now),
+        hub.hub.keys.token_key.sign(Claims("user:mara", "unknown", (), good.expires_at), now),
+        hub.hub.keys.token_key.sign(good, now + timedelta(minutes=5)),
         f"{head}.{body[:-2]}AA.{signature}",
         f"{head}.{body}.{signature[:-4]}AAAA",
         _unsigned(tokens["access_token"]),
@@ -261,7 +262,7 @@ async def test_forged_and_foreign_tokens_do_not_count(hub: TestHub, mara: Person
         assert answer.status == 401, token
         assert answer.value["message"] == "invalid API key"
     # Signed by this hub for this user and row: what the claims say of scopes gives nothing.
-    wide = hub.hub.token_key.sign(
+    wide = hub.hub.keys.token_key.sign(
         Claims("user:mara", row.jti, ("repository:other",), good.expires_at), now
     )
     await hub.organization("other", await hub.user("nils"))
@@ -453,11 +454,11 @@ async def application(hub: TestHub, mara: Person) -> None:
         client_id=CONFIDENTIAL,
         name="web",
         secret_hash=hub.hub.secret_hash("application secret"),
-        grants=(clients.CODE, clients.REFRESH),
+        grants=(oauth_clients.CODE, oauth_clients.REFRESH),
         redirect_uris=(APP,),
         scopes=("api:read",),
     )
-    await hub.hub.store.transact(clients.put, OPERATOR, client, hub.hub.now())
+    await hub.hub.store.transact(oauth_clients.put, OPERATOR, client, hub.hub.now())
     await hub.hub.store.transact(
         authorization_codes.create,
         hub.hub.secret_hash("the code"),

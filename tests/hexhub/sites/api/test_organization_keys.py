@@ -12,10 +12,10 @@ import pytest
 import pytest_asyncio
 
 from cluster import Transaction
-from hexhub.domain import organization_keys
+from hexhub.domain.accounts import organization_keys
 from hexhub.node import startup_message
 from hexhub.schema import AuditRecord, Key, Mail
-from hexhub.tasks import older_keys
+from hexhub.tasks import key_backfill
 from tests.hexhub.cli.commands import Node, operated
 from tests.hexhub.grants import bearer, exchange
 from tests.hexhub.hubs import Person, TestHub
@@ -169,9 +169,9 @@ async def test_keys_of_the_first_release_get_their_makers_and_lose_the_administr
     await hub.hub.store.transact(_as_in_the_first_release)
 
     now = hub.hub.now
-    less = await older_keys.settle(hub.hub.store, now)
+    less = await key_backfill.backfill_history(hub.hub.store, now)
     assert [key.name for key in less] == ["my chief"]
-    assert await older_keys.settle(hub.hub.store, now) == [], "once"
+    assert await key_backfill.backfill_history(hub.hub.store, now) == [], "once"
     with hub.hub.store.view() as view:
         makers = {key.name: key.made_by for key in organization_keys.live(view, "forest", now())}
         limited = next(iter(view.find(AuditRecord, "organization", "forest", reverse=True)))
@@ -183,14 +183,14 @@ async def test_keys_of_the_first_release_get_their_makers_and_lose_the_administr
     }
     line = "hexhub key grant 'my chief' --org forest organization"
     assert (limited.action, limited.params["allow_again"]) == ("key.limit", line)
-    startup_message.tell_narrowed(less)
+    startup_message.print_restricted_keys(less)
     assert line in capsys.readouterr().out
     found = json.loads((await node("doctor", "--json")).out)["findings"]
     assert [each["fix"] for each in found if line in each["fix"]] == [f"to restore access: {line}"]
 
     await node("key", "grant", "my chief", "--org", "forest", "organization")
     with hub.hub.store.view() as view:
-        assert organization_keys.narrowed(view, now()) == []
+        assert organization_keys.narrowed_keys(view, now()) == []
 
 
 async def test_keys_that_may_have_administered_by_a_token_are_named(node: Node) -> None:
@@ -205,7 +205,7 @@ async def test_keys_that_may_have_administered_by_a_token_are_named(node: Node) 
     await _made(mara, "newer")
     await hub.hub.store.transact(_as_in_the_first_release)
 
-    less = await older_keys.settle(hub.hub.store, hub.hub.now)
+    less = await key_backfill.backfill_history(hub.hub.store, hub.hub.now)
     assert {key.name for key in less} == {"chief", "publishes"}
     found = json.loads((await node("doctor", "--json")).out)["findings"]
     assert sum("possibly through an access token" in each["said"] for each in found) == 2
@@ -216,8 +216,8 @@ async def test_what_was_done_long_ago_is_not_lately(node: Node) -> None:
     key = await hub.key("forest", "api", "organization", organization=True)
     assert (await key.post("/api/orgs/forest/members/vera", {"role": "read"})).status == 200
     await hub.hub.store.transact(_as_in_the_first_release)
-    later = hub.hub.now() + organization_keys.LATELY + timedelta(days=1)
-    assert await older_keys.settle(hub.hub.store, lambda: later) == []
+    later = hub.hub.now() + organization_keys.RECENT_USE + timedelta(days=1)
+    assert await key_backfill.backfill_history(hub.hub.store, lambda: later) == []
 
 
 def _as_in_the_first_release(tx: Transaction) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hexhub.domain import mails
+from hexhub.domain.core import mail_queue
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import tarball
 
@@ -74,7 +74,7 @@ async def test_a_member_is_added_shown_and_told(hub: TestHub, mara: Person, fore
     assert (await mara.get("/api/orgs/forest/members/vera")).value["role"] == "write"
     assert (await mara.get("/api/orgs/forest/members/nobody")).status == 404
     with hub.hub.store.view() as view:
-        assert mails.newest(view, 1)[0].template == "member_added"
+        assert mail_queue.newest(view, 1)[0].template == "member_added"
 
 
 async def test_a_role_may_arrive_as_an_atom(hub: TestHub, mara: Person, forest: str) -> None:

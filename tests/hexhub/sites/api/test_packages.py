@@ -8,7 +8,7 @@ from urllib.parse import quote
 import msgspec
 import pytest
 
-from hexhub.domain import downloads
+from hexhub.domain.catalog import downloads
 from hexhub.schema import Package
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import Requirement, tarball

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from hypothesis import HealthCheck, given, settings, strategies as st
 
-from hexhub.domain import policy_input
+from hexhub.domain.rules import policy_input
 from hexhub.formats import registry, signing_key
 from tests.hexhub.hubs import Answer, Person, TestHub
 
@@ -154,7 +154,7 @@ def rules(**changed: Any) -> dict[str, Any]:
         ({"visibilty": "public"}, {"visibilty": "is unknown (did you mean visibility?)"}),
         (
             rules(licences=["MIT"]),
-            {"repositories": {"licences": policy_input.OF_RULES}},
+            {"repositories": {"licences": policy_input.LICENSES_UNSUPPORTED}},
         ),
         (
             rules(cooldwon="7d"),

@@ -7,8 +7,8 @@ import hashlib
 import msgspec
 import pytest
 
-from hexhub.domain import advisories
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.catalog import advisories
+from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats import osv
 from tests.hexhub.formats.test_osv import advisory
 from tests.hexhub.hubs import Person, TestHub

@@ -9,14 +9,15 @@ from typing import Any
 
 import pytest
 
-from hexhub.domain import mails, staging
+from hexhub.domain.core import mail_queue
+from hexhub.domain.publishing import approvals
+from hexhub.sandbox.secret_scan import ScanResult
 from hexhub.schema import AuditRecord, Mail
-from hexhub.secret_scan import Scanned
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
-from tests.hexhub.secret_scan.test_search import TOKEN
-from tests.hexhub.secret_scan.texts import matching
+from tests.hexhub.sandbox.secret_scan.test_search import TOKEN
+from tests.hexhub.sandbox.secret_scan.texts import matching
 from tests.support.packages import tarball
 
 SECRET = matching(TOKEN.pattern, random.Random(3)).strip()
@@ -53,7 +54,7 @@ async def test_a_publisher_is_warned_and_owners_get_a_mail(hub: TestHub, mara: P
     assert told["state"] == "found"
     assert told["findings"] == [{"file": "lib/a.ex", "line": 2, "kind": "GitHub token"}]
     with hub.hub.store.view() as view:
-        sent = [row for row in mails.newest(view, 10) if row.template == "secrets_found"]
+        sent = [row for row in mail_queue.newest(view, 10) if row.template == "secrets_found"]
         rows = [*view.scan(Mail), *view.scan(AuditRecord)]
     assert [row.to for row in sent] == ["mara@example.org"] * 2
     assert SECRET not in repr(rows)
@@ -67,13 +68,13 @@ async def test_a_publisher_is_warned_and_owners_get_a_mail(hub: TestHub, mara: P
 async def test_the_rows_are_prepared_again_only_when_something_was_found_late(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    prepared, publish = [], staging.publish
+    prepared, publish = [], approvals.publish
 
     def noted(*arguments: Any, **more: Any) -> Any:
         prepared.append(arguments[3].name)
         return publish(*arguments, **more)
 
-    monkeypatch.setattr(staging, "publish", noted)
+    monkeypatch.setattr(approvals, "publish", noted)
     large = {"priv/data": random.Random(1).randbytes(600_000)}  # searched while it is stored
     all_files = {"elm": {"a": b"a"}, "oak": WITH_SECRET, "fir": large, "pine": large | WITH_SECRET}
     for name, files in all_files.items():
@@ -119,13 +120,13 @@ async def test_an_organization_has_such_releases_refused(hub: TestHub, mara: Per
 async def test_a_search_that_does_not_end_is_not_clean(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    async def given_up(*_: object) -> Scanned:
-        return Scanned(why_not="it took too long")
+    async def given_up(*_: object) -> ScanResult:
+        return ScanResult(why_not="it took too long")
 
     async def no_answer(*_: object) -> None: ...
 
-    monkeypatch.setattr(type(hub.hub.inspection), "read", no_answer)
-    monkeypatch.setattr(type(hub.hub.secrets), "scan", given_up)
+    monkeypatch.setattr(type(hub.hub.sandbox.inspection), "read", no_answer)
+    monkeypatch.setattr(type(hub.hub.sandbox.secret_scan), "scan", given_up)
     answer = await mara.publish(tarball("pine", "1.0.0", {"a": b"a"}))
     assert answer.status == 201
     assert "not scanned for secrets: it took too long" in answer.headers["X-Hex-Message"]

@@ -5,7 +5,7 @@ import random
 
 import pytest
 
-from hexhub.secret_scan import Scanned
+from hexhub.sandbox.secret_scan import ScanResult
 from hexhub.tasks.secret_scans import LIVE_KEY
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated
@@ -84,10 +84,10 @@ async def test_exemptions_are_set_per_organization_and_package(node, mara):
 
 async def test_an_incomplete_scan_never_passes(node, mara, monkeypatch):
     async def timed_out(*_):
-        return Scanned(why_not="it took too long")
+        return ScanResult(why_not="it took too long")
 
     await publish(mara, {"a": b"a"})
-    monkeypatch.setattr(type(node.hub.hub.secrets), "scan", timed_out)
+    monkeypatch.setattr(type(node.hub.hub.sandbox.secret_scan), "scan", timed_out)
     refused = await publish(mara, {"data": random.Random(1).randbytes(600_000)})
     assert "could not be scanned" in refused.errors["files"]
     assert (await node("package", "scan", "--all")).code == 10

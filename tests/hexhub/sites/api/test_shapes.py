@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from hexhub.domain import downloads
+from hexhub.domain.catalog import downloads
 from hexhub.schema import User
 from tests.hexhub.hubs import ERLANG, Person, TestHub
 from tests.hexhub.packages import Requirement, docs, package

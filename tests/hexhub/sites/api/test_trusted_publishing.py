@@ -7,8 +7,9 @@ from datetime import timedelta
 
 import pytest
 
-from hexhub.domain import issuers, package_moves, publishers, removals
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import package_moves, removals
+from hexhub.domain.trusted_publishing import issuers, publishers
 from hexhub.errors import Malformed
 from hexhub.formats import attestation, signing_key
 from tests.hexhub.hubs import Person
@@ -106,14 +107,14 @@ async def test_the_hub_signs_how_a_release_was_built(hub, mara, ci):
     await job.publish(package("core"), repository="acme")
     await mara.publish(package("by_hand"))
     answer = await mara.get("/api/repos/acme/packages/core/releases/1.0.0/provenance")
-    key = signing_key.load_public_key(hub.hub.public_key_pem)
-    said = attestation.unseal(answer.body, key)
-    assert attestation.speaks_of(said, hashlib.sha256(package("core")).digest())
+    key = signing_key.load_public_key(hub.hub.keys.public_key_pem)
+    said = attestation.verify(answer.body, key)
+    assert attestation.has_subject(said, hashlib.sha256(package("core")).digest())
     (sources,) = said["predicate"]["buildDefinition"]["resolvedDependencies"]
     assert sources["digest"] == {"gitCommit": "3f2c1a9e5b"}
     changed = answer.body.replace(b'"payload":"', b'"payload":"e30K')
     with pytest.raises(Malformed):
-        attestation.unseal(changed, key)
+        attestation.verify(changed, key)
     answer = await mara.get("/api/packages/by_hand/releases/1.0.0/provenance")
     assert answer.status == 404
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from hexhub.domain import publishing_rules
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.core.audit import OPERATOR
 from hexhub.schema import Release
 from tests.hexhub.packages import Requirement, package
 from tests.hexhub.registry import registry_package

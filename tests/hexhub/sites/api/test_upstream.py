@@ -7,8 +7,8 @@ from datetime import timedelta
 
 import pytest
 
-from hexhub.domain import upstream_names
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.rules import upstream_names
 from tests.hexhub.hubs import ERLANG
 from tests.hexhub.mirrors import Pair
 from tests.hexhub.packages import package

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from hexhub.domain import release_rules
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.rules import release_rules
 from tests.hexhub.hubs import SETTLE_S, Person, TestHub
 from tests.support.locks import mix_lock
 from tests.support.packages import docs_archive, tarball
@@ -89,7 +89,7 @@ async def test_how_do_i_call_the_retry_function(hub: TestHub, mara: Person, mode
         assert {each.name for each in tools} >= {"search_docs", "read_docs", "check_lock"}
         async with asyncio.timeout(SETTLE_S):
             while "core 2.1.0" not in (found := await ask(client, "search_docs", query="retry")):
-                await hub.hub.docs_search.settled()
+                await hub.hub.search.docs.wait_until_indexed()
         assert "Acme.Core.retry/2 (acme/core 2.1.0, page `Acme.Core.html#retry/2`)" in found
         read = await ask(client, "read_docs", package="acme/core", page="Acme.Core.retry/2")
         assert "retry(fun, opts)" in read
@@ -108,7 +108,9 @@ async def test_how_do_i_call_the_retry_function(hub: TestHub, mara: Person, mode
 async def test_versions_are_those_that_the_hub_serves(
     hub: TestHub, mara: Person, mode: str
 ) -> None:
-    rule = release_rules.make("deny", "core", "> 2.0.0", None, hub.hub.now(), repository="acme")
+    rule = release_rules.build_rule(
+        "deny", "core", "> 2.0.0", None, hub.hub.now(), repository="acme"
+    )
     await hub.hub.store.transact(release_rules.add, OPERATOR, rule)
     async with assistant(mara, mode) as client:
         told = await ask(client, "package", package="acme/core")

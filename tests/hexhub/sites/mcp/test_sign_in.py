@@ -8,8 +8,8 @@ from urllib.parse import parse_qs, urlencode, urlsplit
 
 import pytest
 
-from hexhub.domain import clients
-from hexhub.sites.web import client_documents
+from hexhub.domain.auth import oauth_clients
+from hexhub.sites.web.sign_in import client_documents
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
 
@@ -156,8 +156,8 @@ async def test_registration_requires_a_loopback_uri(hub):
     ],
 )
 def test_only_loopback_ports_may_vary(uri, registered, dynamic):
-    client = clients.by_address(
+    client = oauth_clients.from_metadata_url(
         CLIENT, "", ["http://localhost:8000/back", "https://app.example/back"]
     )
-    assert clients.has_redirect(client, uri) is registered
-    assert clients.has_redirect(clients.LOCAL_MCP, uri) is dynamic
+    assert oauth_clients.has_redirect(client, uri) is registered
+    assert oauth_clients.has_redirect(oauth_clients.LOCAL_MCP, uri) is dynamic

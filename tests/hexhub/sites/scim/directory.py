@@ -5,8 +5,8 @@ from __future__ import annotations
 import json
 from contextlib import asynccontextmanager
 
-from hexhub.domain import settings
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.core import settings
+from hexhub.domain.core.audit import OPERATOR
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.support import provider as providers

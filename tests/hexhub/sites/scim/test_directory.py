@@ -8,11 +8,12 @@ from urllib.parse import quote
 
 import pytest
 
-from hexhub.domain import group_roles, identities, organizations, suspension, users
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.accounts import organizations, suspension, users
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.sso import group_roles, identities
 from hexhub.schema import Identity, User
 from hexhub.sites.shared import sso_status
-from hexhub.tasks import rechecks
+from hexhub.tasks import sso_rechecks
 from tests.hexhub.sites.scim.directory import PATCH, directing
 
 OFF = {"op": "replace", "value": {"active": False}}
@@ -248,12 +249,12 @@ async def test_a_required_scim_group_lets_a_user_link_an_existing_account(tmp_pa
 async def test_a_recheck_matches_an_account_after_the_scim_claim_changed(directory):
     hub = directory.hub.hub
     await directory.sign_in("mara", "1", oid="object-1")
-    hub.provider.settings = replace(hub.provider.settings, scim_claim="oid")
+    hub.auth.sso.settings = replace(hub.auth.sso.settings, scim_claim="oid")
     await directory.add("mara", "object-1", active=False)
     (unmatched,) = (await sso_status.load(hub)).unmatched_scim_users
     assert unmatched.name == "mara@acme.example"
     directory.hub.clock.ahead += timedelta(hours=1)
-    await rechecks.run_once(hub.store, hub.provider, hub.root, hub.now())
+    await sso_rechecks.run_once(hub.store, hub.auth.sso, hub.keys.root, hub.now())
     assert row(directory, User, "mara").suspended_by == ("scim",)
     assert (await sso_status.load(hub)).unmatched_scim_users == []
 

@@ -2,15 +2,12 @@
 
 import pytest
 
-from hexhub.domain import (
-    access_review,
-    cluster_version,
-    group_roles,
-    identities,
-    publishing_rules,
-    suspension,
-)
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.accounts import suspension
+from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.core import cluster_version
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import access_review
+from hexhub.domain.sso import group_roles, identities
 from hexhub.errors import MemberTooOld
 from hexhub.sites.shared import sso_status
 from tests.hexhub.browser import Browser

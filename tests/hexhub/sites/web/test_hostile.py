@@ -129,8 +129,8 @@ async def test_a_long_description_is_cut_in_feeds(hub: TestHub, mara: Person) ->
 async def test_many_files_are_listed_in_part(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("hexhub.sites.web.file_tree.SHOWN_MAX", 20)
-    monkeypatch.setattr("hexhub.sites.web.diff.FILES_MAX", 5)
+    monkeypatch.setattr("hexhub.sites.web.packages.file_tree.SHOWN_MAX", 20)
+    monkeypatch.setattr("hexhub.sites.web.packages.diff.FILES_MAX", 5)
     files = {f"lib/{number}.ex": b"a" for number in range(60)}
     await publish(mara, "1.0.0", files | {"mix.exs": b"a"})
     await publish(mara, "1.1.0", dict.fromkeys(files, b"b") | {"mix.exs": b"a"})
@@ -166,13 +166,13 @@ async def test_a_readme_that_is_not_drawn_yet_is_shown_as_it_is_and_follows(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await publish(mara, "1.0.0", {"README.md": b"*soon*", "a.ex": b"def a"})
-    monkeypatch.setattr("hexhub.rendering.PATIENCE_S", 0.0)
+    monkeypatch.setattr("hexhub.sandbox.rendering.PATIENCE_S", 0.0)
     first = (await page(hub.nobody, "/packages/evil")).body.decode()
     assert "data-follows" in first
     assert "*soon*" in first
     source = "/packages/evil/1.0.0/files/a.ex"
     assert b'data-follows=".code"' in (await page(hub.nobody, source)).body
-    monkeypatch.setattr("hexhub.rendering.PATIENCE_S", 60.0)
+    monkeypatch.setattr("hexhub.sandbox.rendering.PATIENCE_S", 60.0)
     drawn = (await page(hub.nobody, "/packages/evil")).body.decode()
     assert "<em>soon</em>" in drawn
     assert "data-follows" not in drawn
@@ -183,7 +183,7 @@ async def test_slow_texts_are_shown_as_they_are(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Markdown, highlighting and comparing that would take minutes."""
-    monkeypatch.setattr("hexhub.rendering.TIME_S", 0.5)
+    monkeypatch.setattr("hexhub.sandbox.rendering.TIME_S", 0.5)
     slow = "x" + " " * 200_000 + "end of it"
     lines = "\n".join(f"{number % 7}" for number in range(9_000))
     files = {"README.md": b"![" * 80_000 + b"end of it", "slow.md": slow.encode()}

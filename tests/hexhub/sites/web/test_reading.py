@@ -9,8 +9,8 @@ from xml.etree import ElementTree
 
 import pytest
 
-from hexhub.domain import advisories
-from hexhub.domain.audit import OPERATOR
+from hexhub.domain.catalog import advisories
+from hexhub.domain.core.audit import OPERATOR
 from hexhub.formats import osv
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
@@ -149,7 +149,7 @@ async def test_a_fault_of_the_hub_is_a_page_too(
     def broken(*_: object, **__: object) -> None:
         raise RuntimeError("nobody foresaw this")
 
-    monkeypatch.setattr("hexhub.sites.web.home.visibility.repositories", broken)
+    monkeypatch.setattr("hexhub.sites.web.browse.home.visibility.repositories", broken)
     answer = await page(ecto, "/")
     assert answer.status == 500
     assert b"Internal error" in answer.body
@@ -216,7 +216,7 @@ async def test_a_page_of_a_person_lists_what_they_own(ecto: Person) -> None:
 
 async def test_set_up_and_guides_carry_this_hub_s_facts(hub: TestHub) -> None:
     body = (await page(hub.nobody, "/setup")).body.decode()
-    assert hub.hub.fingerprint in body
+    assert hub.hub.keys.fingerprint in body
     assert "HEX_CDN=" in body
     index = (await page(hub.nobody, "/help")).body.decode()
     for guide in set(re.findall(r'href="(/help/[a-z]+)"', index)):
@@ -273,7 +273,7 @@ async def acme(hub: TestHub, mara: Person) -> TestHub:
         data=docs_archive({"index.html": b"<body>Classified bookkeeping"}),
     )
     assert answer.status == 201
-    await hub.hub.docs_search.settled()
+    await hub.hub.search.docs.wait_until_indexed()
     return hub
 
 

@@ -1,0 +1,166 @@
+"""Checks of `hexhub doctor` on this machine: settings, disk, secrets, keys, certificate."""
+
+from __future__ import annotations
+
+import os
+import ssl
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from hexhub.config import Config, check_listening
+from hexhub.errors import CannotStart, Malformed
+from hexhub.local.mounts import network_file_system
+
+DISK_WARN = 5 << 30
+DISK_BAD = 64 << 20
+FILES_WARN = 4096
+CERTIFICATE_WARN_DAYS = 21
+
+
+def now() -> datetime:
+    """Return the system time. Importing the hub for its clock would slow down the CLI."""
+    return datetime.now(UTC)  # noqa: TID251 - a command has no hub
+
+
+@dataclass(frozen=True)
+class Finding:
+    """The result of a check; `level` is ok, note or bad."""
+
+    about: str
+    level: str
+    said: str
+    fix: str = ""
+
+
+def check_settings(config: Config) -> Iterator[Finding]:
+    try:
+        check_listening(config)
+    except CannotStart as error:
+        yield Finding("settings", "bad", str(error), "see docs/configuration.md")
+    else:
+        yield Finding("settings", "ok", "valid")
+    if config.backup_dir is None:
+        yield Finding(
+            "backups",
+            "note",
+            "none are scheduled",
+            "set HEXHUB_BACKUP_DIR (docs/operations/backup.md)",
+        )
+    elif config.backup_passphrase is None:
+        yield Finding(
+            "backups", "note", "secrets are not included", "set HEXHUB_BACKUP_PASSPHRASE_FILE"
+        )
+
+
+def check_disk(config: Config, data_dir: Path) -> Iterator[Finding]:
+    folder = data_dir
+    while not folder.exists():
+        folder = folder.parent
+    found = os.statvfs(folder)
+    free = found.f_bavail * found.f_frsize
+    level = "bad" if free < DISK_BAD else "note" if free < DISK_WARN else "ok"
+    said = f"{free >> 20} MiB free in {folder}"
+    yield Finding(
+        "disk", level, said, "" if level == "ok" else "free up space: writes stop at 64 MiB"
+    )
+    if found.f_flag & os.ST_RDONLY or not os.access(folder, os.W_OK):
+        yield Finding(
+            "disk", "bad", f"{folder} is not writable", "check its owner and mount options"
+        )
+    if kind := network_file_system(folder):
+        message = f"{folder} is on {kind}, which can corrupt the LMDB database"
+        yield Finding("disk", "bad", message, "move DATA_DIR to a local disk")
+
+
+def check_file_limit() -> Iterator[Finding]:
+    import resource
+
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)  # a node raises its soft limit to this
+    enough = hard >= FILES_WARN or hard == resource.RLIM_INFINITY
+    yield Finding(
+        "files",
+        "ok" if enough else "note",
+        f"the open file limit is {hard}",
+        "" if enough else "LimitNOFILE=65536 in the unit, or ulimit -Hn 65536",
+    )
+
+
+def check_root_secret(config: Config) -> Iterator[Finding]:
+    if config.secret_key_base is not None:
+        yield Finding("secret", "ok", f"SECRET_KEY_BASE from {config.sources['secret_key_base']}")
+        return
+    path = config.secret_file
+    try:
+        mode = path.stat().st_mode & 0o777
+    except OSError:
+        yield Finding("secret", "note", f"{path} will be generated on first start")
+        return
+    if mode & 0o077:
+        yield Finding("secret", "bad", f"other users can read {path}", f"chmod 600 {path}")
+    else:
+        yield Finding("secret", "ok", f"stored in {path}; keep a copy elsewhere")
+
+
+def check_key_files(config: Config) -> Iterator[Finding]:
+    """Check that the configured key files are valid and that the signing key is private."""
+    from hexhub.formats import signing_key
+
+    for name, path, load in (
+        ("SIGNING_KEY_FILE", config.signing_key_file, signing_key.load_private_key),
+        ("UPSTREAM_PUBLIC_KEY_FILE", config.upstream_public_key_file, signing_key.load_public_key),
+    ):
+        if path is None:
+            continue
+        try:
+            seen = signing_key.fingerprint(load(path.read_bytes()))
+        except (OSError, Malformed) as error:
+            yield Finding("keys", "bad", f"{name}: {error}", f"put an RSA key (PEM) into {path}")
+            continue
+        if name == "SIGNING_KEY_FILE" and path.stat().st_mode & 0o077:
+            yield Finding("keys", "bad", f"other users can read {path}", f"chmod 600 {path}")
+        else:
+            yield Finding("keys", "ok", f"{name} is {seen}")
+
+
+def check_certificate(config: Config) -> Iterator[Finding]:
+    """Check that TLS_CERT matches TLS_KEY, has not expired and covers the hub's host name."""
+    if config.tls_cert is None:
+        return
+    from cryptography import x509
+
+    try:
+        found = x509.load_pem_x509_certificate(config.tls_cert.read_bytes())
+        ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(config.tls_cert, config.tls_key)
+    except (OSError, ValueError) as error:
+        yield Finding("certificate", "bad", f"TLS_CERT and TLS_KEY: {error}", "renew both files")
+        return
+    left = (found.not_valid_after_utc - now()).days
+    level = "bad" if left < 0 else "note" if left < CERTIFICATE_WARN_DAYS else "ok"
+    yield Finding("certificate", level, f"{left} days left", "" if level == "ok" else "renew it")
+    host = urlsplit(config.url).hostname or ""
+    names = _names(found)
+    if not any(_covers(name, host) for name in names):
+        listed = ", ".join(names) or "no name"
+        message = f"is for {listed}, but the HEXHUB_URL host is {host}"
+        yield Finding("certificate", "bad", message, "reissue it for that host, or set HEXHUB_URL")
+
+
+def _names(certificate: object) -> list[str]:
+    from cryptography import x509
+
+    assert isinstance(certificate, x509.Certificate)
+    try:
+        found = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except x509.ExtensionNotFound:
+        return []
+    addresses = [str(each) for each in found.get_values_for_type(x509.IPAddress)]
+    return [*found.get_values_for_type(x509.DNSName), *addresses]
+
+
+def _covers(name: str, host: str) -> bool:
+    if name.startswith("*."):
+        return host.partition(".")[2].lower() == name[2:].lower()
+    return name.lower() == host.lower()

@@ -1,0 +1,1 @@
+"""Users, organizations, memberships, permissions and offboarding."""

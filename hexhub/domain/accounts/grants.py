@@ -1,0 +1,111 @@
+"""Grants that outlive their creator: organization keys, trusted publishers and webhooks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime
+
+from cluster import View
+from hexhub.domain.accounts import organization_keys
+from hexhub.domain.core import events
+from hexhub.formats.shell import quote_argument
+from hexhub.schema import PUBLIC, AuditRecord, Hook, Invitation, Key, Publisher
+
+HUB = ""
+"""In place of an organization name, for a grant that belongs to none."""
+
+
+@dataclass(frozen=True, slots=True)
+class Grant:
+    """A grant as reports show it. `command` removes it."""
+
+    kind: str
+    organization: str
+    name: str
+    created_by: str
+    created_at: datetime
+    command: str
+
+    @property
+    def label(self) -> str:
+        return f'{self.kind} "{self.name}"'
+
+
+def of_organization(view: View, organization: str, now: datetime) -> Iterator[Grant]:
+    """The active grants that an organization (or `HUB`) owns."""
+    for key in organization_keys.live(view, organization, now):
+        if key.provenance is None:  # a CI job's key is covered by its publisher
+            yield from_key(key)
+    if organization != HUB:
+        yield from (from_publisher(view, row) for row in view.scan(Publisher, organization))
+    for row in view.scan(Publisher, PUBLIC):
+        if _organization(row) == organization:
+            yield from_publisher(view, row)
+    yield from (from_webhook(view, hook) for hook in view.scan(Hook, organization))
+
+
+def from_key(key: Key) -> Grant:
+    organization = key.owner.partition(":")[2]
+    command = f"hexhub key revoke {quote_argument(key.name)} --org {organization}"
+    return Grant("key", organization, key.name, key.made_by or "", key.created_at, command)
+
+
+def from_publisher(view: View, row: Publisher) -> Grant:
+    package = f"{row.repository}/{row.package}"
+    return Grant(
+        "publisher",
+        _organization(row),
+        f"{row.about or row.issuer} for {package}",
+        creator(view, row.created_by, row.created_at),
+        row.created_at,
+        f"hexhub publisher remove {quote_argument(package)} {row.id}",
+    )
+
+
+def from_webhook(view: View, row: Hook) -> Grant:
+    scope = f" --org {row.organization}" if row.organization else ""
+    return Grant(
+        "webhook",
+        row.organization,
+        row.address,
+        creator(view, row.made_by, row.created_at),
+        row.created_at,
+        f"hexhub hook remove {row.id}{scope}",
+    )
+
+
+def from_invitation(view: View, row: Invitation) -> Grant:
+    return Grant(
+        "invitation",
+        row.organization,
+        f"{row.address} as {row.role}",
+        row.created_by or creator(view, row.invited_by, row.created_at),
+        row.created_at,
+        f"hexhub org invitation withdraw {row.organization} {quote_argument(row.address)}",
+    )
+
+
+def _organization(row: Publisher) -> str:
+    kind, _, name = row.acts_for.partition(":")
+    return name if kind == "org" else HUB
+
+
+def creator(view: View, recorded: str, created_at: datetime) -> str:
+    """The creator of a grant.
+
+    Earlier releases recorded `org:NAME` for a grant created with an organization key. The audit log
+    names that key, and the key names its creator.
+    """
+    key = key_used(view, recorded, created_at) if recorded.startswith("org:") else None
+    return (key.made_by if key else None) or recorded
+
+
+def key_used(view: View, owner: str, moment: datetime) -> Key | None:
+    """The API key with which `owner` made a change at this moment, according to the audit log."""
+    record = next(view.scan(AuditRecord, events.format_timestamp(moment), owner), None)
+    if record is None or record.key is None:
+        return None
+    # The name of a revoked key can be reused.
+    named = (key for key in view.find(Key, "owner", owner, record.key) if key.created_at <= moment)
+    return max(named, key=lambda key: key.created_at, default=None)

@@ -1,0 +1,286 @@
+"""Organizations and their members."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+import msgspec
+
+from cluster import Transaction, View
+from hexhub.domain.accounts import credentials, memberships, offboarding, users
+from hexhub.domain.core import audit, audit_params, mail_queue, validation
+from hexhub.domain.core.audit import Origin
+from hexhub.errors import Invalid, InvalidAsText, NotFound
+from hexhub.schema import (
+    FormerMember,
+    FormerUser,
+    GroupRole,
+    Membership,
+    Organization,
+    Owner,
+    User,
+)
+
+ROLES = memberships.ROLES
+SEATS_MAX = 1_000_000
+BY_GROUP = "this membership comes from a group; change it at the identity provider"
+
+
+def find(view: View, name: str) -> Organization:
+    """The organization of this name. Raises NotFound."""
+    organization = view.get(Organization, name)
+    if organization is None:
+        raise NotFound
+    return organization
+
+
+def create(
+    tx: Transaction, origin: Origin, name: object, admin: str | None, now: datetime
+) -> Organization:
+    """Create an organization and its private repository, with `admin` as the first member.
+
+    `admin` is None if the administrator is added separately, possibly as a pending member.
+    """
+    name = name.lower() if isinstance(name, str) else name
+    validation.check({"name": validation.organization_name(name)})
+    assert isinstance(name, str)
+    if any(tx.get(record, name) for record in (Organization, User, FormerUser)):
+        raise Invalid({"name": "has already been taken"})
+    organization = Organization(name=name, created_at=now, updated_at=now)
+    tx.put(organization)
+    if admin is not None:
+        first = users.find(tx, admin).username
+        tx.put(Membership(organization=name, username=first, role="admin"))
+    audit.record(
+        tx,
+        origin,
+        "organization.create",
+        audit_params.organization(organization),
+        now,
+        organization=name,
+    )
+    return organization
+
+
+def role_of(view: View, organization: str, username: str) -> str | None:
+    """Return a user's role, or None for a non-member."""
+    member = view.get(Membership, organization, username)
+    return member.role if member else None
+
+
+def role_includes(role: str | None, wanted: str) -> bool:
+    """Whether a role is at least the wanted one."""
+    return role is not None and ROLES.index(role) >= ROLES.index(wanted)
+
+
+def rows(view: View, name: str) -> list[Membership]:
+    """Return the membership rows, sorted by username."""
+    return list(view.scan(Membership, name))
+
+
+def members(view: View, name: str) -> dict[str, str]:
+    """Return every member's role by username."""
+    return {member.username: member.role for member in rows(view, name)}
+
+
+def of_user(view: View, username: str) -> list[Organization]:
+    """The organizations a user is a member of, by name."""
+    names = sorted(member.organization for member in view.find(Membership, "user", username))
+    found = (view.get(Organization, name) for name in names)
+    return [organization for organization in found if organization is not None]
+
+
+def set_seats(
+    tx: Transaction, origin: Origin, name: str, seats: object, now: datetime
+) -> Organization:
+    """Set the maximum number of members. Raises Invalid."""
+    organization = find(tx, name)
+    number = _whole_number(seats)
+    if number is None or number < tx.count(Membership, name):
+        raise InvalidAsText("number of seats cannot be less than number of members")
+    changed = msgspec.structs.replace(organization, seats=number, updated_at=now)
+    tx.put(changed)
+    params = audit_params.organization(changed) | {"seats": number}
+    audit.record(tx, origin, "billing.change_seats", params, now, organization=name)
+    return changed
+
+
+def _whole_number(value: object) -> int | None:
+    """Parse an integer or a string of digits. Booleans are rejected."""
+    if isinstance(value, str) and value.isascii() and value.isdigit():
+        value = int(value[:9])
+    if isinstance(value, int) and not isinstance(value, bool) and value <= SEATS_MAX:
+        return value
+    return None
+
+
+def find_member(view: View, name: str, who: str) -> tuple[User, str]:
+    """A member by user name or public address, and the role. Raises NotFound."""
+    user = users.find_public(view, who)
+    role = role_of(view, name, user.username)
+    if role is None:
+        raise NotFound
+    return user, role
+
+
+def add_member(
+    tx: Transaction, origin: Origin, name: str, who: object, role: object, now: datetime
+) -> Membership:
+    """Add a member manually, even if the user already belongs through a group.
+
+    Raises NotFound for an unknown organization, and Invalid otherwise.
+    """
+    organization = find(tx, name)
+    user = _new_member(tx, who)
+    if memberships.manual_role(tx, name, user.username) is not None:
+        raise Invalid({"user_id": "is already member"})
+    validation.check({"role": _role_problem(role)})
+    if role_of(tx, name, user.username) is None and not has_seat(tx, organization):
+        raise InvalidAsText("not enough seats to add member")
+    effective = memberships.set_manual_role(tx, name, user.username, str(role))
+    member = Membership(organization=name, username=user.username, role=str(effective))
+    audit_membership(tx, origin, "organization.member.add", organization, user, member.role, now)
+    values = {"organization": name}
+    mail_queue.queue_for_users(tx, [user.username], "member_added", values, now)
+    return member
+
+
+def has_seat(view: View, organization: Organization) -> bool:
+    """Whether the organization has a free seat."""
+    return (
+        organization.seats is None or view.count(Membership, organization.name) < organization.seats
+    )
+
+
+def _new_member(view: View, who: object) -> User:
+    if not isinstance(who, str):
+        raise Invalid({"name": "unknown user"})
+    if view.get(Organization, who) is not None:
+        raise InvalidAsText("cannot add an organization as member to an organization")
+    try:
+        return users.find_public(view, who)
+    except NotFound:
+        raise Invalid({"name": "unknown user"}) from None
+
+
+def _role_problem(role: object) -> str | None:
+    problem = validation.text(role)
+    return problem or (None if role in ROLES else "is invalid")
+
+
+def set_role(
+    tx: Transaction, origin: Origin, name: str, who: str, role: object, now: datetime
+) -> Membership:
+    """Change a member's manually assigned role. Raises NotFound, Invalid.
+
+    As on hex.pm, the last administrator's role cannot be changed. Group-based roles are unaffected.
+    """
+    organization, user = find(tx, name), users.find_public(tx, who)
+    member = tx.get(Membership, name, user.username)
+    if member is None:
+        raise InvalidAsText("unknown_user")
+    if memberships.manual_role(tx, name, user.username) is None:
+        raise InvalidAsText(BY_GROUP)
+    if _only_administrator(tx, name) == user.username and not _admin_by_group(tx, member):
+        raise InvalidAsText("cannot demote last admin member")
+    validation.check({"role": _role_problem(role)})
+    effective = memberships.set_manual_role(tx, name, user.username, str(role))
+    changed = msgspec.structs.replace(member, role=str(effective))
+    if changed != member:
+        audit_membership(
+            tx, origin, "organization.member.role", organization, user, changed.role, now
+        )
+    return changed
+
+
+def _admin_by_group(view: View, member: Membership) -> bool:
+    row = view.get(GroupRole, member.organization, member.username)
+    return row is not None and row.role == "admin"
+
+
+def _only_administrator(view: View, name: str) -> str | None:
+    """Return the sole administrator, or None unless there is exactly one."""
+    admins = [member.username for member in rows(view, name) if member.role == "admin"]
+    return admins[0] if len(admins) == 1 else None
+
+
+def remove_member(
+    tx: Transaction, origin: Origin, name: str, who: str, now: datetime
+) -> offboarding.Report:
+    """Remove and offboard a member. The report lists their grants that still work.
+
+    The member loses ownership of the private packages. Their keys and tokens lose access
+    permanently, even if they rejoin. A group-based role remains. Removing a non-member does
+    nothing.
+
+    Raises Invalid for a purely group-based membership, the last member and the last administrator.
+    """
+    organization = find(tx, name)
+    try:
+        user = users.find_public(tx, who)
+    except NotFound:
+        return offboarding.Report()
+    member, by_group = (tx.get(row, name, user.username) for row in (Membership, GroupRole))
+    if member is not None and by_group is not None:
+        _remove_manual_role(tx, origin, organization, user, now)
+        return offboarding.Report()
+    if (former := tx.get(FormerMember, name, user.username)) is not None:
+        tx.delete(former)
+        revoke_access(tx, origin, user.username, name, now)
+        return offboarding.Report()
+    if tx.count(Membership, name) == 1:
+        raise InvalidAsText("cannot remove last member")
+    if member is None:
+        return offboarding.Report()
+    if _only_administrator(tx, name) == user.username:
+        raise InvalidAsText("cannot remove last admin member")
+    memberships.set_manual_role(tx, name, user.username, None)
+    revoke_access(tx, origin, user.username, name, now)
+    audit_membership(tx, origin, "organization.member.remove", organization, user, None, now)
+    return offboarding.offboard(tx, origin, user.username, now, name)
+
+
+def _remove_manual_role(
+    tx: Transaction, origin: Origin, organization: Organization, user: User, now: datetime
+) -> None:
+    """Remove the manual role and keep the group-based one. Raises Invalid if there is none."""
+    name, before = organization.name, role_of(tx, organization.name, user.username)
+    if memberships.manual_role(tx, name, user.username) is None:
+        raise InvalidAsText(BY_GROUP)
+    if _only_administrator(tx, name) == user.username:
+        by_group = tx.get(GroupRole, name, user.username)
+        if by_group is not None and by_group.role != "admin":
+            raise InvalidAsText("cannot remove last admin member")
+    effective = memberships.set_manual_role(tx, name, user.username, None)
+    if effective != before:
+        audit_membership(tx, origin, "organization.member.role", organization, user, effective, now)
+
+
+def revoke_access(tx: Transaction, origin: Origin, username: str, name: str, now: datetime) -> None:
+    """Remove a user's package ownerships and credential permissions in an organization."""
+    for owner in list(tx.find(Owner, "user", username, name)):
+        tx.delete(owner)
+    credentials.revoke_organization_access(tx, origin, username, name, now)
+
+
+def audit_membership(
+    tx: Transaction,
+    origin: Origin,
+    action: str,
+    organization: Organization,
+    user: User,
+    role: str | None,
+    now: datetime,
+    *,
+    groups: tuple[str, ...] | None = None,
+) -> None:
+    """Audit a membership change. `groups` is None for a manual change."""
+    params: audit.Params = {
+        "organization": audit_params.organization(organization),
+        "user": audit_params.user(user),
+    }
+    if role is not None:
+        params["role"] = role
+    if groups is not None:
+        params["groups"] = list(groups)
+    audit.record(tx, origin, action, params, now, organization=organization.name)

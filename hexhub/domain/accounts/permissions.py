@@ -1,0 +1,309 @@
+"""Authorization: the permissions of a credential, and its owner's roles and ownerships.
+
+The rules are a contract: docs/protocol/api.md#authorization.
+"""
+
+from __future__ import annotations
+
+from cluster import View
+from hexhub.domain.accounts import organization_keys, organizations, scopes
+from hexhub.domain.accounts.organization_keys import ADMINISTERS
+from hexhub.domain.core.actors import Actor
+from hexhub.errors import Forbidden, NotFound, Unauthenticated
+from hexhub.schema import (
+    PUBLIC,
+    Key,
+    Organization,
+    Owner,
+    Package,
+    Permission,
+    Publisher,
+    Token,
+    User,
+)
+
+ASSISTANT = "mcp"
+"""The permission to read packages and docs through the MCP server only."""
+HUB_CONFIG = "hub"
+"""The permission to export and apply hub.yaml. Only hub administrators can hold it."""
+DOMAINS = (
+    *("api", "package", "repository", "repositories", "docs"),
+    *(ADMINISTERS, "project", ASSISTANT, HUB_CONFIG),
+)
+LEVELS = ("maintainer", "full")
+ROLE_OF_LEVEL = {"maintainer": "write", "full": "admin"}
+
+MISSING = "missing authentication information"
+REVOKED_KEY = "API key revoked"
+NOT_AUTHORIZED = "key not authorized for this action"
+READS_ONLY = (
+    "this client has read-only access: sign in again and grant write access, "
+    "which needs two-factor authentication on the account"
+)
+PUBLISH = "publish"
+"""A CI job's permission to publish one package and its docs. Users cannot request it."""
+FEED, BADGE = "feed", "badge"
+"""The permissions of keys embedded in URLs: read one package's feed or badge."""
+NOT_ALLOWED = "account not authorized for this action"
+
+
+def allows(actor: Actor, domain: str, resource: str | None = None) -> bool:
+    """Whether the actor's credential has a permission. A password has all permissions.
+
+    This is the only place that checks keys and tokens. The owner's roles are checked separately.
+    """
+    if actor.is_job:
+        granted = any(
+            _grants(given.domain, given.resource, domain, resource) for given in of_job(actor)
+        )
+        return granted and (actor.token is None or _carries(actor.token, domain, resource))
+    credential = actor.credential
+    return credential is None or _carries(credential, domain, resource)
+
+
+def of_job(actor: Actor) -> tuple[Permission, ...]:
+    """The permissions of a CI job, from all its publishers."""
+    return tuple(given for grant in actor.job for given in grant.permissions)
+
+
+def job_repositories(actor: Actor) -> set[str]:
+    """The repositories that a CI job publishes to or fetches from."""
+    return {(given.resource or "").partition("/")[0] for given in of_job(actor)}
+
+
+def is_publishing_job(actor: Actor) -> bool:
+    """Whether the credential is the key of a CI job that publishes a package."""
+    return actor.token is None and any(given.domain == PUBLISH for given in of_job(actor))
+
+
+def may_delegate(actor: Actor, given: Permission, organization: str | None) -> bool:
+    """Whether the credential covers a permission of a new key, which `organization` may own.
+
+    The caller checks the roles of the credential's owner.
+    """
+    writes = allows(actor, "api", "write")
+    if given.domain == "api" and given.resource != "read":
+        return writes
+    if allows(actor, given.domain, given.resource):
+        return True
+    match given.domain:
+        case "package" | "project":
+            return writes
+        case "organization":  # A user administers through `api:write`.
+            return writes and actor.user is not None
+        case "repository" | "docs":
+            return may_delegate_fetch(actor, given.resource)
+        case "repositories" | "mcp":
+            return may_delegate_fetch(actor, organization)
+    return False
+
+
+def may_delegate_fetch(actor: Actor, repository: str | None) -> bool:
+    """Whether the credential may grant fetch access to a repository, or (None) to all."""
+    if actor.user is not None and actor.key is not None and allows(actor, "api", "write"):
+        # The one exception to the subset rule: `mix hex.organization auth` and
+        # `rebar3 hex user auth` create their repository keys with a personal `api` key.
+        return True
+    if actor.token is not None and "repositories" in actor.token.granted:
+        return True  # Its scopes list only the organizations that the user had when it was issued.
+    return allows(actor, "repository" if repository else "repositories", repository)
+
+
+def could_delegate_fetch(key: Key, repository: str) -> bool:
+    """Whether a key could fetch from a repository or, in release 0.1, create a key that does."""
+    sufficient = (("repository", repository), ("api", "write"), (ADMINISTERS, repository))
+    return any(_carries(key, *each) for each in (*sufficient, (HUB_CONFIG, None)))
+
+
+def is_url_key(key: Key) -> bool:
+    """Whether this is a feed or badge key. It is exposed in URLs, so it is valid nowhere else."""
+    return any(given.domain in (FEED, BADGE) for given in key.permissions)
+
+
+def _carries(credential: Key | Token, domain: str, resource: str | None) -> bool:
+    if isinstance(credential, Key):
+        return any(
+            _grants(given.domain, given.resource, domain, resource)
+            for given in credential.permissions
+        )
+    if domain == "package" and _carries(credential, "api", "write"):
+        return True
+    given_by_scope = map(scopes.permission, credential.scopes)
+    return any(_grants(given.domain, given.resource, domain, resource) for given in given_by_scope)
+
+
+def _grants(given: str, given_resource: str | None, domain: str, resource: str | None) -> bool:
+    match domain:
+        case "api" if resource == "write":
+            return given == "api" and given_resource in (None, "write")
+        case "api":
+            return given in ("api", "package", ADMINISTERS)
+        case "package":
+            return given == "package" and given_resource in (None, resource)
+        case "repositories" | "mcp" | "hub":
+            return given == domain
+        case "repository":
+            return given == "repositories" or (given == "repository" and given_resource == resource)
+        case "docs" | "organization" | "publish" | "project" | "feed" | "badge":
+            return given == domain and given_resource == resource
+    return False
+
+
+def require_credentials(actor: Actor) -> None:
+    """Raise 401 for an anonymous actor."""
+    if actor.anonymous:
+        raise Unauthenticated(MISSING)
+
+
+def require_verified(actor: Actor) -> None:
+    """Raise 403 for a user whose primary address is not verified."""
+    if actor.user is not None and not actor.user.verified:
+        raise Forbidden("email not verified")
+
+
+def require_read(actor: Actor) -> None:
+    """Raise 401 unless the credential grants API reads."""
+    if not allows(actor, "api", "read"):
+        raise Unauthenticated(NOT_AUTHORIZED)
+
+
+def require_write(
+    actor: Actor,
+    package: str | None = None,
+    *,
+    administration: bool = False,
+    publishes: str | None = None,
+) -> None:
+    """Raise 401 unless the credential grants API writes, or writes to `package`.
+
+    With `administration`, an organization key's `organization` permission is sufficient. With
+    `publishes`, so is a CI job's permission for that package, which need not exist yet. Packages
+    are written as `repository/name`.
+    """
+    if allows(actor, "api", "write"):
+        return
+    if publishes is not None and allows(actor, PUBLISH, publishes):
+        return
+    if administration and actor.organization and allows(actor, ADMINISTERS, actor.organization):
+        return
+    if package is None or not allows(actor, "package", package):
+        signed_in = actor.token is not None and actor.token.session is not None
+        raise Unauthenticated(READS_ONLY if signed_in else NOT_AUTHORIZED)
+
+
+def require_hub_config(actor: Actor) -> None:
+    """Raise Forbidden unless the actor is a hub administrator with the `hub` permission."""
+    if not (actor.user and actor.user.admin and allows(actor, HUB_CONFIG)):
+        raise Forbidden(f"this requires a hub administrator's key with the permission {HUB_CONFIG}")
+
+
+def may_see(view: View, actor: Actor, repository: str) -> bool:
+    """Whether the repository is visible to the actor."""
+    return repository == PUBLIC or _has_access(view, actor, repository, "read")
+
+
+def _has_access(view: View, actor: Actor, organization: str, role: str) -> bool:
+    """Whether the organization exists and the actor has this role in it.
+
+    Both rows are always read, so that response time does not reveal a hidden organization.
+    """
+    exists = view.get(Organization, organization) is not None
+    return has_role(view, actor, organization, role) and exists
+
+
+def has_role(view: View, actor: Actor, organization: str, role: str) -> bool:
+    """Whether the actor is the organization, or a member with at least this role.
+
+    An organization key has the write role, and the admin role only with the `organization`
+    permission. A CI job has no membership: its publishers name its repositories.
+    """
+    if actor.is_job:
+        if role == "read":
+            return organization in job_repositories(actor)
+        return role == "write" and any(grant.repository == organization for grant in actor.job)
+    if actor.organization is not None:
+        return actor.organization == organization and (
+            role != "admin" or allows(actor, ADMINISTERS, organization)
+        )
+    if actor.user is None:
+        return False
+    return organizations.role_includes(
+        organizations.role_of(view, organization, actor.user.username), role
+    )
+
+
+def require_access(view: View, actor: Actor, repository: str, role: str = "read") -> None:
+    """Enforce the *org-access* rule: raise NotFound unless the actor has the role."""
+    if repository == PUBLIC:
+        if role != "read":
+            raise Forbidden(NOT_ALLOWED)
+        return
+    if not _has_access(view, actor, repository, role):
+        if actor.organization == repository:  # no need to hide an organization from its own key
+            raise Forbidden(organization_keys.NO_ADMINISTRATOR)
+        raise NotFound
+
+
+def may_fetch(view: View, actor: Actor, repository: str) -> bool:
+    """Whether the actor may download from an organization's repository."""
+    if actor.anonymous:
+        return False
+    if not allows(actor, "repository", repository):
+        return False
+    return _has_access(view, actor, repository, "read")
+
+
+def is_owner(view: View, actor: Actor, repository: str, package: str, level: str) -> bool:
+    """Whether the actor has this level on an existing package (rule *package-owner*)."""
+    if actor.is_job:
+        return level == "maintainer" and _job_publishes(view, actor, repository, package)
+    if repository != PUBLIC and not has_role(view, actor, repository, "read"):
+        return False
+    role = ROLE_OF_LEVEL[level]
+    if repository != PUBLIC and has_role(view, actor, repository, role):
+        return True
+    return any(
+        _owns(view, actor, owner, level, role) for owner in view.scan(Owner, repository, package)
+    )
+
+
+def _job_publishes(view: View, actor: Actor, repository: str, package: str) -> bool:
+    # The rows are read again because an upload can finish long after it was authenticated.
+    return allows(actor, PUBLISH, f"{repository}/{package}") and any(
+        view.get(Publisher, repository, package, grant.publisher_id)
+        and (repository != PUBLIC or view.get(Owner, PUBLIC, package, grant.owner.name or ""))
+        for grant in actor.job
+        if (grant.repository, grant.package) == (repository, package)
+    )
+
+
+def _require_unrevoked(view: View, actor: Actor) -> None:
+    """Raise 401 if the key was revoked, or its user suspended, during the request."""
+    if actor.credential is None:
+        return
+    key = view.get(Key, actor.key_lookup) if actor.key_lookup else None
+    user = view.get(User, actor.user.username) if actor.user else None
+    if (key and key.revoked(key.updated_at)) or (actor.user and (user is None or user.disabled)):
+        raise Unauthenticated(REVOKED_KEY)
+
+
+def _owns(view: View, actor: Actor, owner: Owner, level: str, role: str) -> bool:
+    if actor.user is not None and owner.username == actor.user.username:
+        return LEVELS.index(owner.level) >= LEVELS.index(level)
+    organization = view.get(Organization, owner.username)
+    return organization is not None and has_role(view, actor, organization.name, role)
+
+
+def require_owner(view: View, actor: Actor, repository: str, package: str, level: str) -> None:
+    """Enforce the *package-owner* rule. A new package requires permission to create it."""
+    _require_unrevoked(view, actor)
+    if repository != PUBLIC:
+        require_access(view, actor, repository)
+    if actor.is_job or view.get(Package, repository, package) is not None:
+        if not is_owner(view, actor, repository, package, level):
+            if actor.organization and is_owner(view, actor, repository, package, "maintainer"):
+                raise Forbidden(organization_keys.NO_ADMINISTRATOR)
+            raise Forbidden(NOT_ALLOWED) if repository == PUBLIC else NotFound
+        return
+    if repository != PUBLIC and not has_role(view, actor, repository, ROLE_OF_LEVEL[level]):
+        raise Forbidden(NOT_ALLOWED)

@@ -1,0 +1,1 @@
+"""API keys, OAuth tokens, and the principals that they resolve to."""

@@ -1,0 +1,141 @@
+"""Parses the permissions requested for a key, and checks them against its owner and creator."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from cluster import View
+from hexhub.domain.accounts import organizations, permissions, users
+from hexhub.domain.accounts.organization_keys import ADMINISTERS
+from hexhub.domain.core import validation
+from hexhub.domain.core.actors import Actor
+from hexhub.domain.core.audit import Origin
+from hexhub.errors import Errors, Forbidden, Invalid
+from hexhub.schema import PUBLIC, Organization, Package, Permission
+
+PERMISSIONS_MAX = 100
+NO_ACCESS = "you do not have access to this repository"
+RESOURCE_INVALID = "invalid resource for given domain"
+NOT_BY_KEY = "this key cannot grant the hub permission: use hexhub key create"
+NOT_HELD = (
+    "This credential does not have the permission {}, so it cannot grant it. "
+    "Use a credential that has it, or create the key on the website."
+)
+ONLY_ADMINISTRATORS = (
+    "only administrators of the organization can create keys with access beyond its repository; "
+    "request the permission repository:{}"
+)
+
+
+def parse_requested(view: View, owner: str, requested: object) -> tuple[Permission, ...]:
+    """Validate requested permissions, defaulting to `api`. Raises Invalid (field `permissions`)."""
+    if requested is None or requested == []:
+        return (Permission(domain="api"),)
+    if not isinstance(requested, list) or not all(isinstance(item, dict) for item in requested):
+        raise Invalid({"permissions": "expected type list(map)"})
+    if len(requested) > PERMISSIONS_MAX:
+        raise Invalid({"permissions": f"should have at most {PERMISSIONS_MAX} item(s)"})
+    return tuple(_permission(view, owner, item) for item in requested)
+
+
+def require_grantable(view: View, origin: Origin, owner: str, given: Sequence[Permission]) -> None:
+    """Raise Forbidden for permissions that exceed the caller's credential or role.
+
+    An organization key outlives its creator, so `write` members may only create keys that fetch or
+    publish in the organization's repository.
+    """
+    if origin.operator:
+        return
+    kind, _, name = owner.partition(":")
+    organization = name if kind == "org" else None
+    for each in given:
+        if not permissions.may_delegate(origin.actor, each, organization):
+            text = ":".join(filter(None, (each.domain, each.resource)))
+            raise Forbidden(NOT_BY_KEY if text == permissions.HUB_CONFIG else NOT_HELD.format(text))
+    if (
+        organization is not None
+        and role_to_grant(organization, given) == "admin"
+        and not permissions.has_role(view, origin.actor, organization, "admin")
+    ):
+        raise Forbidden(ONLY_ADMINISTRATORS.format(organization))
+
+
+def role_to_grant(organization: str, given: Iterable[Permission]) -> str:
+    """The role that a member needs to create an organization key with these permissions."""
+    return "write" if all(_within_repository(each, organization) for each in given) else "admin"
+
+
+def _within_repository(given: Permission, organization: str) -> bool:
+    match given.domain:
+        case (
+            "repository" | "docs" | "repositories" | permissions.ASSISTANT
+        ):  # an organization key reaches only its own repository
+            return True
+        case "package" | "project":
+            return str(given.resource).startswith(f"{organization}/")
+    return False
+
+
+def _permission(view: View, owner: str, item: dict[object, object]) -> Permission:
+    domain, resource = item.get("domain"), item.get("resource")
+    resource = None if resource == "" else resource
+    kind, _, name = owner.partition(":")
+    if domain == ADMINISTERS and resource is None and kind == "org":
+        resource = name
+    if errors := _shape_problem(domain, resource):
+        raise Invalid({"permissions": errors})
+    assert isinstance(domain, str)
+    assert resource is None or isinstance(resource, str)
+    if domain == "package" and resource and "/" not in resource:
+        resource = f"{PUBLIC}/{resource}"
+    if domain == "project":
+        resource = str(resource).lower()
+    if problem := _access_problem(view, owner, domain, resource):
+        raise Invalid({"permissions": {"resource": problem}})
+    return Permission(domain=domain, resource=resource)
+
+
+def _shape_problem(domain: object, resource: object) -> Errors | None:
+    if problem := validation.text(domain):
+        return {"domain": problem}
+    if domain not in permissions.DOMAINS:
+        return {"domain": "is invalid"}
+    if resource is not None and validation.text(resource):
+        return {"resource": "expected type string"}
+    valid = {
+        "api": resource in (None, "read", "write"),
+        "repositories": resource is None,
+        permissions.ASSISTANT: resource is None,
+        permissions.HUB_CONFIG: resource is None,
+    }.get(str(domain), resource is not None)
+    return None if valid else {"resource": RESOURCE_INVALID}
+
+
+def _access_problem(view: View, owner: str, domain: str, resource: str | None) -> str | None:
+    """Return an error message if the owner lacks the access that the key would grant."""
+    kind, _, name = owner.partition(":")
+    if domain == ADMINISTERS:
+        own = kind == "org" and resource == name
+        return None if own else "only a key of the organization itself can administer it"
+    if domain == permissions.HUB_CONFIG:
+        own = kind == "user" and users.find(view, name).admin
+        return None if own else "only a hub administrator can have this permission"
+    if domain in ("repository", "docs", "project"):
+        organization, _, project = str(resource).partition("/")
+        if (domain == "project") != bool(project):
+            return "write it as ORGANIZATION/PROJECT" if domain == "project" else NO_ACCESS
+        allowed = (
+            organization == name
+            if kind == "org"
+            else view.get(Organization, organization) is not None
+            and organizations.role_of(view, organization, name) is not None
+        )
+        return None if allowed else NO_ACCESS
+    if domain == "package":
+        repository, _, package = str(resource).partition("/")
+        actor = Actor(organization=name) if kind == "org" else Actor(user=users.find(view, name))
+        allowed = view.get(Package, repository, package) is not None and permissions.is_owner(
+            view, actor, repository, package, "maintainer"
+        )
+        return None if allowed else "you do not have access to this package"
+    return None

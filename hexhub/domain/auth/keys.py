@@ -1,0 +1,200 @@
+"""Creates, finds and revokes API keys."""
+
+from __future__ import annotations
+
+import re
+from datetime import datetime
+
+import msgspec
+
+from cluster import Transaction, View
+from hexhub.domain.accounts import organization_keys
+from hexhub.domain.auth import key_permissions
+from hexhub.domain.core import audit, audit_params, mail_queue, validation
+from hexhub.domain.core.audit import Origin
+from hexhub.errors import Invalid, NotFound
+from hexhub.schema import Key, KeyUse, Permission, Token
+
+NAME_SIZE_MAX = 255
+"""In bytes, because names are part of a size-limited index key."""
+
+
+def live(view: View, owner: str, now: datetime) -> list[Key]:
+    """The keys of `user:NAME` or `org:NAME` that are not revoked, by name."""
+    return [key for key in view.find(Key, "owner", owner) if not key.revoked(now)]
+
+
+def find(view: View, owner: str, name: str, now: datetime) -> Key:
+    """A live key by its owner and name. Raises NotFound."""
+    for key in view.find(Key, "owner", owner, name):
+        if not key.revoked(now):
+            return key
+    raise NotFound
+
+
+def create(
+    tx: Transaction,
+    origin: Origin,
+    owner: str,
+    name: object,
+    wanted: object,
+    revoke_at: datetime | None,
+    secret_hash: str,
+    now: datetime,
+) -> Key:
+    """Create an API key. A duplicate name gets a numeric suffix.
+
+    `secret_hash` is 64 hex digits. Raises Invalid (fields `name`, `permissions`, `revoke_at`), and
+    Forbidden if the key would have more access than its creator.
+    """
+    problem = validation.label(name)
+    if problem is None and len(str(name)) > validation.NAME_LENGTH_MAX:
+        problem = f"should be at most {validation.NAME_LENGTH_MAX} character(s)"
+    if problem is None and len(str(name).encode()) > NAME_SIZE_MAX:
+        problem = f"should be at most {NAME_SIZE_MAX} byte(s)"
+    validation.check(
+        {
+            "name": problem,
+            "revoke_at": "must be in the future" if revoke_at and revoke_at <= now else None,
+        }
+    )
+    given = key_permissions.parse_requested(tx, owner, wanted)
+    key_permissions.require_grantable(tx, origin, owner, given)
+    return add(tx, origin, owner, str(name), given, revoke_at, secret_hash, now)
+
+
+def add(
+    tx: Transaction,
+    origin: Origin,
+    owner: str,
+    name: str,
+    given: tuple[Permission, ...],
+    revoke_at: datetime | None,
+    secret_hash: str,
+    now: datetime,
+) -> Key:
+    """Store a new key whose permissions the caller has already checked."""
+    key = Key(
+        lookup=secret_hash[:32],
+        verifier=secret_hash[32:],
+        owner=owner,
+        name=_free_name(tx, owner, name, now),
+        permissions=given,
+        made_by=organization_keys.creator_of(origin),
+        revoke_at=revoke_at,
+        created_at=now,
+        updated_at=now,
+    )
+    tx.put(key)
+    _audit(tx, origin, "key.generate", key, now)
+    _notify_owner(tx, owner, "key_created", key.name, now)
+    return key
+
+
+def revoke(tx: Transaction, origin: Origin, owner: str, name: str, now: datetime) -> Key:
+    """Revoke a key by name and notify its owner. Raises NotFound."""
+    key = revoke_row(tx, origin, find(tx, owner, name, now), now)
+    _notify_owner(tx, owner, "key_revoked", key.name, now)
+    return key
+
+
+def revoke_all(tx: Transaction, origin: Origin, owner: str, now: datetime) -> list[Key]:
+    """Revoke all active keys of an owner, and return them."""
+    revoked = [revoke_row(tx, origin, key, now) for key in live(tx, owner, now)]
+    if revoked:
+        _notify_owner(tx, owner, "keys_revoked", "", now)
+    return revoked
+
+
+def grant(
+    tx: Transaction, origin: Origin, owner: str, name: str, requested: object, now: datetime
+) -> Key:
+    """Add a permission to a key. Raises NotFound, Invalid, Forbidden."""
+    key = find(tx, owner, name, now)
+    (given,) = key_permissions.parse_requested(tx, owner, [requested])
+    key_permissions.require_grantable(tx, origin, owner, [given])
+    if given in key.permissions:
+        return key
+    if len(key.permissions) >= key_permissions.PERMISSIONS_MAX:
+        raise Invalid(
+            {"permissions": f"should have at most {key_permissions.PERMISSIONS_MAX} item(s)"}
+        )
+    narrowed = key.narrowed and given.domain != organization_keys.ADMINISTERS
+    changed = msgspec.structs.replace(
+        key, permissions=(*key.permissions, given), narrowed=narrowed, updated_at=now
+    )
+    tx.put(changed)
+    _record(tx, origin, "key.grant", changed, given, now)
+    return changed
+
+
+def withdraw(
+    tx: Transaction, origin: Origin, owner: str, name: str, requested: object, now: datetime
+) -> Key:
+    """Remove a permission from a key and revoke its tokens.
+
+    Raises NotFound, and Invalid for the last permission.
+    """
+    key = find(tx, owner, name, now)
+    (taken,) = key_permissions.parse_requested(tx, owner, [requested])
+    remaining = tuple(each for each in key.permissions if each != taken)
+    if len(remaining) == len(key.permissions):
+        raise Invalid({"permissions": "the key does not have this permission"})
+    if not remaining:
+        raise Invalid({"permissions": "cannot remove the last permission: revoke the key instead"})
+    changed = msgspec.structs.replace(key, permissions=remaining, updated_at=now)
+    tx.put(changed)
+    for token in list(tx.find(Token, "owner", owner)):
+        if token.key == key.lookup and token.revoked_at is None:
+            tx.put(msgspec.structs.replace(token, revoked_at=now))
+    _record(tx, origin, "key.withdraw", changed, taken, now)
+    return changed
+
+
+def record_uses(tx: Transaction, uses: list[KeyUse]) -> None:
+    """Record the last use of each key that still exists."""
+    for use in uses:
+        if tx.get(Key, use.lookup) is not None:
+            tx.put(use)
+
+
+def revoke_row(tx: Transaction, origin: Origin, key: Key, now: datetime) -> Key:
+    """Revoke a key without checking or notifying its owner."""
+    revoked = msgspec.structs.replace(key, revoke_at=now, updated_at=now)
+    tx.put(revoked)
+    _audit(tx, origin, "key.remove", revoked, now)
+    return revoked
+
+
+def _notify_owner(tx: Transaction, owner: str, template: str, name: str, now: datetime) -> None:
+    values = {"name": name, "owner": owner.partition(":")[2]}
+    mail_queue.queue_for_owner(tx, owner, template, values, now)
+
+
+def _audit(tx: Transaction, origin: Origin, action: str, key: Key, now: datetime) -> None:
+    kind, _, name = key.owner.partition(":")
+    organization = name if kind == "org" else None
+    audit.record(tx, origin, action, audit_params.key(key), now, organization=organization)
+
+
+def _free_name(view: View, owner: str, name: str, now: datetime) -> str:
+    if all(key.revoked(now) for key in view.find(Key, "owner", owner, name)):
+        return name
+    taken = {key.name for key in live(view, owner, now)}
+    numbered = re.compile(re.escape(name) + r"-(\d{1,9})")
+    numbers = [int(match[1]) for other in taken if (match := numbered.fullmatch(other))]
+    return f"{name}-{max([1, *numbers]) + 1}"
+
+
+def _record(
+    tx: Transaction, origin: Origin, action: str, key: Key, about: Permission, now: datetime
+) -> None:
+    kind, _, name = key.owner.partition(":")
+    text = f"{about.domain}:{about.resource}" if about.resource else about.domain
+    organization = name if kind == "org" else None
+    params = audit_params.key(key) | {"permission": text}
+    audit.record(tx, origin, action, params, now, organization=organization)
+    if action == "key.grant":
+        page = "/dashboard/keys" if organization is None else f"/orgs/{name}?show=keys"
+        values = {"name": key.name, "owner": name, "link": page}
+        mail_queue.queue_for_owner(tx, key.owner, "key_granted", values, now)

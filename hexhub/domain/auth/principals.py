@@ -1,0 +1,69 @@
+"""Resolves a key or an access token to its principal.
+
+A derived credential is checked against its source on every request. It never has a permission that
+the source has lost, and it inherits the users accountable for the source.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import datetime
+
+from cluster import View
+from hexhub.domain.accounts import grants
+from hexhub.domain.auth import job_keys
+from hexhub.domain.core.actors import Actor, JobGrant
+from hexhub.schema import Key, Organization, Session, Token, User
+
+
+def of_key(view: View, rows: list[Key], now: datetime) -> Actor | None:
+    """The principal of a secret, given `job_keys.rows_of_secret`; None if it grants nothing."""
+    job: list[JobGrant] = []
+    for key in rows:
+        owner = None if key.revoked(now) else _active_owner(view, key.owner, key)
+        if owner is None:
+            continue
+        if key.provenance is None:
+            return owner
+        job += _job_grants(view, owner, key)
+    if not job:
+        return None
+    return replace(job[0].owner, job=tuple(job), creators=tuple(grant.creator for grant in job))
+
+
+def of_token(view: View, token: Token, now: datetime) -> Actor | None:
+    """The principal of an access token; None if the token or its source is no longer valid."""
+    if token.revoked_at is not None or token.expires_at <= now:
+        return None
+    if token.key is not None:
+        source = of_key(view, job_keys.rows_of_secret(view, token.key), now)
+    else:
+        session = view.get(Session, token.session) if token.session else None
+        source = _active_owner(view, token.owner) if session and session.expires_at > now else None
+    return replace(source, key=None, token=token) if source else None
+
+
+def _active_owner(view: View, owner: str, key: Key | None = None) -> Actor | None:
+    kind, _, name = owner.partition(":")
+    creators = (key.made_by,) if key and key.made_by else ()
+    if kind == "org":
+        exists = view.get(Organization, name) is not None
+        return Actor(organization=name, key=key, creators=creators) if exists else None
+    user = view.get(User, name)
+    return Actor(user=user, key=key, creators=creators) if user and not user.disabled else None
+
+
+def _job_grants(view: View, owner: Actor, key: Key) -> list[JobGrant]:
+    issued = set(key.permissions)
+    return [
+        JobGrant(
+            row.repository,
+            row.package,
+            row.id,
+            tuple(each for each in job_keys.permissions_of(view, row) if each in issued),
+            grants.creator(view, row.created_by, row.created_at),
+            owner,
+        )
+        for row in job_keys.publishers_of(view, key)
+        if job_keys.owner_problem(view, row) is None
+    ]

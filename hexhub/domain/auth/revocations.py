@@ -1,0 +1,45 @@
+"""Classifies row changes that take access away.
+
+The store applies these rules to every transaction. A transaction that matches is acknowledged only
+after no cluster member can still authorize with the old rows, whichever handler started it. Call
+`Transaction.mark_revocation` for a revocation that is not visible in one of these tables.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from cluster import Record
+from hexhub.domain.accounts.memberships import ROLES
+from hexhub.domain.accounts.permissions import LEVELS
+from hexhub.schema import Key, Membership, Organization, Owner, Publisher, Session, Token, User
+
+
+def _user(old: User, new: User) -> bool:
+    return (
+        (new.disabled and not old.disabled)
+        or (old.admin and not new.admin)
+        or old.password_hash not in (None, new.password_hash)
+    )
+
+
+def _key(old: Key, new: Key) -> bool:
+    return new.revoke_at != old.revoke_at or not set(old.permissions) <= set(new.permissions)
+
+
+def _token(old: Token, new: Token) -> bool:
+    return new.revoked_at != old.revoked_at or not set(old.scopes) <= set(new.scopes)
+
+
+RULES: Mapping[type[Record], Callable[[Any, Any], bool]] = {
+    User: _user,
+    Key: _key,
+    Token: _token,
+    Session: lambda old, new: new.expires_at < old.expires_at,
+    Organization: lambda old, new: False,
+    Membership: lambda old, new: ROLES.index(new.role) < ROLES.index(old.role),
+    Owner: lambda old, new: LEVELS.index(new.level) < LEVELS.index(old.level),
+    Publisher: lambda old, new: not set(old.fetches) <= set(new.fetches),
+}
+"""Tables that grant access. Deleting a row always revokes; the function classifies an update."""

@@ -1,0 +1,1 @@
+"""The declared lifecycle of each table, and the cascades that follow it."""

@@ -1,0 +1,1 @@
+"""Packages and the data attached to them: owners, downloads, advisories, quotas."""

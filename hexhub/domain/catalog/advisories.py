@@ -1,0 +1,253 @@
+"""Security advisories imported from OSV exports, and the releases that they affect.
+
+An import touches the affected packages, so that their registry entries and pages are rebuilt.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from datetime import datetime
+
+import msgspec
+
+from cluster import Transaction, View
+from hexhub.domain.catalog import packages
+from hexhub.domain.core import audit, mail_queue
+from hexhub.domain.core.audit import Origin
+from hexhub.errors import Malformed
+from hexhub.formats import osv, registry as wire
+from hexhub.formats.version import Version
+from hexhub.schema import (
+    PUBLIC,
+    Advisory,
+    AdvisoryRange,
+    AffectedPackage,
+    Package,
+    Reference,
+    Release,
+)
+
+API_URL = "https://api.osv.dev/v1/vulns/"
+HTML_URL = "https://osv.dev/vulnerability/"
+OSV_PREFIXES = ("CVE-", "EEF-", "GHSA-", "OSV-")
+"""Prefixes of the Hex advisory IDs on osv.dev. Other IDs are internal advisories."""
+VERSIONS_MAX = 10
+"""The maximum number of versions listed in an email."""
+REFERENCE_PRIORITY = ("ADVISORY", "REPORT", "WEB", "ARTICLE")
+"""Reference types in order of preference."""
+
+
+def put(
+    tx: Transaction, origin: Origin, entries: Sequence[osv.Vulnerability], now: datetime
+) -> list[str]:
+    """Store advisories. Returns the ids of those that are new or changed."""
+    changed: list[str] = []
+    touched: set[tuple[str, str]] = set()
+    updates: list[tuple[Advisory, Advisory | None]] = []
+    for entry in entries:
+        before = tx.get(Advisory, entry.id)
+        row = _updated(before, entry)
+        if row is None or row == before:
+            continue
+        tx.put(row)
+        changed.append(row.id)
+        updates.append((row, before))
+        for one in (*row.affected, *(before.affected if before else ())):
+            touched.add((one.repository, one.package))
+    for repository, name in touched:
+        package = tx.get(Package, repository, name)
+        if package is not None:
+            tx.put(packages.touched(package, now))
+    for row, before in updates:
+        _notify_owners(tx, row, before, now)
+    if changed:
+        audit.record(tx, origin, "advisory.import", {"ids": changed}, now)
+    return changed
+
+
+def _updated(before: Advisory | None, entry: osv.Vulnerability) -> Advisory | None:
+    """The row to store for an imported record, or None to ignore the record."""
+    if before is not None and entry.modified_at < before.modified_at:
+        return None  # an old export must not undo a correction
+    if entry.affected:
+        return _row(entry)
+    if entry.other_ecosystem:
+        return _row(entry) if before is not None else None
+    if entry.withdrawn_at is None:
+        return None
+    return msgspec.structs.replace(
+        before or _row(entry), withdrawn_at=entry.withdrawn_at, modified_at=entry.modified_at
+    )
+
+
+def _notify_owners(tx: Transaction, row: Advisory, before: Advisory | None, now: datetime) -> None:
+    """Email the owners of newly affected releases."""
+    if row.withdrawn_at is not None:
+        return
+    for repository, name in {(one.repository, one.package) for one in row.affected}:
+        package = tx.get(Package, repository, name)
+        if package is None:
+            continue
+        versions = [
+            each.version
+            for each in packages.releases(tx, package)
+            if each.retirement is None
+            and affects(row, each)
+            and (before is None or before.withdrawn_at is not None or not affects(before, each))
+        ]
+        if not versions:
+            continue
+        more = len(versions) - VERSIONS_MAX
+        full_name = name if repository == PUBLIC else f"{repository}/{name}"
+        values = {
+            "advisory": row.id,
+            "summary": row.summary,
+            "package": full_name,
+            "versions": ", ".join(versions[:VERSIONS_MAX])
+            + (f" and {more} more" if more > 0 else ""),
+            "link": f"/packages/{full_name}",
+        }
+        recipients = packages.notification_recipients(tx, package) or [repository]
+        mail_queue.queue_for_users(tx, recipients, "advisory", values, now)
+
+
+def _row(entry: osv.Vulnerability) -> Advisory:
+    return Advisory(
+        id=entry.id,
+        summary=entry.summary,
+        aliases=entry.aliases,
+        published_at=entry.published_at,
+        modified_at=entry.modified_at,
+        withdrawn_at=entry.withdrawn_at,
+        cvss_vector=entry.vector,
+        cvss_score=entry.score,
+        cvss_rating=entry.rating,
+        references=tuple(Reference(type=kind, url=url) for kind, url in entry.references),
+        affected=tuple(
+            AffectedPackage(
+                repository=one.repository,
+                package=one.package,
+                ranges=tuple(
+                    AdvisoryRange(introduced=each.introduced, fixed=each.fixed, last=each.last)
+                    for each in one.ranges
+                ),
+                versions=one.versions,
+            )
+            for one in entry.affected
+        ),
+    )
+
+
+def list_all(view: View) -> list[Advisory]:
+    """Every stored advisory, by id."""
+    return list(view.scan(Advisory))
+
+
+def of_package(view: View, repository: str, name: str) -> list[Advisory]:
+    """The advisories about a package that are not withdrawn, by id."""
+    found = view.find(Advisory, "package", f"{repository}/{name}")
+    return [row for row in found if row.withdrawn_at is None]
+
+
+def affects(row: Advisory, release: Release) -> bool:
+    """Whether an advisory affects a release."""
+    return affects_version(row, release.repository, release.package, release.version)
+
+
+def affects_version(row: Advisory, repository: str, package: str, version: str) -> bool:
+    """As `affects`, for a release that is not in the tables.
+
+    Raises Malformed for an invalid version.
+    """
+    parsed = Version.parse(version)
+    return any(
+        version in one.versions or any(_within(parsed, each) for each in one.ranges)
+        for one in _affected_entries(row, repository, package)
+    )
+
+
+def _affected_entries(row: Advisory, repository: str, package: str) -> Iterable[AffectedPackage]:
+    return (one for one in row.affected if (one.repository, one.package) == (repository, package))
+
+
+def _within(version: Version, range: AdvisoryRange) -> bool:
+    if range.introduced is not None and version < Version.parse(range.introduced):
+        return False
+    if range.fixed is not None and not version < Version.parse(range.fixed):
+        return False
+    return range.last is None or not Version.parse(range.last) < version
+
+
+def requirements(row: Advisory, repository: str, package: str) -> list[str]:
+    """The affected versions as readable requirements."""
+    found = []
+    for one in _affected_entries(row, repository, package):
+        found += [_requirement(each) for each in one.ranges]
+        if not one.ranges:
+            found += [f"== {version}" for version in one.versions]
+    return list(dict.fromkeys(found))
+
+
+def _requirement(range: AdvisoryRange) -> str:
+    parts = [f">= {range.introduced}"] if range.introduced else []
+    parts += [f"< {range.fixed}"] if range.fixed else []
+    parts += [f"<= {range.last}"] if range.last else []
+    return " and ".join(parts) or ">= 0.0.0"
+
+
+def registry_entry(row: Advisory) -> wire.Advisory:
+    """Convert an advisory to its registry representation."""
+    rating = row.cvss_rating
+    return wire.Advisory(
+        id=row.id,
+        summary=row.summary,
+        html_url=page_url(row),
+        api_url=API_URL + row.id,
+        severity=wire.Severity[rating.upper()] if rating else None,
+        cvss_score=row.cvss_score,
+        aliases=row.aliases,
+    )
+
+
+def page_url(row: Advisory) -> str:
+    """Return the advisory's osv.dev URL or, for an internal advisory, its own reference."""
+    if not row.id.upper().startswith(OSV_PREFIXES):
+        for kind in REFERENCE_PRIORITY:
+            for reference in row.references:
+                if reference.type == kind and reference.url.startswith(("https://", "http://")):
+                    return reference.url
+    return HTML_URL + row.id
+
+
+def with_local_advisories(view: View, package: wire.RegistryPackage) -> wire.RegistryPackage:
+    """Add the locally stored advisories to an upstream registry entry, for rule evaluation.
+
+    A version that cannot be compared counts as affected.
+    """
+    rows = of_package(view, PUBLIC, package.name)
+    if not rows:
+        return package
+    first = len(package.advisories)
+
+    def judged(release: wire.RegistryRelease) -> wire.RegistryRelease:
+        ours = tuple(
+            first + i
+            for i, row in enumerate(rows)
+            if may_affect(row, PUBLIC, package.name, release.version)
+        )
+        return replace(release, advisory_indexes=release.advisory_indexes + ours)
+
+    return replace(
+        package,
+        advisories=package.advisories + tuple(registry_entry(row) for row in rows),
+        releases=tuple(judged(release) for release in package.releases),
+    )
+
+
+def may_affect(row: Advisory, repository: str, package: str, version: str) -> bool:
+    """Whether an advisory affects a version. An unparsable version counts as affected."""
+    try:
+        return affects_version(row, repository, package, version)
+    except Malformed:
+        return True

@@ -1,0 +1,83 @@
+"""Looks up packages, their releases and the repositories visible to an actor."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import datetime
+from itertools import islice
+from typing import Any
+
+import msgspec
+
+from cluster import View
+from hexhub.domain.accounts import permissions
+from hexhub.domain.core.actors import Actor
+from hexhub.errors import NotFound
+from hexhub.formats import version
+from hexhub.schema import PUBLIC, Membership, Organization, Owner, Package, Release
+
+RECENT_MAX = 100
+"""The number of releases inspected to find a package's publishers."""
+
+
+def find(view: View, actor: Actor, repository: str, name: str) -> Package:
+    """A package that this actor may see. Raises NotFound."""
+    if not permissions.may_see(view, actor, repository):
+        raise NotFound
+    package = view.get(Package, repository, name)
+    if package is None:
+        raise NotFound
+    return package
+
+
+def touched(package: Package, now: datetime, **changes: Any) -> Package:
+    """Return a copy of the package with `changes` and a new `updated_at`.
+
+    The timestamp never decreases, even with clock skew between nodes. Otherwise a mirror would
+    reject `names` as a replay.
+    """
+    return msgspec.structs.replace(package, updated_at=max(now, package.updated_at), **changes)
+
+
+def releases(view: View, package: Package) -> list[Release]:
+    """Every release of a package, newest first by SemVer."""
+    found = view.scan(Release, package.repository, package.name)
+    return sorted(found, key=lambda release: version.sort_key(release.version), reverse=True)
+
+
+def notification_recipients(view: View, package: Package) -> list[str]:
+    """Return the users and organizations to notify about a package.
+
+    These are its owners or, for a private package without owners, the members who published it.
+    """
+    owners = [row.username for row in view.scan(Owner, package.repository, package.name)]
+    if owners or package.repository == PUBLIC:
+        return owners
+    rows = islice(view.scan(Release, package.repository, package.name, reverse=True), RECENT_MAX)
+    publishers = dict.fromkeys(row.publisher for row in rows if row.publisher)
+    return [name for name in publishers if view.get(Membership, package.repository, name)]
+
+
+def latest(releases_: Iterable[Release]) -> Release | None:
+    """From releases sorted newest first: the newest stable one, else the newest."""
+    releases_ = list(releases_)
+    return latest_stable(releases_) or next(iter(releases_), None)
+
+
+def latest_stable(releases_: Iterable[Release]) -> Release | None:
+    """From releases sorted newest first: the newest that is not a pre-release."""
+    return next((r for r in releases_ if version.is_stable(r.version)), None)
+
+
+def repositories(view: View, actor: Actor) -> list[str]:
+    """The repositories that this actor can see: the public one, then others by name."""
+    if actor.is_job:
+        others = sorted(permissions.job_repositories(actor) - {PUBLIC})
+    elif actor.organization is not None:
+        others = [actor.organization]
+    elif actor.user is not None:
+        members = view.find(Membership, "user", actor.user.username)
+        others = sorted(member.organization for member in members)
+    else:
+        others = []
+    return [PUBLIC, *(name for name in others if view.get(Organization, name))]

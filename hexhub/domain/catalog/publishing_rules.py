@@ -1,0 +1,223 @@
+"""Publishing protections: approvals, secret scan, trusted publishers."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from datetime import datetime
+
+import msgspec
+
+from cluster import Transaction, View
+from hexhub.domain.accounts import organizations, pending_members, permissions
+from hexhub.domain.accounts.approvals_eligibility import approvers, still_valid
+from hexhub.domain.catalog import packages
+from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core.audit import Origin
+from hexhub.errors import Errors, Forbidden, Invalid, NotFound
+from hexhub.formats.spelling import one_of, suggestion
+from hexhub.schema import PUBLIC, Package, PublishingRules
+
+SECRET_SCANS = ("warn", "block", "off")
+APPROVALS = (0, 1, 2)
+PATTERNS_MAX = 100
+PATTERN_LENGTH_MAX = 500
+
+
+def of(view: View, repository: str, package: str = "") -> PublishingRules:
+    """Return the rules set on exactly this repository or package, or the defaults."""
+    found = view.get(PublishingRules, repository, package)
+    return found or PublishingRules(repository=repository, package=package)
+
+
+def find(view: View, organization: str) -> PublishingRules:
+    """The rules of an organization. Raises NotFound."""
+    return of(view, organizations.find(view, organization).name)
+
+
+def secret_scan(view: View, repository: str, default: str) -> str:
+    """Return the repository's secret scan mode, or else the hub's default."""
+    return of(view, repository).secret_scan or default
+
+
+def secret_scan_ignore(view: View, repository: str, package: str) -> tuple[str, ...]:
+    """The glob patterns that the organization and the package exempt from the secret scan."""
+    return (
+        of(view, repository).secret_scan_ignore + of(view, repository, package).secret_scan_ignore
+    )
+
+
+def parse_patterns(typed: str) -> list[str]:
+    """Split a form's text area into glob patterns."""
+    return [line.strip() for line in typed.splitlines() if line.strip()]
+
+
+def _valid_patterns(given: object) -> tuple[str, ...]:
+    if (
+        isinstance(given, list | tuple)
+        and len(given) <= PATTERNS_MAX
+        and all(
+            isinstance(each, str) and 0 < len(each) <= PATTERN_LENGTH_MAX and each.isprintable()
+            for each in given
+        )
+    ):
+        return tuple(given)
+    limits = f"{PATTERNS_MAX} glob patterns of 1 to {PATTERN_LENGTH_MAX} characters"
+    raise Invalid({"secret_scan_ignore": f"must be a list of at most {limits}"})
+
+
+def approvals(view: View, repository: str, package: str) -> int:
+    """The approvals that a release needs: the higher of the package's and organization's number."""
+    if repository == PUBLIC and view.get(Package, repository, package) is None:
+        return 0  # The package has no owner yet who could approve.
+    return max(of(view, repository).approvals, of(view, repository, package).approvals)
+
+
+def trusted_only(view: View, repository: str, package: str) -> bool:
+    """Whether only trusted publishers may publish under this name, even if it has no release."""
+    row = view.get(Package, repository, package)
+    return (row is not None and row.trusted_only) or of(view, repository, package).trusted_only
+
+
+def set_trusted_only(
+    tx: Transaction, repository: str, package: str, only: bool, now: datetime
+) -> None:
+    """Store the restriction on the package, where 0.1.0 nodes enforce it, or else in its rules."""
+    if only:
+        cluster_version.require_after_first_release(tx, "trusted publishers only")
+    row = tx.get(Package, repository, package)
+    if row is not None:
+        tx.put(packages.touched(row, now, trusted_only=only))
+    rules = of(tx, repository, package)
+    _store(tx, msgspec.structs.replace(rules, trusted_only=only and row is None))
+
+
+def change(
+    tx: Transaction,
+    origin: Origin,
+    repository: str,
+    package: str,
+    given: Mapping[str, object],
+    now: datetime,
+    *,
+    expected: bool = False,
+) -> PublishingRules:
+    """Change the given rules of an organization, or of a package.
+
+    Lowering the number of approvals must itself be approved; `agreed` collects the votes. With
+    `expected`, the package need not exist yet. Raises NotFound, Forbidden, Invalid.
+    """
+    if not origin.operator and package:
+        permissions.require_owner(tx, origin.actor, repository, package, "full")
+    elif not origin.operator:
+        permissions.require_access(tx, origin.actor, repository, "admin")
+    pending = expected and bool(package) and tx.get(Package, repository, package) is None
+    rules = of(tx, repository, package) if pending else _existing(tx, repository, package)
+    known = tuple(serialize(rules))
+    errors: dict[str, str | Errors] = {
+        key[:100]: f"is unknown{suggestion(key, known)}"
+        for key in given
+        if key not in (*known, "lowering")
+    }
+    mode = given.get("secret_scan")
+    if mode is not None and mode not in SECRET_SCANS:
+        errors["secret_scan"] = one_of(SECRET_SCANS)
+    wanted = given.get("approvals", rules.approvals)
+    if not isinstance(wanted, int) or isinstance(wanted, bool) or wanted not in APPROVALS:
+        errors["approvals"] = one_of(map(str, APPROVALS))
+    elif (
+        wanted > rules.approvals
+        and not pending
+        and possible_approvers(tx, repository, package) < wanted
+    ):
+        errors["approvals"] = "not enough approvers: add an administrator or a full owner"
+    if errors:
+        raise Invalid(errors)
+    changed = msgspec.structs.replace(
+        rules,
+        secret_scan=given.get("secret_scan", rules.secret_scan),
+        secret_scan_ignore=_valid_patterns(
+            given.get("secret_scan_ignore", rules.secret_scan_ignore)
+        ),
+    )
+    if "approvals" in given:
+        changed = _with_approvals(tx, changed, origin, int(str(wanted)))
+    if changed.approvals > rules.approvals:
+        cluster_version.require_after_first_release(tx, "release approvals")
+    if changed.secret_scan == "block" != rules.secret_scan:
+        cluster_version.require_after_first_release(tx, "secret blocking")
+    if not set(changed.secret_scan_ignore) <= set(rules.secret_scan_ignore):
+        cluster_version.require(tx, "0.2.0", "secret scan exemptions")
+    if changed != rules:
+        _store(tx, changed)
+        params = {"repository": repository, "package": package or None, **serialize(changed)}
+        organization = None if repository == PUBLIC else repository
+        audit.record(tx, origin, "publishing.change", params, now, organization=organization)
+    return changed
+
+
+def possible_approvers(view: View, repository: str, package: str) -> int:
+    """Count the eligible approvers, including pending administrators."""
+    expected = pending_members.all_of(view, repository)
+    later = sum(row.role == "admin" for row in expected)
+    return len(approvers(view, repository, package)) + later
+
+
+def parse_approvals(typed: str) -> object:
+    """Parse a typed number of approvals. Other input is returned for `change` to reject."""
+    return int(typed) if typed.isascii() and typed.isdigit() and len(typed) < 3 else typed
+
+
+def _existing(view: View, repository: str, package: str) -> PublishingRules:
+    if package and view.get(Package, repository, package) is None:
+        # The rules of a private package outlive its last release, and can still be changed.
+        rules = view.get(PublishingRules, repository, package)
+        if rules is None or repository == PUBLIC:
+            raise NotFound
+        return rules
+    return of(view, repository, package) if package else find(view, repository)
+
+
+def _with_approvals(
+    view: View, rules: PublishingRules, origin: Origin, wanted: int
+) -> PublishingRules:
+    """Set the number of approvals, or add the caller's vote to lower it."""
+    if wanted < rules.approvals and not origin.operator:
+        user = origin.actor.user
+        if user is None:
+            raise Forbidden("only a user can lower the number of approvals")
+        others = rules.agreed if rules.lower_to == wanted else ()
+        others = still_valid(view, rules.repository, rules.package, others)
+        agreed = tuple(dict.fromkeys((*others, user.username)))
+        if len(agreed) <= rules.approvals:
+            return msgspec.structs.replace(rules, lower_to=wanted, agreed=agreed)
+    return msgspec.structs.replace(rules, approvals=wanted, lower_to=None, agreed=())
+
+
+def _store(tx: Transaction, rules: PublishingRules) -> None:
+    """Write the rules. Default rules have no row."""
+    repository, package = rules.repository, rules.package
+    rules = msgspec.structs.replace(rules, preconfigured=False)
+    if rules == PublishingRules(repository=repository, package=package):
+        tx.delete(rules)
+    else:
+        unowned = repository == PUBLIC and tx.get(Package, repository, package) is None
+        tx.put(msgspec.structs.replace(rules, preconfigured=unowned))
+
+
+def serialize(rules: PublishingRules) -> dict[str, object]:
+    """Serialize rules in the format that `change` accepts. A package has no `secret_scan` mode."""
+    found: dict[str, object] = {
+        "approvals": rules.approvals,
+        "secret_scan_ignore": list(rules.secret_scan_ignore),
+    }
+    return found if rules.package else {"secret_scan": rules.secret_scan} | found
+
+
+def serialize_with_votes(rules: PublishingRules) -> dict[str, object]:
+    """Serialize rules with any pending vote to lower the number of approvals."""
+    lowering = {
+        "to": rules.lower_to,
+        "agreed": list(rules.agreed),
+        "needed": rules.approvals + 1,
+    }
+    return serialize(rules) | {"lowering": lowering if rules.lower_to is not None else None}

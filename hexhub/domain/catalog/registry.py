@@ -1,0 +1,109 @@
+"""Builds registry resources from table rows."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from cluster import View
+from hexhub.domain.catalog import advisories
+from hexhub.formats import registry as wire, version
+from hexhub.schema import Advisory, Package, Release, Requirement
+
+
+def package(
+    view: View, repository: str, name: str, only: str | None = None
+) -> wire.RegistryPackage | None:
+    """Build `packages/NAME`, or return None if it has no release. `only` selects one version."""
+    if only is None:
+        releases = sorted_releases(view, repository, name)
+    else:
+        releases = [row for row in (view.get(Release, repository, name, only),) if row]
+    if not releases:
+        return None
+    relevant = relevant_advisories(view, repository, name, releases)
+    return wire.RegistryPackage(
+        name=name,
+        repository=repository,
+        releases=tuple(_release(release, repository, relevant) for release in releases),
+        advisories=tuple(advisories.registry_entry(row) for row in relevant),
+    )
+
+
+def package_with_licenses(
+    view: View, repository: str, name: str, only: str | None = None
+) -> wire.RegistryPackage | None:
+    """Build a package's registry resource with its licenses, for rule evaluation."""
+    found, row = package(view, repository, name, only), view.get(Package, repository, name)
+    return found and replace(found, licenses=row.meta.licenses if row else None)
+
+
+def relevant_advisories(
+    view: View, repository: str, name: str, releases: list[Release]
+) -> list[Advisory]:
+    """The advisories that affect a release of the package, by id."""
+    return [
+        row
+        for row in advisories.of_package(view, repository, name)
+        if any(advisories.affects(row, release) for release in releases)
+    ]
+
+
+def sorted_releases(view: View, repository: str, name: str) -> list[Release]:
+    """Releases by version, oldest first: the order that indexes in registry files refer to."""
+    found = view.scan(Release, repository, name)
+    return sorted(found, key=lambda release: version.sort_key(release.version))
+
+
+def names_entry(row: Package) -> wire.NamesEntry:
+    """A package's entry in `names`."""
+    return wire.NamesEntry(name=row.name, updated_at=row.updated_at)
+
+
+def versions_entry(
+    name: str, releases: list[Release], relevant: list[Advisory]
+) -> wire.VersionsEntry:
+    """A package's entry in `versions`, from releases in ascending order and its advisories."""
+    return wire.VersionsEntry(
+        name=name,
+        versions=tuple(release.version for release in releases),
+        retired=tuple(i for i, release in enumerate(releases) if release.retirement),
+        with_advisories=tuple(
+            i
+            for i, release in enumerate(releases)
+            if any(advisories.affects(row, release) for row in relevant)
+        ),
+    )
+
+
+def _release(release: Release, repository: str, relevant: list[Advisory]) -> wire.RegistryRelease:
+    retirement = release.retirement
+    return wire.RegistryRelease(
+        version=release.version,
+        inner_checksum=release.inner_checksum,
+        outer_checksum=release.outer_checksum,
+        dependencies=tuple(
+            _dependency(requirement, repository)
+            for requirement in sorted(
+                release.requirements,
+                key=lambda r: (r.repository, r.package, r.requirement, r.optional, r.app),
+            )
+        ),
+        retired=wire.Retired(wire.RetirementReason[retirement.reason.upper()], retirement.message)
+        if retirement
+        else None,
+        advisory_indexes=tuple(
+            i for i, row in enumerate(relevant) if advisories.affects(row, release)
+        ),
+        published_at=release.created_at,
+    )
+
+
+def _dependency(requirement: Requirement, repository: str) -> wire.Dependency:
+    """Default values are left out: Gleam takes the mere presence of `optional` as true."""
+    return wire.Dependency(
+        package=requirement.package,
+        requirement=requirement.requirement,
+        optional=True if requirement.optional else None,
+        app=requirement.app if requirement.app != requirement.package else None,
+        repository=requirement.repository if requirement.repository != repository else None,
+    )

@@ -1,0 +1,178 @@
+"""Selects the version of a package that mix would install for a set of requirements.
+
+Hex's solver takes the highest matching stable version, and a pre-release only when no stable
+version matches. It never sees a blocked release. It does select a retired release, with a
+warning, after which users pin the best version that is not retired.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from cluster import View
+from hexhub.domain.catalog import registry
+from hexhub.domain.rules import release_rules
+from hexhub.domain.rules.release_rules import RuleSet
+from hexhub.errors import Malformed
+from hexhub.formats.registry_values import RegistryPackage
+from hexhub.formats.version import Condition, Requirement, SortKey, Version
+from hexhub.schema import PUBLIC
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """A published version and its state."""
+
+    version: str
+    retired: bool = False
+    blocked: bool = False
+    vulnerable: bool = False
+
+
+def is_served(candidate: Candidate) -> bool:
+    """Whether the registry lists the version."""
+    return not candidate.blocked
+
+
+def is_supported(candidate: Candidate) -> bool:
+    """Whether the version is served and not retired."""
+    return not (candidate.blocked or candidate.retired)
+
+
+def is_clean(candidate: Candidate) -> bool:
+    """Whether the version is served, not retired and free of advisories."""
+    return is_supported(candidate) and not candidate.vulnerable
+
+
+def is_published(_: Candidate) -> bool:
+    """Accept every version: the selection once cooldowns expire and rules are lifted."""
+    return True
+
+
+Filter = Callable[[Candidate], bool]
+_Entry = tuple[SortKey, Version, Candidate]
+
+
+class Resolver:
+    """The versions of one package. Selecting for a single requirement takes logarithmic time."""
+
+    def __init__(self, candidates: Iterable[Candidate]) -> None:
+        self._entries = sorted(_parse(candidates), key=_key)
+        self._groups: dict[Filter, tuple[list[_Entry], list[_Entry]]] = {}
+
+    def select(self, *requirements: str, among: Filter = is_served) -> str | None:
+        """Return the version that mix selects for all requirements together, or None.
+
+        Raises Malformed for an invalid requirement.
+        """
+        return self._select([Requirement.parse(text) for text in requirements], among)
+
+    def needed(self, *requirements: str) -> set[str]:
+        """Return every version that a dependent with these requirements relies on.
+
+        Besides today's selection, these are the fallbacks from a retired or vulnerable release
+        and the release that a rule hides for now. Raises Malformed.
+        """
+        parsed = [Requirement.parse(text) for text in requirements]
+        filters = (is_served, is_supported, is_clean, is_published)
+        return {version for among in filters if (version := self._select(parsed, among))}
+
+    def upgrades(self, current: str, among: Filter = is_clean) -> Iterator[str]:
+        """Yield the versions after `current`, lowest first. Raises Malformed.
+
+        Pre-releases are offered only when `current` is one.
+        """
+        parsed = Version.parse(current)
+        start = bisect_right(self._entries, parsed.sort_key, key=_key)
+        for _, version, candidate in self._entries[start:]:
+            if among(candidate) and (parsed.pre or not version.pre):
+                yield candidate.version
+
+    def _select(self, requirements: Sequence[Requirement], among: Filter) -> str | None:
+        if among not in self._groups:
+            eligible = [entry for entry in self._entries if among(entry[2])]
+            self._groups[among] = (
+                [entry for entry in eligible if not entry[1].pre],
+                [entry for entry in eligible if entry[1].pre],
+            )
+        alternatives = requirements[0].alternatives if requirements else ((),)
+        for entries in self._groups[among]:
+            best = max(_highest(entries, conditions, requirements) for conditions in alternatives)
+            if best >= 0:
+                return entries[best][2].version
+        return None
+
+
+def satisfies(requirement: str, version: str) -> bool:
+    """Whether mix accepts `version` for the requirement, as in a lock file. Raises Malformed."""
+    return Requirement.parse(requirement).matches(Version.parse(version))
+
+
+def for_package(view: View, repository: str, name: str, now: datetime) -> Resolver:
+    """Build the resolver of a package published on this hub. An unknown package has no versions."""
+    package = registry.package_with_licenses(view, repository, name)
+    if package is None:
+        return Resolver(())
+    # The public repository's rules apply to upstream releases only.
+    rules = RuleSet(()) if repository == PUBLIC else release_rules.of(view, repository)
+
+    def candidates() -> Iterator[Candidate]:
+        for release in package.releases:
+            # A rule searches the package for the release, which would make this loop quadratic.
+            alone = replace(package, releases=(release,)) if rules.needs_facts else None
+            blocked = rules.evaluate(name, release.version, alone, now).refused
+            retired = release.retired is not None
+            yield Candidate(release.version, retired, blocked, bool(release.advisory_indexes))
+
+    return Resolver(candidates())
+
+
+def for_registry_entry(package: RegistryPackage, is_blocked: Callable[[str], bool]) -> Resolver:
+    """Build the resolver of a registry entry, such as an upstream package."""
+    return Resolver(
+        Candidate(
+            release.version,
+            retired=release.retired is not None,
+            blocked=is_blocked(release.version),
+            vulnerable=bool(release.advisory_indexes),
+        )
+        for release in package.releases
+    )
+
+
+def _parse(candidates: Iterable[Candidate]) -> Iterator[_Entry]:
+    for candidate in candidates:
+        try:
+            version = Version.parse(candidate.version)
+        except Malformed:
+            continue  # An upstream may list a version that no client can select.
+        yield version.sort_key, version, candidate
+
+
+def _key(entry: _Entry) -> SortKey:
+    return entry[0]
+
+
+def _highest(
+    entries: Sequence[_Entry], bounds: Iterable[Condition], requirements: Sequence[Requirement]
+) -> int:
+    """Return the index of the highest entry within `bounds` that matches, or -1."""
+    low, high = 0, len(entries)
+    for condition in bounds:
+        operator, version = condition.operator, condition.version
+        if operator in ("==", ">", ">=", "~>"):
+            low = max(low, bisect_left(entries, version.sort_key, key=_key))
+        if operator in ("==", "<", "<="):
+            high = min(high, bisect_right(entries, version.sort_key, key=_key))
+        if operator == "~>":
+            major, minor = version.major, version.minor
+            major, minor = (major, minor + 1) if condition.patch_given else (major + 1, 0)
+            limit = Version(major, minor, 0, (0,))
+            high = min(high, bisect_left(entries, limit.sort_key, key=_key))
+    for index in reversed(range(low, high)):
+        if all(requirement.matches(entries[index][1]) for requirement in requirements):
+            return index
+    return -1

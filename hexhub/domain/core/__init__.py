@@ -1,0 +1,1 @@
+"""Building blocks of every other subject: actors, audit log, events, email queue, validation."""

@@ -1,0 +1,78 @@
+"""The params of audit records, for each kind of subject."""
+
+from __future__ import annotations
+
+from hexhub.domain.core import provenance
+from hexhub.domain.core.audit import Params, subject_id
+from hexhub.schema import Key, Organization, Package, Release, User
+
+
+def package(row: Package) -> Params:
+    return {
+        "id": subject_id(row.created_at),
+        "name": row.name,
+        "repository": row.repository,
+        "meta": {
+            "description": row.meta.description,
+            "licenses": list(row.meta.licenses),
+            "links": row.meta.links,
+            "maintainers": list(row.meta.maintainers),
+            "extra": row.meta.extra,
+        },
+    }
+
+
+def release(of: Package, row: Release) -> Params:
+    """Return the params of a release event, with provenance if a CI job published it."""
+    retirement, source = row.retirement, row.provenance
+    built = (
+        {"provenance": provenance.serialize(source)}
+        if source and source.kind == provenance.CI
+        else {}
+    )
+    return {
+        "package": package(of),
+        "release": {
+            "id": subject_id(row.created_at),
+            "version": row.version,
+            "has_docs": row.has_docs,
+            "package_id": subject_id(of.created_at),
+            "checksum": row.outer_checksum.hex(),
+            "meta": {
+                "app": row.app,
+                "build_tools": list(row.build_tools),
+                "elixir": row.elixir,
+            },
+            "retirement": {"reason": retirement.reason, "message": retirement.message}
+            if retirement
+            else None,
+            **built,
+        },
+    }
+
+
+def user(row: User) -> Params:
+    return {"id": subject_id(row.created_at), "username": row.username, "handles": row.handles}
+
+
+def organization(row: Organization) -> Params:
+    return {"id": subject_id(row.created_at), "name": row.name, "billing_active": True}
+
+
+def owner(of: Package, level: str, who: Params) -> Params:
+    return {"package": package(of), "level": level, "user": who}
+
+
+def key(row: Key) -> Params:
+    kind, _, name = row.owner.partition(":")
+    return {
+        "id": subject_id(row.created_at),
+        "name": row.name,
+        "permissions": [{"domain": p.domain, "resource": p.resource} for p in row.permissions],
+        "user": {"username": name} if kind == "user" else None,
+        "organization": {"name": name} if kind == "org" else None,
+    }
+
+
+def email(address: str, *, primary: bool = False, public: bool = False) -> Params:
+    return {"email": address, "primary": primary, "public": public, "gravatar": False}

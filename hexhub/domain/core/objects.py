@@ -1,0 +1,46 @@
+"""Finds the stored objects that rows reference. These are replicated and must not be deleted."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster import Record, View
+from hexhub.schema import CachedFile, ExpiredRelease, Release, StagedRelease
+
+REFERENCING_TABLES: tuple[type[Record], ...] = (
+    Release,
+    StagedRelease,
+    ExpiredRelease,
+    CachedFile,
+)
+"""The records that refer to objects."""
+
+
+def checksums_of(record: Record | None) -> tuple[bytes, ...]:
+    """Return the checksums of the objects that a row references."""
+    if isinstance(record, StagedRelease | ExpiredRelease):
+        record = record.release
+    if isinstance(record, Release):
+        both = (record.outer_checksum, record.docs_checksum)
+        return tuple(checksum for checksum in both if checksum is not None)
+    if isinstance(record, CachedFile):
+        return (record.checksum,)
+    return ()
+
+
+def describe(record: Record, checksum: bytes) -> str:
+    """Name the use of an object in a record, for an operator."""
+    if isinstance(record, CachedFile):
+        return f"mirror {record.path}"
+    release = getattr(record, "release", record)
+    if not isinstance(release, Release):
+        return type(record).__name__
+    part = "tarball" if checksum == release.outer_checksum else "docs"
+    return f"{release.repository}/{release.package} {release.version} {part}"
+
+
+def referenced_checksums(view: View) -> Iterator[bytes]:
+    """Yield the checksum of every referenced object, possibly more than once."""
+    for carrier in REFERENCING_TABLES:
+        for record in view.scan(carrier):
+            yield from checksums_of(record)

@@ -1,0 +1,41 @@
+"""Hub-wide values stored in the database, such as the encrypted signing key."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from cluster import Transaction, View
+from hexhub.domain.core import audit
+from hexhub.domain.core.audit import Origin
+from hexhub.schema import Setting
+
+SIGNING_KEY = "signing_key"
+HASHING_KEY = "hashing_key"
+SCIM_TOKEN = "scim_token"
+"""The keyed hash of the SCIM bearer token."""
+UNATTENDED = "unattended"
+"""The names already reported as having no active administrator (domain/accounts/missing_admins.py)."""
+
+
+def get(view: View, name: str) -> bytes | None:
+    """A setting's value, or None."""
+    setting = view.get(Setting, name)
+    return setting.value if setting else None
+
+
+def put_once(tx: Transaction, name: str, value: bytes) -> bytes:
+    """Return the stored value, or store this one if there is none."""
+    existing = get(tx, name)
+    if existing is not None:
+        return existing
+    tx.put(Setting(name=name, value=value))
+    return value
+
+
+def set_scim_token(tx: Transaction, origin: Origin, token_hash: str | None, now: datetime) -> None:
+    """Replace the SCIM token, or revoke it with None."""
+    if token_hash is None:
+        tx.delete(Setting(name=SCIM_TOKEN, value=b""))
+    else:
+        tx.put(Setting(name=SCIM_TOKEN, value=token_hash.encode()))
+    audit.record(tx, origin, "scim.token", {"valid": token_hash is not None}, now)

@@ -1,0 +1,1 @@
+"""Configuration as code: exporting, planning and applying hub.yaml."""

@@ -1,0 +1,524 @@
+"""The kinds of items in hub.yaml, and how each is listed, written and removed."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any
+
+import msgspec
+
+from cluster import Transaction, View
+from hexhub.domain.accounts import memberships, organizations, pending_members, users
+from hexhub.domain.catalog import publishing_rules, quotas
+from hexhub.domain.core import audit, audit_params, cluster_version, validation
+from hexhub.domain.core.audit import Origin
+from hexhub.domain.hub_config import webhook_items
+from hexhub.domain.lifecycle import retention
+from hexhub.domain.operations import notices
+from hexhub.domain.projects import accepted_advisories
+from hexhub.domain.rules import policies, release_rules, upstream_names
+from hexhub.domain.sso import group_roles
+from hexhub.domain.trusted_publishing import ci_claims, issuers, publishers
+from hexhub.domain.trusted_publishing.ci_claims import GITHUB
+from hexhub.errors import Invalid
+from hexhub.formats.hub_config_file import AcceptedAdvisory, HubFile, Notice, Publisher, Quota
+from hexhub.formats.spelling import one_of
+from hexhub.schema import (
+    PUBLIC,
+    AcceptedAdvisory as AcceptedRow,
+    ExpectedMember,
+    GroupMapping,
+    Membership,
+    Organization,
+    Package,
+    Publisher as PublisherRow,
+    PublishingRules,
+    Quota as QuotaRow,
+    ReservedName,
+    Retention as RetentionRow,
+    User,
+)
+
+ACCEPTED_ADVISORY = "accepted advisory"
+GROUP = "group"
+"""A group mapping takes effect when each user's roles are next synchronized."""
+
+Name = tuple[str, ...]
+"""Identifies an item within its kind, starting with the organization or repository."""
+Parts = dict[Name, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class Kind:
+    """One kind of item. `remove` is None for kinds that are never pruned."""
+
+    word: str
+    there: Callable[[View], Iterable[tuple[Name, Any]]]
+    put: Callable[[Transaction, Origin, Name, Any, datetime], object]
+    remove: Callable[[Transaction, Origin, Name, datetime], object] | None
+    defaults: tuple[object, ...] = ()
+    """Values that are equivalent to the item's absence."""
+
+
+def _issuers(view: View) -> Iterator[tuple[Name, Any]]:
+    for row in issuers.list_all(view):
+        yield (row.name,), {"url": row.url, "kind": row.kind}
+
+
+def _put_issuer(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
+    issuers.add(tx, origin, name[0], value["url"], value["kind"], now)
+
+
+def _remove_issuer(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
+    """Refuse while the issuer has publishers, whose deletion the plan would not show."""
+    for row in tx.scan(PublisherRow):
+        if row.issuer == name[0]:
+            where = f"{row.repository}/{row.package}"
+            raise Invalid({"prune": f"a publisher of {where} uses this issuer; remove it first"})
+    issuers.remove(tx, origin, name[0], now)
+
+
+def _organizations(view: View) -> Iterator[tuple[Name, Any]]:
+    for row in view.scan(Organization):
+        yield (row.name,), None
+
+
+def create_organization(
+    tx: Transaction, origin: Origin, name: str, has_admin: bool, now: datetime
+) -> None:
+    """Create an organization. Its members follow as items of their own."""
+    if not has_admin:
+        raise Invalid({"members": "needs a member with the role admin"})
+    organizations.create(tx, origin, name, None, now)
+
+
+def is_last_admin(view: View, name: Name) -> bool:
+    """Whether removing this member would leave the organization without an administrator."""
+    member = view.get(Membership, *name)
+    if member is None or member.role != "admin":
+        return False
+    return all(row.role != "admin" or row == member for row in view.scan(Membership, name[0]))
+
+
+def _members(view: View) -> Iterator[tuple[Name, Any]]:
+    for row in view.scan(Membership):
+        given = memberships.manual_role(view, row.organization, row.username)
+        if given is not None:
+            yield (row.organization, row.username), given
+    for expected in view.scan(ExpectedMember):
+        name = (expected.organization, expected.who)
+        if member_name(view, name) == name and view.get(User, expected.who) is None:
+            yield name, expected.role
+
+
+def resolve_members(view: View, wanted: Parts) -> Parts:
+    """Validate members, and replace email addresses with usernames where an account exists."""
+    found: Parts = {}
+    for given, role in wanted.items():
+        if role not in memberships.ROLES:
+            raise Invalid({f"member {' '.join(given)}": {"role": one_of(memberships.ROLES)}})
+        if found.setdefault(member_name(view, given), role) != role:
+            raise Invalid({f"member {' '.join(given)}": "is listed twice, with different roles"})
+    return found
+
+
+def member_name(view: View, name: Name) -> Name:
+    """Replace a member's email address with the username, if an account has verified it."""
+    where, who = name[0], name[1].lower()
+    user = users.find_by_address(view, who) if "@" in who else None
+    return where, user.username if user else who
+
+
+def _put_member(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
+    where, who = name
+    if tx.get(User, who) is None:
+        _expect(tx, origin, where, who, value, now)
+        return
+    for expected in pending_members.all_of(tx, where):
+        if member_name(tx, (where, expected.who)) == name:  # there was no seat left
+            tx.delete(expected)
+    if memberships.manual_role(tx, where, who) is None:
+        organizations.add_member(tx, origin, where, who, value, now)
+    else:
+        organizations.set_role(tx, origin, where, who, value, now)
+
+
+def _expect(
+    tx: Transaction, origin: Origin, where: str, who: str, role: str, now: datetime
+) -> None:
+    problem = validation.address(who) if "@" in who else validation.username(who)
+    if problem is not None:
+        raise Invalid({"name": problem})
+    pending_members.add_pending(tx, origin, where, who, role, now)
+
+
+def _remove_member(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
+    pending_members.remove_pending(tx, origin, name[0], name[1], now)
+    if tx.get(User, name[1]) is not None:
+        organizations.remove_member(tx, origin, name[0], name[1], now)
+
+
+def _groups(view: View) -> Iterator[tuple[Name, Any]]:
+    for row in group_roles.mappings(view):
+        yield (row.group, row.organization), row.role
+
+
+def _put_group(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
+    group_roles.put(tx, origin, name[0], name[1], value, now)
+
+
+def _remove_group(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
+    row = tx.get(GroupMapping, *name)
+    if row is not None:
+        group_roles.remove(tx, origin, row.group, (row.organization, row.role), now)
+
+
+def _seats(view: View) -> Iterator[tuple[Name, Any]]:
+    for row in view.scan(Organization):
+        if row.seats is not None:
+            yield (row.name,), row.seats
+
+
+def _quotas(view: View) -> Iterator[tuple[Name, Any]]:
+    for row in view.scan(QuotaRow):
+        yield (row.repository,), plain(Quota(bytes=row.bytes, packages=row.packages))
+
+
+def _put_quota(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
+    quotas.put(tx, origin, name[0], value.get("bytes"), value.get("packages"), now)
+
+
+def _rules(view: View) -> Iterator[tuple[Name, Any]]:
+    for row in release_rules.list_all(view):
+        yield (row.repository, row.id), release_rules.format_rule(row)
+
+
+def _put_rule(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
+    release_rules.add(tx, origin, release_rules.parse_rule(value, now, name[0]))
+
+
+def _remove_rule(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
+    release_rules.remove(tx, origin, name[1], now, name[0])
+
+
+def _reserved(view: View) -> Iterator[tuple[Name, Any]]:
+    for row in view.scan(ReservedName):
+        yield (row.pattern,), None
+
+
+def _policies(view: View) -> Iterator[tuple[Name, Any]]:
+    for row in _organizations(view):
+        for policy in policies.all_of(view, row[0][0]):
+            yield (policy.organization, policy.name), policy_value(policies.serialize(policy))
+
+
+def policy_value(given: dict[str, Any]) -> dict[str, Any]:
+    """Normalize a policy for comparison by dropping its name, defaults and empty values."""
+    found: dict[str, Any] = _drop_empty(
+        {name: each for name, each in given.items() if name != "name"}
+    )
+    if found.get("visibility") == "private":
+        del found["visibility"]
+    return found
+
+
+def _drop_empty(value: Any) -> Any:
+    if isinstance(value, dict):
+        kept = {name: _drop_empty(item) for name, item in value.items()}
+        return {name: item for name, item in kept.items() if item not in (None, "", [], {})}
+    return [_drop_empty(item) for item in value] if isinstance(value, list) else value
+
+
+def _publishers(view: View) -> Iterator[tuple[Name, Any]]:
+    for row in view.scan(PublisherRow):
+        value = _value_of(row)
+        yield (row.repository, row.package, identity(value)), value
+
+
+def publisher_value(given: Publisher, repository: str) -> Any:
+    """Normalize a publisher for comparison by dropping default values."""
+    default = [] if repository == PUBLIC else [repository]
+    repositories = list(dict.fromkeys(given.repositories or default))
+    return plain(
+        Publisher(
+            issuer=None if given.issuer == GITHUB else given.issuer,
+            claims=given.claims,
+            workflow=given.workflow or None,
+            environment=given.environment or None,
+            repositories=None if repositories == default else repositories,
+        )
+    )
+
+
+def identity(value: Any) -> str:
+    """Return the key of a publisher within its package: all its fields as JSON."""
+    return json.dumps(value, sort_keys=True, ensure_ascii=False)
+
+
+def _same_source(view: View, name: Name, value: Any) -> Iterator[PublisherRow]:
+    """Yield the package's publishers with the issuer and source repository of `value`."""
+    for row in publishers.of_package(view, name[0], name[1]):
+        if row.issuer != value.get("issuer", GITHUB):
+            continue
+        old, new = row.claims.items(), value["claims"].items()
+        if row.about:
+            if row.about == ci_claims.identity(row.kind, value["claims"]):
+                yield row
+        elif old <= new or new <= old:  # A generic issuer has no claim for the repository.
+            yield row
+
+
+def edited_publishers(view: View, name: Name, value: Any) -> list[Name]:
+    """Return the publishers of which `value` could be an edited version, the likeliest first."""
+    rows = sorted(
+        _same_source(view, name, value), key=lambda row: row.workflow != value.get("workflow")
+    )
+    return [(row.repository, row.package, identity(_value_of(row))) for row in rows]
+
+
+def _put_publisher(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
+    # Without the pinned IDs, whoever registers the repository's name next could publish.
+    pins = [row.pinned for row in _same_source(tx, name, value) if row.pinned]
+    added = publishers.add(
+        tx,
+        origin,
+        name[0],
+        name[1],
+        value.get("issuer", GITHUB),
+        value["claims"],
+        value.get("workflow"),
+        value.get("environment"),
+        value.get("repositories"),
+        now,
+        expected=True,
+    )
+    if pins:
+        tx.put(msgspec.structs.replace(added, pinned=pins[-1]))
+
+
+def _remove_publisher(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
+    for row in publishers.of_package(tx, name[0], name[1]):
+        if (row.repository, row.package, identity(_value_of(row))) == name:
+            publishers.remove(tx, origin, row.repository, row.package, row.id, now)
+
+
+def _value_of(row: PublisherRow) -> Any:
+    return publisher_value(
+        Publisher(
+            issuer=row.issuer,
+            claims=row.claims,
+            workflow=row.workflow,
+            environment=row.environment,
+            repositories=list(row.fetches),
+        ),
+        row.repository,
+    )
+
+
+def _package(name: Name) -> str:
+    return name[1] if len(name) > 1 else ""
+
+
+def _publishing(field: str, default: object, *, of_package: bool = False) -> Kind:
+    """Build the kind for one publishing setting of organizations or of packages."""
+
+    def there(view: View) -> Iterator[tuple[Name, Any]]:
+        for row in view.scan(PublishingRules):
+            if bool(row.package) == of_package:
+                value = publishing_rules.serialize(row)[field]
+                if value != default:
+                    yield tuple(filter(None, (row.repository, row.package))), value
+
+    def put(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
+        given = {field: value}
+        publishing_rules.change(tx, origin, name[0], _package(name), given, now, expected=True)
+
+    return Kind(
+        kind_of(field, of_package=of_package),
+        there,
+        put,
+        lambda tx, origin, name, now: put(tx, origin, name, default, now),
+        defaults=(default,),
+    )
+
+
+def kind_of(field: str, *, of_package: bool = False) -> str:
+    """Return the kind that holds a field of `publishing` or of an entry in `packages`."""
+    return ("package " if of_package else "") + field.replace("_", " ")
+
+
+def _trusted_only(view: View) -> Iterator[tuple[Name, Any]]:
+    names = {(row.repository, row.name) for row in view.scan(Package) if row.trusted_only}
+    names |= {(row.repository, row.package) for row in view.scan(PublishingRules) if row.package}
+    return ((name, True) for name in names if publishing_rules.trusted_only(view, *name))
+
+
+def _put_trusted_only(
+    tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime
+) -> None:
+    """Unlike the command, accept a package without releases or publishers, as in an export."""
+    repository, package = name
+    publishing_rules.set_trusted_only(tx, repository, package, value, now)
+    row = tx.get(Package, repository, package)
+    if value and row is None:
+        cluster_version.require(tx, "0.2.0", "trusted_only for an unpublished package")
+    params = {"package": audit_params.package(row) if row else {"name": package}, "only": value}
+    organization = None if repository == PUBLIC else repository
+    audit.record(tx, origin, "publisher.only", params, now, package=row, organization=organization)
+
+
+def _retention(*, of_package: bool = False) -> Kind:
+    """Build the kind for the retention policies of organizations or of packages."""
+
+    def there(view: View) -> Iterator[tuple[Name, Any]]:
+        for row in view.scan(RetentionRow):
+            if bool(row.package) == of_package:
+                yield tuple(filter(None, (row.repository, row.package))), _policy_value(row)
+
+    def put(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
+        row = retention.build_policy(name[0], _package(name), value, now)
+        retention.put(tx, origin, row, now, expected=True)
+
+    return Kind(
+        kind_of("retention", of_package=of_package),
+        there,
+        put,
+        lambda tx, origin, name, now: retention.remove(tx, origin, name[0], _package(name), now),
+    )
+
+
+def _policy_value(row: RetentionRow) -> Any:
+    return {"only": row.only} if row.only == retention.KEEP_ALL else retention.serialize(row)
+
+
+def retention_value(given: Any, now: datetime) -> Any:
+    """Return a retention policy with its defaults filled in. Raises Invalid."""
+    return _policy_value(retention.build_policy("", "", plain(given), now))
+
+
+def _acceptances(view: View) -> Iterator[tuple[Name, Any]]:
+    for row in view.scan(AcceptedRow):
+        value = {"reason": row.reason, "expires_on": row.expires_on}
+        yield (row.organization, row.project, row.advisory), value
+
+
+def acceptance(organization: str, given: AcceptedAdvisory) -> tuple[Name, Any]:
+    """Return the name and value of an accepted advisory, normalized as they are stored."""
+    day = given.expires_on.strip()
+    with suppress(ValueError):  # An invalid date is refused when it is applied.
+        day = datetime.fromisoformat(day).date().isoformat()
+    advisory = accepted_advisories.normalize_id(given.advisory)
+    name = (organization, (given.project or "").strip().lower(), advisory)
+    return name, {"reason": " ".join(given.reason.split()), "expires_on": day}
+
+
+def _accept(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
+    accepted_advisories.accept(
+        tx, origin, name[0], name[1], name[2], now=now, allow_expired=True, **value
+    )
+
+
+def _revoke_acceptance(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
+    accepted_advisories.revoke(tx, origin, name[0], name[1], name[2], now)
+
+
+def _notice(view: View) -> Iterator[tuple[Name, Any]]:
+    if found := notices.current(view):
+        yield (), notice_value(Notice(text=found.text, level=found.level))
+
+
+def notice_value(given: Notice) -> Any:
+    """Normalize a notice for comparison by dropping the default level."""
+    return plain(Notice(text=given.text, level=None if given.level == "warn" else given.level))
+
+
+def _put_notice(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
+    notices.put(tx, origin, value["text"], value.get("level", "warn"), now)
+
+
+def plain(value: object) -> Any:
+    """Convert a configuration value to built-in types, omitting defaults."""
+    return msgspec.to_builtins(value)
+
+
+def to_hub_file(value: object) -> HubFile:
+    """Convert decoded JSON to a `HubFile`. Raises Invalid."""
+    try:
+        return msgspec.convert(value, HubFile)
+    except msgspec.ValidationError as error:
+        raise Invalid({"file": str(error)[:500]}) from None
+
+
+KINDS = (
+    Kind(
+        "issuer",
+        _issuers,
+        _put_issuer,
+        _remove_issuer,
+    ),
+    Kind("organization", _organizations, lambda tx, origin, name, value, now: None, None),
+    Kind(
+        "seats",
+        _seats,
+        lambda tx, origin, name, value, now: organizations.set_seats(
+            tx, origin, name[0], value, now
+        ),
+        None,
+    ),
+    Kind(
+        "member",
+        _members,
+        _put_member,
+        _remove_member,
+    ),
+    Kind(GROUP, _groups, _put_group, _remove_group),
+    Kind(
+        "quota",
+        _quotas,
+        _put_quota,
+        lambda tx, origin, name, now: quotas.remove(tx, origin, name[0], now),
+    ),
+    Kind(
+        "reserved name",
+        _reserved,
+        lambda tx, origin, name, value, now: upstream_names.reserve(tx, origin, name[0], now),
+        lambda tx, origin, name, now: upstream_names.release(tx, origin, name[0], now),
+    ),
+    Kind("rule", _rules, _put_rule, _remove_rule),
+    Kind(
+        "policy",
+        _policies,
+        lambda tx, origin, name, value, now: policies.put(tx, origin, name[0], name[1], value, now),
+        lambda tx, origin, name, now: policies.delete(tx, origin, name[0], name[1], now),
+    ),
+    Kind("publisher", _publishers, _put_publisher, _remove_publisher),
+    _publishing("secret_scan", None),
+    _publishing("approvals", 0),
+    _publishing("secret_scan_ignore", []),
+    _publishing("approvals", 0, of_package=True),
+    _publishing("secret_scan_ignore", [], of_package=True),
+    Kind(
+        kind_of("trusted_only", of_package=True),
+        _trusted_only,
+        _put_trusted_only,
+        lambda tx, origin, name, now: _put_trusted_only(tx, origin, name, False, now),
+        defaults=(False,),
+    ),
+    _retention(of_package=True),
+    _retention(),
+    Kind(ACCEPTED_ADVISORY, _acceptances, _accept, _revoke_acceptance),
+    Kind(
+        webhook_items.HOOK,
+        webhook_items.list_current,
+        lambda tx, origin, name, value, now: None,
+        webhook_items.remove,
+    ),
+    Kind(
+        "notice", _notice, _put_notice, lambda tx, origin, name, now: notices.clear(tx, origin, now)
+    ),
+)
+"""In apply order: each kind follows the kinds that it depends on."""

@@ -1,0 +1,1 @@
+"""Operations that span subjects: retention, removal, moves, account deletion, access review."""

@@ -1,0 +1,1 @@
+"""State that operators manage: backups, jobs, networks, the mirror cache, secret rotation."""

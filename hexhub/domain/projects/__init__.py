@@ -1,0 +1,1 @@
+"""Projects, their lock files and their findings."""

@@ -1,0 +1,220 @@
+"""Findings for the releases in a lock file, and the versions that fix them.
+
+These are pure functions; `repositories/lock_check.py` loads the registry data.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from hexhub.domain.catalog import resolver
+from hexhub.domain.projects import accepted_advisories
+from hexhub.domain.rules import license_rules
+from hexhub.domain.rules.release_rules import SEVERITIES, Verdict
+from hexhub.errors import Malformed
+from hexhub.formats.lockfile import LockedRelease
+from hexhub.formats.registry_values import (
+    Advisory,
+    RegistryPackage,
+    RegistryRelease,
+    RetirementReason,
+    Severity,
+)
+from hexhub.schema import AcceptedAdvisory
+
+LEVELS = SEVERITIES[1:]
+"""Severities of findings, from `low` to `critical`."""
+UNRATED = "high"
+"""The severity of an advisory that has no rating: a gate must not let it through unseen."""
+HELD_BY_MAX = 20
+PREFERRED_IDS = ("EEF-", "GHSA-", "CVE-", "")
+"""Which of several aliased advisories names the finding."""
+
+# Why a release was not checked. The first two make the check incomplete.
+OUTAGE = "upstream_unavailable"
+NO_ACCESS = "no_access"
+NO_UPSTREAM = "no_upstream"
+OTHER_REPOSITORY = "other_repository"
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """One reason not to use a release.
+
+    `kind` is `advisory`, `checksum`, `retired`, `rule`, `license`, `cooldown`, `removed` or
+    `unknown`. `id` is the advisory, the rule or the retirement reason.
+    """
+
+    kind: str
+    severity: str
+    id: str
+    text: str
+    url: str | None = None
+    aliases: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class CheckedRelease:
+    """A locked release with its findings, the worst first.
+
+    `clean` is the least later version without findings that fits the rest of the lock; where there
+    is none, `held_by` names what in the lock keeps a clean version out, as `ecto 3.5.0 (~> 1.6)`.
+    `not_checked` is the reason why registry data was missing. `stale` is true when a cached
+    registry entry was used because the upstream is unavailable.
+    """
+
+    release: LockedRelease
+    findings: tuple[Finding, ...] = ()
+    clean: str | None = None
+    held_by: tuple[str, ...] = ()
+    accepted: tuple[tuple[Finding, AcceptedAdvisory], ...] = ()
+    not_checked: str | None = None
+    stale: bool = False
+
+    @property
+    def worst(self) -> str | None:
+        return self.findings[0].severity if self.findings else None
+
+
+def rank(severity: str | None) -> int:
+    """Return a severity's sort rank, or 0 for None."""
+    return LEVELS.index(severity) + 1 if severity else 0
+
+
+def of_release(
+    locked: LockedRelease, package: RegistryPackage, release: RegistryRelease
+) -> list[Finding]:
+    """The findings that follow from the registry entry of a release."""
+    listed = package.advisories
+    found = of_advisories([listed[i] for i in release.advisory_indexes if i < len(listed)])
+    if any(index >= len(listed) for index in release.advisory_indexes):
+        text = "the registry marks this release as affected without naming the advisory"
+        found.append(Finding("advisory", UNRATED, f"unnamed-{locked.name}", text))
+    if checksum_differs(locked, release):
+        text = "the locked checksum differs from the registry's"
+        found.append(Finding("checksum", "high", "mismatch", text))
+    if release.retired is not None:
+        found.append(_retired(release.retired.reason, release.retired.message))
+    return found
+
+
+def checksum_differs(locked: LockedRelease, release: RegistryRelease) -> bool:
+    """Whether the lock file and the registry both have an outer checksum, and disagree."""
+    known = release.outer_checksum
+    return bool(locked.checksum and known and locked.checksum != known.hex())
+
+
+def of_advisories(advisories: Sequence[Advisory]) -> list[Finding]:
+    """One finding per vulnerability, with the highest rating among its aliased advisories."""
+    found = []
+    for group in _alias_groups(advisories):
+        first = min(
+            group, key=lambda one: ([not one.id.startswith(p) for p in PREFERRED_IDS], one.id)
+        )
+        rated = [_severity(each.severity) for each in group if each.severity is not None]
+        aliases = sorted({id for each in group for id in (each.id, *each.aliases)} - {first.id})
+        severity, url = max(rated, key=rank, default=UNRATED), first.html_url or None
+        found.append(Finding("advisory", severity, first.id, first.summary, url, tuple(aliases)))
+    return found
+
+
+def _alias_groups(advisories: Sequence[Advisory]) -> Iterator[list[Advisory]]:
+    """The connected components of the alias relation, which OSV defines as transitive."""
+    by_id: dict[str, list[int]] = {}
+    for index, each in enumerate(advisories):
+        for id in (each.id, *each.aliases):
+            by_id.setdefault(id.upper(), []).append(index)
+    seen: set[int] = set()
+    for start in range(len(advisories)):
+        group, pending = [], [start]
+        while pending:
+            if (index := pending.pop()) not in seen:
+                seen.add(index)
+                group.append(each := advisories[index])
+                for id in (each.id, *each.aliases):
+                    pending += by_id.pop(id.upper(), ())
+        if group:
+            yield group
+
+
+def acceptance_of(
+    finding: Finding, accepted: Mapping[str, AcceptedAdvisory]
+) -> AcceptedAdvisory | None:
+    """The acceptance that covers an advisory finding under any of its IDs."""
+    if finding.kind != "advisory":
+        return None
+    ids = map(accepted_advisories.normalize_id, (finding.id, *finding.aliases))
+    return next((accepted[id] for id in ids if id in accepted), None)
+
+
+def of_verdict(verdict: Verdict) -> Finding:
+    """The finding for a release that a rule blocks."""
+    rule = verdict.rule
+    kind = "license" if rule is not None and rule.kind == license_rules.KIND else "rule"
+    kind, severity = ("cooldown", "low") if verdict.until else (kind, "high")
+    return Finding(kind, severity, rule.id if rule else "", verdict.why)
+
+
+def _severity(number: int) -> str:
+    if number >= len(SEVERITIES):
+        return UNRATED
+    return LEVELS[max(0, number - Severity.LOW)]
+
+
+def _retired(reason: int, message: str | None) -> Finding:
+    known = {each.value: each.name.lower() for each in RetirementReason}
+    name = known.get(reason, "other")
+    severity = "high" if reason == RetirementReason.SECURITY else "low"
+    return Finding("retired", severity, name, message or f"retired: {name}")
+
+
+def clean_version(
+    package: RegistryPackage,
+    current: str,
+    is_blocked: Callable[[RegistryRelease], bool],
+    needed: Mapping[str, Sequence[str]],
+    locked: Mapping[tuple[str, str], str],
+    accepted: Mapping[str, AcceptedAdvisory],
+) -> tuple[str | None, tuple[str, ...]]:
+    """Return `clean` and `held_by` of a `CheckedRelease`.
+
+    `needed` maps each requirement on this package to the locked releases that have it. `locked`
+    has the version of every repository and package in the lock. An optional dependency
+    constrains a package once that is locked.
+    """
+    releases = {each.version: each for each in package.releases}
+
+    def is_clean(candidate: resolver.Candidate) -> bool:
+        release = releases[candidate.version]
+        findings = of_release(LockedRelease(package.name, release.version), package, release)
+        return all(acceptance_of(each, accepted) for each in findings) and not is_blocked(release)
+
+    held: tuple[str, ...] = ()
+    versions = resolver.Resolver(map(resolver.Candidate, releases))
+    try:
+        for version in versions.upgrades(current, among=is_clean):
+            against = [
+                f"{dependent} ({requirement})"
+                for requirement, dependents in needed.items()
+                if not _satisfies(requirement, version)
+                for dependent in dependents[:HELD_BY_MAX]
+            ]
+            for each in releases[version].dependencies:
+                pinned = locked.get((each.repository or package.repository, each.package))
+                if pinned is not None and not _satisfies(each.requirement, pinned):
+                    against.append(f"{each.package} {pinned}")
+            if not against:
+                return version, ()
+            held = held or tuple(against[:HELD_BY_MAX])
+    except Malformed:  # the locked version is invalid, so none is later
+        return None, ()
+    return None, held
+
+
+def _satisfies(requirement: str, version: str) -> bool:
+    """An unreadable requirement holds no update back: the client decides."""
+    try:
+        return resolver.satisfies(requirement, version)
+    except Malformed:
+        return True

@@ -1,0 +1,45 @@
+"""Infers the repository of a release in a rebar.lock, which names none."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from cluster import View
+from hexhub.formats.lockfile import LockedRelease
+from hexhub.schema import PUBLIC, AllowedName, CachedFile, Package, Release, Removed
+
+
+def infer(view: View, locked: LockedRelease, organizations: Sequence[str]) -> LockedRelease:
+    """Match by checksum, then by name unless a public package has it. Earlier organizations win.
+
+    Matching by name lets the check report a removed release or a wrong checksum.
+    """
+    name, version = locked.name, locked.version
+    public = view.get(Release, PUBLIC, name, version)
+    if public is not None and locked.checksum in (None, public.outer_checksum.hex()):
+        return locked
+    with_version, with_name, clashes = [], [], False
+    for each in organizations:
+        release, package = view.get(Release, each, name, version), view.get(Package, each, name)
+        removed = view.get(Removed, each, name, version) or view.get(Removed, each, name, "")
+        checksums = [release.outer_checksum] if release else removed.objects if removed else ()
+        if locked.checksum and bytes.fromhex(locked.checksum) in checksums:
+            return replace(locked, repository=each)
+        if release or removed:
+            with_version.append(each)
+        if package is not None:
+            with_name.append(each)
+            clashes = clashes or package.clash == "exists"
+    candidates = with_version or with_name
+    if not candidates or clashes or _is_public_name(view, name):
+        return locked
+    return replace(locked, repository=candidates[0])
+
+
+def _is_public_name(view: View, name: str) -> bool:
+    return (
+        view.get(Package, PUBLIC, name) is not None
+        or view.get(CachedFile, f"packages/{name}") is not None
+        or any(row.wins == "upstream" for row in view.scan(AllowedName, name))
+    )

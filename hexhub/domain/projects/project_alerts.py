@@ -1,0 +1,195 @@
+"""Detects new findings in project lock files, and notifies users and webhooks.
+
+Each user receives at most one digest email a day. Later findings wait for the next digest.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from datetime import datetime, timedelta
+
+import msgspec
+
+from cluster import Transaction, View
+from hexhub.domain.accounts import permissions
+from hexhub.domain.core import events, mail_queue
+from hexhub.domain.core.actors import Actor
+from hexhub.domain.projects.lock_findings import LEVELS, OUTAGE, CheckedRelease, Finding
+from hexhub.schema import (
+    PUBLIC,
+    DayFindings,
+    Membership,
+    ProjectDigest,
+    ProjectFindings,
+    ProjectLock,
+    User,
+)
+
+MAIL_EVERY = timedelta(days=1)
+DAYS_MAX = 120
+LINES_MAX = 50
+EVENT_FINDINGS_MAX = 50
+KNOWN_MAX = 2000
+NOTIFIED_KINDS = frozenset({"advisory", "checksum", "retired", "rule", "license", "removed"})
+"""A cooldown expires automatically, and an unknown release is nothing new."""
+
+
+def _finding_keys(result: CheckedRelease, finding: Finding) -> list[str]:
+    """The key that identifies a finding within a lock file, then the keys of its aliases."""
+    return [f"{finding.kind} {id} {_release_key(result)}" for id in (finding.id, *finding.aliases)]
+
+
+def _release_key(result: CheckedRelease) -> str:
+    return f"{result.release.organization}/{result.release.name} {result.release.version}"
+
+
+def daily_counts(results: Iterable[CheckedRelease], now: datetime) -> DayFindings:
+    """Count today's releases with findings, by their highest severity."""
+    counts = Counter(each.worst for each in results if each.worst)
+    return DayFindings(
+        day=now.date().isoformat(),
+        **{level: counts[level] for level in ("critical", "high", "medium", "low")},
+    )
+
+
+def record_findings(
+    tx: Transaction, lock: ProjectLock, results: Sequence[CheckedRelease], now: datetime
+) -> list[tuple[CheckedRelease, Finding]]:
+    """Store the result of a check and return the new findings.
+
+    An upstream outage neither clears earlier findings nor lowers the counts.
+    """
+    before = tx.get(ProjectFindings, lock.organization, lock.project, lock.ref)
+    known = set(before.known if before else ())
+    found = [(each, one) for each in results for one in each.findings if one.kind in NOTIFIED_KINDS]
+    unchecked = {_release_key(each) for each in results if each.not_checked == OUTAGE}
+    kept = {name for name in known if " ".join(name.split(" ")[-2:]) in unchecked}
+    named = {_finding_keys(each, one)[0]: (each, one) for each, one in found}
+    days, latest = before.days if before else (), daily_counts(results, now)
+    if unchecked and days:
+        counts = {level: max(getattr(day, level) for day in (latest, days[-1])) for level in LEVELS}
+        latest = DayFindings(day=latest.day, **counts)
+    days = (*(day for day in days if day.day != latest.day), latest)[-DAYS_MAX:]
+    tx.put(
+        ProjectFindings(
+            organization=lock.organization,
+            project=lock.project,
+            ref=lock.ref,
+            known=tuple(sorted(kept | named.keys()))[:KNOWN_MAX],
+            days=days,
+            incomplete=bool(unchecked),
+            checked_at=now,
+        )
+    )
+    return [each for each in named.values() if known.isdisjoint(_finding_keys(*each))]
+
+
+def record_and_notify(
+    tx: Transaction, lock: ProjectLock, results: Sequence[CheckedRelease], now: datetime
+) -> None:
+    """Store the result of rechecking a lock file, and send alerts for new findings."""
+    if tx.get(ProjectLock, lock.organization, lock.project, lock.ref) != lock:
+        return  # A newer upload replaced the lock file, and was checked separately.
+    if new_findings := record_findings(tx, lock, results, now):
+        add_to_digests(tx, lock, new_findings, now)
+        _announce(tx, lock, new_findings, now)
+
+
+def _announce(
+    tx: Transaction,
+    lock: ProjectLock,
+    new_findings: Sequence[tuple[CheckedRelease, Finding]],
+    now: datetime,
+) -> None:
+    """Notify webhooks, omitting the private packages of other organizations."""
+    known = [
+        {
+            "repository": result.release.organization,
+            "package": result.release.name,
+            "version": result.release.version,
+            "kind": finding.kind,
+            "severity": finding.severity,
+            "id": finding.id,
+            "text": finding.text[:500],
+            "clean_version": result.clean,
+        }
+        for result, finding in new_findings
+        if result.release.organization in (PUBLIC, lock.organization)
+    ]
+    if known:
+        first = known[0]
+        data = {
+            "project": f"{lock.organization}/{lock.project}",
+            "ref": lock.ref,
+            "finding": f"{first['package']} {first['version']}: {first['text']}",
+            "findings": known[:EVENT_FINDINGS_MAX],
+        }
+        events.announce(tx, "project.affected", data, now, organization=lock.organization)
+
+
+def recipients(view: View, lock: ProjectLock) -> list[str]:
+    """Return the users to alert: the organization's administrators and the last uploader."""
+    found = [
+        row.username for row in view.scan(Membership, lock.organization) if row.role == "admin"
+    ]
+    kind, _, name = lock.uploaded_by.partition(":")
+    if kind == "user" and view.get(Membership, lock.organization, name) is not None:
+        found.append(name)
+    return list(dict.fromkeys(found))
+
+
+def format_finding(lock: ProjectLock, result: CheckedRelease, finding: Finding) -> str:
+    """Format a finding as one line of a digest email."""
+    each = result.release
+    name = each.name if each.organization == PUBLIC else f"{each.organization}/{each.name}"
+    what = f"{finding.id}, {finding.text}" if finding.kind == "advisory" else finding.text
+    fix = f"; {result.clean} is clean" if result.clean else ""
+    where = f"{lock.organization}/{lock.project} ({lock.ref})"
+    return f"{where}: {name} {each.version}: {what} ({finding.severity}){fix}"
+
+
+def add_to_digests(
+    tx: Transaction,
+    lock: ProjectLock,
+    new_findings: Sequence[tuple[CheckedRelease, Finding]],
+    now: datetime,
+) -> None:
+    """Add findings to the next digest of each recipient who can see the package."""
+    for username in recipients(tx, lock):
+        user = tx.get(User, username)
+        if user is None:
+            continue
+        actor = Actor(user=user)
+        lines = [
+            format_finding(lock, result, finding)
+            for result, finding in new_findings
+            if permissions.may_see(tx, actor, result.release.organization)
+        ]
+        if not lines:
+            continue
+        row = tx.get(ProjectDigest, username) or ProjectDigest(username=username)
+        waiting = (*row.waiting, *(each for each in lines if each not in row.waiting))
+        more = row.more + max(0, len(waiting) - LINES_MAX)
+        tx.put(msgspec.structs.replace(row, waiting=waiting[:LINES_MAX], more=more))
+
+
+def due(view: View, now: datetime) -> list[str]:
+    """Return the users with pending findings and no digest in the last day."""
+    return [row.username for row in view.scan(ProjectDigest) if _is_due(row, now)]
+
+
+def _is_due(row: ProjectDigest, now: datetime) -> bool:
+    return bool(row.waiting) and (row.sent_at is None or row.sent_at + MAIL_EVERY <= now)
+
+
+def send_digests(tx: Transaction, usernames: Iterable[str], now: datetime) -> None:
+    """Queue the digest emails that are due."""
+    for username in usernames:
+        row = tx.get(ProjectDigest, username)
+        if row is None or not _is_due(row, now):
+            continue
+        lines = {f"line{n:02d}": each for n, each in enumerate(row.waiting)}
+        lines |= {"line99": f"and {row.more} more"} if row.more else {}
+        mail_queue.queue_for_users(tx, [username], "project_affected", lines, now)
+        tx.put(ProjectDigest(username=username, sent_at=now))

@@ -1,0 +1,1 @@
+"""Publishing, approving, reverting and importing releases and their docs."""

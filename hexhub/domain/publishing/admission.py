@@ -1,0 +1,244 @@
+"""The admission check that every tarball and docs archive passes before it is served.
+
+`CHECKS` states which rule applies to which action. Callers authorize the user, call `check` and
+write the rows in one transaction. The order of checks and the messages that hex.pm also has are a
+contract: docs/protocol/api.md#publishing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from enum import Flag, auto
+
+from cluster import View
+from hexhub.domain.catalog import publishing_rules, quotas, resolver
+from hexhub.domain.core import provenance, validation
+from hexhub.domain.publishing import secret_scans
+from hexhub.domain.rules import upstream_names
+from hexhub.errors import Forbidden, Invalid
+from hexhub.schema import (
+    PUBLIC,
+    ExpiredRelease,
+    Organization,
+    Package,
+    Provenance,
+    Release,
+    Removed,
+    Requirement,
+    SecretScan,
+    StagedRelease,
+)
+
+RELEASE_WINDOW = timedelta(hours=1)
+PACKAGE_WINDOW = timedelta(hours=24)
+
+
+class AlreadyPublished(Invalid):
+    """This exact release, byte for byte, exists already."""
+
+
+class Action(Flag):
+    """A way for content to enter a repository. `DOCS` covers both upload and approval of docs."""
+
+    PUBLISH = auto()
+    APPROVE = auto()
+    IMPORT = auto()
+    RESTORE = auto()
+    DOCS = auto()
+    IMPORT_DOCS = auto()
+
+
+@dataclass(frozen=True, slots=True)
+class Settings:
+    """The node's `DEPENDENCY_CHECK` and `SECRET_SCAN` settings."""
+
+    dependency_check: str = "off"
+    secret_scan: str = "off"
+
+
+@dataclass(frozen=True, slots=True)
+class UpstreamLookup:
+    """The result of looking up a release's names at the upstream.
+
+    `clash`: whether the upstream has the package name (`none`, `exists` or `unchecked`).
+    `lacks`: the dependencies that the upstream does not have.
+    """
+
+    clash: str = "none"
+    lacks: frozenset[str] = frozenset()
+
+
+NO_UPSTREAM = UpstreamLookup()
+NO_SETTINGS = Settings()
+"""For actions whose checks read no setting: imports and docs."""
+
+
+@dataclass(frozen=True, slots=True)
+class Submission:
+    """A release as it would be served. `sources` has the provenance of each new archive."""
+
+    action: Action
+    release: Release
+    now: datetime
+    settings: Settings = NO_SETTINGS
+    sources: tuple[Provenance | None, ...] = ()
+    scan: SecretScan | None = None
+    replace: bool = False
+    upstream: UpstreamLookup = NO_UPSTREAM
+
+
+def check(view: View, submission: Submission) -> None:
+    """Apply every rule for the submission's action. Raises Forbidden, Invalid."""
+    package = view.get(Package, submission.release.repository, submission.release.package)
+    for rule, actions in CHECKS:
+        if submission.action in actions:
+            rule(view, submission, package)
+
+
+def bypassed_by_import(view: View, repository: str, name: str, settings: Settings) -> list[str]:
+    """The active protections that an operator's import overrides, for the audit log."""
+    mode = publishing_rules.secret_scan(view, repository, settings.secret_scan)
+    active = {
+        "approvals": publishing_rules.approvals(view, repository, name) > 0,
+        "trusted_only": publishing_rules.trusted_only(view, repository, name),
+        "secret_scan": mode == "block",
+    }
+    return [protection for protection, enabled in active.items() if enabled]
+
+
+def is_mutable(package: Package, release: Release, now: datetime) -> bool:
+    """Whether a release may be replaced or reverted. Only public releases have a time limit."""
+    return (
+        package.repository != PUBLIC
+        or now - release.created_at <= RELEASE_WINDOW
+        or now - package.created_at <= PACKAGE_WINDOW
+    )
+
+
+def _check_trusted_publisher(view: View, submission: Submission, package: Package | None) -> None:
+    release = submission.release
+    if package is None and release.repository == PUBLIC:
+        return  # A CI job cannot create a public package, so the first release is always manual.
+    if publishing_rules.trusted_only(view, release.repository, release.package) and not all(
+        source is not None and source.kind == provenance.CI for source in submission.sources
+    ):
+        content = "documentation" if submission.action is Action.DOCS else "releases"
+        raise Forbidden(f"{release.package} accepts {content} from its trusted publishers only")
+
+
+def _check_new_name(view: View, submission: Submission, package: Package | None) -> None:
+    if package is None:
+        repository, name = submission.release.repository, submission.release.package
+        validation.check({"name": validation.new_package_name(name, repository)})
+        upstream_names.check_new(view, repository, name, submission.upstream.clash)
+
+
+def _check_not_reserved(view: View, submission: Submission, _: Package | None) -> None:
+    release = submission.release
+    if view.get(Removed, release.repository, release.package, "") is not None:
+        raise Invalid({"name": "is reserved"})
+    key = (release.repository, release.package, release.version)
+    expired = submission.action is not Action.RESTORE and view.get(ExpiredRelease, *key) is not None
+    if expired or view.get(Removed, *key) is not None:
+        raise Invalid({"version": "is reserved"})
+
+
+def _check_dependencies(view: View, submission: Submission, _: Package | None) -> None:
+    problems = {
+        requirement.package: problem
+        for requirement in submission.release.requirements
+        if (problem := _dependency_problem(view, submission, requirement))
+    }
+    if problems:
+        raise Invalid({"requirements": problems})
+
+
+def _dependency_problem(view: View, submission: Submission, requirement: Requirement) -> str | None:
+    own = (submission.release.repository, submission.release.package)
+    repository, name = requirement.repository, requirement.package
+    approving = submission.action is Action.APPROVE
+    must_exist = _must_be_hosted(view, submission, requirement)
+    if (repository, name) == own or not (must_exist or approving):
+        return None
+    if view.get(Package, repository, name) is not None:
+        return _version_problem(view, submission, requirement) if approving else None
+    if view.count(StagedRelease, repository, name):
+        if approving:
+            return f"{repository}/{name} is also awaiting approval: approve it first"
+        if publishing_rules.approvals(view, *own):
+            return None  # This release will be staged too, and is checked again at approval.
+    return f'package does not exist in repository "{repository}"' if must_exist else None
+
+
+def _version_problem(view: View, submission: Submission, requirement: Requirement) -> str | None:
+    """Why mix could not resolve a required dependency on a package of this hub, or None."""
+    repository, name, wanted = requirement.repository, requirement.package, requirement.requirement
+    versions = resolver.for_package(view, repository, name, submission.now)
+    # Rules are ignored: a cooldown hides the dependency for no longer than its dependent.
+    if requirement.optional or versions.select(wanted, among=resolver.is_published):
+        return None
+    for row in view.scan(StagedRelease, repository, name):
+        if resolver.satisfies(wanted, row.version):
+            return f"{repository}/{name} {row.version} is also awaiting approval: approve it first"
+    if not _must_be_hosted(view, submission, requirement):
+        return None
+    return f"no release of {repository}/{name} matches {wanted}: publish or restore one first"
+
+
+def _must_be_hosted(view: View, submission: Submission, requirement: Requirement) -> bool:
+    """Whether `DEPENDENCY_CHECK` requires this dependency to be published on this hub."""
+    mode = submission.settings.dependency_check
+    if mode != "upstream":
+        return mode == "own"
+    if requirement.repository == PUBLIC:
+        return requirement.package in submission.upstream.lacks
+    return view.get(Organization, requirement.repository) is not None
+
+
+def _check_replacement(view: View, submission: Submission, package: Package | None) -> None:
+    release = submission.release
+    earlier = view.get(Release, release.repository, release.package, release.version)
+    if package is None or earlier is None:
+        return
+    error = AlreadyPublished if earlier.outer_checksum == release.outer_checksum else Invalid
+    if not is_mutable(package, earlier, submission.now):
+        raise error({"inserted_at": "can only modify a release up to one hour after publication"})
+    if not submission.replace:
+        raise error(
+            {"inserted_at": "must include the --replace flag to update an existing release"}
+        )
+
+
+def _check_quota(view: View, submission: Submission, package: Package | None) -> None:
+    release = submission.release
+    earlier = view.get(Release, release.repository, release.package, release.version)
+    growth = release.size - (earlier.size if earlier else 0)
+    quotas.check(view, release.repository, size=growth, new_package=package is None)
+
+
+def _check_secrets(view: View, submission: Submission, _: Package | None) -> None:
+    repository, scan = submission.release.repository, submission.scan
+    if publishing_rules.secret_scan(view, repository, submission.settings.secret_scan) != "block":
+        return
+    if scan is not None and scan.found:
+        raise Invalid({"files": secret_scans.refusal(scan.found)})
+    if (scan is None or scan.why_not) and submission.action is Action.APPROVE:
+        raise Invalid(
+            {"files": "were not scanned for secrets, which is now required: publish again"}
+        )
+
+
+_NEW_TARBALL = Action.PUBLISH | Action.APPROVE | Action.IMPORT
+
+CHECKS: tuple[tuple[Callable[[View, Submission, Package | None], None], Action], ...] = (
+    (_check_trusted_publisher, Action.PUBLISH | Action.APPROVE | Action.DOCS),
+    (_check_new_name, _NEW_TARBALL),
+    (_check_not_reserved, _NEW_TARBALL | Action.RESTORE | Action.DOCS | Action.IMPORT_DOCS),
+    # The dependencies of an imported release may be imported later, or never.
+    (_check_dependencies, Action.PUBLISH | Action.APPROVE),
+    (_check_replacement, _NEW_TARBALL | Action.RESTORE),
+    (_check_quota, _NEW_TARBALL | Action.RESTORE),
+    (_check_secrets, Action.PUBLISH | Action.APPROVE | Action.RESTORE),
+)

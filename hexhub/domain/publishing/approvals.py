@@ -1,0 +1,513 @@
+"""Publishes releases and docs, or stages them where approval is required.
+
+Staged content has its own table, which no download or registry code reads. An approval is bound to
+the checksums of the tarball and the docs: changing either one discards all approvals.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from itertools import islice
+from urllib.parse import quote
+
+import msgspec
+
+from cluster import Transaction, View
+from hexhub.domain.accounts import approvals_eligibility, permissions
+from hexhub.domain.cascade import cascade
+from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.core import (
+    audit,
+    audit_params,
+    cluster_version,
+    mail_queue,
+    provenance,
+    validation,
+)
+from hexhub.domain.core.actors import Actor
+from hexhub.domain.core.audit import OPERATOR, Origin, Params
+from hexhub.domain.publishing import admission, docs, releases, secret_scans
+from hexhub.domain.publishing.admission import Action, Settings, Submission, UpstreamLookup
+from hexhub.domain.publishing.candidates import Candidate
+from hexhub.domain.publishing.releases import Published
+from hexhub.errors import Forbidden, Invalid, NotFound, StateConflict
+from hexhub.schema import (
+    PUBLIC,
+    Organization,
+    Package,
+    PackageMeta,
+    Release,
+    StagedRelease,
+    User,
+)
+
+LIFETIME = timedelta(days=30)
+STAGED_MAX = 200
+"""The maximum number of staged releases per repository."""
+BATCH_MAX = 50
+REASON_LENGTH_MAX = 1_000
+EXPIRED = "it was not approved within 30 days"
+BY_OWNERS = "only full owners and organization administrators can approve releases"
+BY_A_PERSON = "only a user can approve a release, not an organization key or a CI job"
+NO_DOCS = "none"
+"""The docs checksum of a release without docs."""
+
+
+@dataclass(frozen=True, slots=True)
+class Staged:
+    """A release that was staged; `replaced`: it replaced a staged release."""
+
+    row: StagedRelease
+    replaced: bool
+
+
+@dataclass(frozen=True, slots=True)
+class ReviewedChecksums:
+    """The hex checksums of the content that an approver reviewed. None: not stated."""
+
+    tarball: str | None = None
+    docs: str | None = None
+
+
+def publish(
+    tx: Transaction,
+    origin: Origin,
+    repository: str,
+    candidate: Candidate,
+    replace: bool,
+    settings: Settings,
+    now: datetime,
+    upstream: UpstreamLookup,
+    *,
+    search: secret_scans.RunningScan | None,
+) -> Published | Staged:
+    """Publish a release, or stage it for approval. Raises Invalid, Forbidden, NotFound.
+
+    Authorization and admission run in the writing transaction, so a concurrent change to the owners
+    or rules cannot be missed.
+    """
+    name, scan = candidate.name, search.row if search is not None else None
+    permissions.require_owner(tx, origin.actor, repository, name, "maintainer")
+    cascade.clear_unowned_name(tx, repository, name, now)
+    earlier = tx.get(Release, repository, name, candidate.version)
+    release = releases.new_release(origin.actor, repository, candidate, earlier, now)
+    sources = (release.provenance,)
+    admission.check(
+        tx, Submission(Action.PUBLISH, release, now, settings, sources, scan, replace, upstream)
+    )
+    result: Published | Staged
+    if needed := publishing_rules.approvals(tx, repository, name):
+        row = _new_row(release, candidate.meta, needed, now)
+        row = msgspec.structs.replace(row, clash=upstream.clash, secrets=scan)
+        result = _stage(tx, origin, "release.stage", row, now)
+        _notify_approvers(tx, result.row, now)
+        package = _as_package(row)
+    else:
+        if (superseded := tx.get(StagedRelease, repository, name, release.version)) is not None:
+            tx.delete(superseded)
+        result = releases.put(tx, origin, release, candidate.meta, upstream.clash, now)
+        package = result.package
+        releases.notify_owners(tx, package, release, now)
+    if scan is not None:
+        secret_scans.publish(tx, origin, package, release, scan, now)
+    return result
+
+
+def _new_row(release: Release, meta: PackageMeta, needed: int, now: datetime) -> StagedRelease:
+    """A staged release starts without docs, so that only reviewed docs are published with it."""
+    return StagedRelease(
+        repository=release.repository,
+        package=release.package,
+        version=release.version,
+        release=msgspec.structs.replace(release, docs_checksum=None),
+        meta=meta,
+        needed=needed,
+        staged_at=now,
+    )
+
+
+def _stage(
+    tx: Transaction, origin: Origin, event: str, row: StagedRelease, now: datetime
+) -> Staged:
+    """Store changed content without approvals, and bar its authors from approving it."""
+    replaced = tx.get(StagedRelease, row.repository, row.package, row.version) is not None
+    if not replaced and tx.count(StagedRelease, row.repository) >= STAGED_MAX:
+        raise Invalid(
+            {"approval": f"{row.repository} has reached the limit of {STAGED_MAX} staged releases"}
+        )
+    authors = (*row.closed_to, *origin.actor.accountable)
+    source = provenance.of(origin.actor)
+    row = msgspec.structs.replace(
+        row,
+        approvals=(),
+        closed_to=tuple(dict.fromkeys(authors)),
+        started_by=row.started_by or (source.started_by if source else None),
+    )
+    tx.put(row)
+    _record(tx, origin, event, row, now)
+    return Staged(row, replaced)
+
+
+def current(view: View, row: StagedRelease) -> StagedRelease:
+    """The row with only the approvals that still count, and any increase of the required number."""
+    return msgspec.structs.replace(
+        row,
+        approvals=approvals_eligibility.still_valid(
+            view, row.repository, row.package, row.approvals
+        ),
+        needed=max(row.needed, publishing_rules.approvals(view, row.repository, row.package)),
+    )
+
+
+def docs_checksum(row: StagedRelease) -> str:
+    """The checksum of the staged docs in hex, or `NO_DOCS`."""
+    return row.release.docs_checksum.hex() if row.release.docs_checksum else NO_DOCS
+
+
+def submitter(row: StagedRelease) -> str | None:
+    """The user or organization that requested the approval."""
+    return row.docs_uploader if row.docs_only else row.release.publisher
+
+
+def find(view: View, repository: str, name: str, version: str) -> StagedRelease:
+    """A staged release. Raises NotFound, StateConflict for one that was approved meanwhile."""
+    parsed = str(releases.parse_version(version))
+    row = view.get(StagedRelease, repository, name, parsed)
+    if row is None:
+        if view.get(Release, repository, name, parsed) is not None:
+            raise StateConflict(f"{name} {parsed} is not awaiting approval: it is published")
+        raise NotFound
+    return current(view, row)
+
+
+def find_visible(
+    view: View, actor: Actor, repository: str, name: str, version: str
+) -> StagedRelease:
+    """A staged release, if the actor may publish the package. Raises NotFound."""
+    if not _may_see(view, actor, repository, name):
+        raise NotFound
+    return find(view, repository, name, version)
+
+
+def is_staged(view: View, actor: Actor, repository: str, name: str, version: str) -> bool:
+    """Whether the version is staged and visible to the actor. Raises BadRequest."""
+    row = view.get(StagedRelease, repository, name, str(releases.parse_version(version)))
+    return row is not None and _may_see(view, actor, repository, name)
+
+
+def find_any(view: View, actor: Actor, repository: str, name: str, version: str) -> Release:
+    """A release that the actor may see, published or not. Raises BadRequest, NotFound."""
+    row = view.get(StagedRelease, repository, name, str(releases.parse_version(version)))
+    if row is not None and _may_see(view, actor, repository, name):
+        return row.release
+    return releases.find(view, actor, repository, name, version)
+
+
+def list_visible(
+    view: View, actor: Actor, repository: str | None = None
+) -> Iterator[StagedRelease]:
+    """The staged releases, in one repository or all, of packages that the actor may publish."""
+    rows = view.scan(StagedRelease, repository) if repository else view.scan(StagedRelease)
+    return (
+        current(view, row) for row in rows if _may_see(view, actor, row.repository, row.package)
+    )
+
+
+def _may_see(view: View, actor: Actor, repository: str, name: str) -> bool:
+    return permissions.is_owner(view, actor, repository, name, "maintainer")
+
+
+def approval_problem(view: View, actor: Actor, row: StagedRelease) -> str | None:
+    """The reason why the actor cannot approve a release, or None."""
+    user = actor.user
+    if user is None or actor.is_job:
+        return BY_A_PERSON
+    if not permissions.is_owner(view, actor, row.repository, row.package, "full"):
+        return BY_OWNERS
+    ci_users = (row.started_by, row.docs_provenance.started_by if row.docs_provenance else None)
+    if user.username in row.closed_to or any(_matches_ci_user(user, name) for name in ci_users):
+        return "you uploaded it or set up the credential that did; ask another person to review it"
+    return None
+
+
+def _matches_ci_user(user: User, name: str | None) -> bool:
+    """Whether a CI username equals the user's username or one of their profile handles."""
+    if name is None:
+        return False
+    handles = (handle.rstrip("/").rpartition("/")[2] for handle in user.handles.values())
+    return name.casefold() in {each.casefold() for each in (user.username, *handles)}
+
+
+def approve(
+    tx: Transaction,
+    origin: Origin,
+    repository: str,
+    name: str,
+    version: str,
+    reviewed: ReviewedChecksums,
+    settings: Settings,
+    now: datetime,
+) -> Release | StagedRelease:
+    """Record an approval, and publish with the last one. The operator's approval is sufficient.
+
+    Raises NotFound, Forbidden, StateConflict, Invalid.
+    """
+    row = find(tx, repository, name, version)
+    if not origin.operator:
+        if (problem := approval_problem(tx, origin.actor, row)) is not None:
+            raise Forbidden(problem)
+        assert origin.actor.user is not None
+        if origin.actor.user.username in row.approvals:
+            raise StateConflict(
+                "you have already approved this release; another user must approve it"
+            )
+        row = msgspec.structs.replace(row, approvals=(*row.approvals, origin.actor.user.username))
+    _check_reviewed(row, reviewed)
+    _check_admission(tx, row, settings, now)
+    _record(tx, origin, "release.approve", row, now)
+    if not origin.operator and len(row.approvals) < row.needed:
+        tx.put(row)
+        return row
+    tx.delete(row)
+    _notify_submitter(tx, row, "release_approved", "", now)
+    # Events of different actors are ordered by time alone, and the publish follows the approval.
+    return _publish_approved(tx, row, now + timedelta(microseconds=1))
+
+
+def _check_reviewed(row: StagedRelease, reviewed: ReviewedChecksums) -> None:
+    subject, tarball = f"{row.package} {row.version}", row.release.outer_checksum.hex()
+    if reviewed.tarball is not None and reviewed.tarball.lower() != tarball:
+        raise StateConflict(f"{subject} was published again: review the new tarball")
+    if reviewed.docs is not None and reviewed.docs.lower() != docs_checksum(row):
+        raise StateConflict(f"the documentation of {subject} has changed: review it again")
+
+
+def _check_admission(view: View, row: StagedRelease, settings: Settings, now: datetime) -> None:
+    """Repeat the admission check, because rules and state can change during the review."""
+    release = row.release
+    if not row.docs_only:
+        submission = Submission(
+            Action.APPROVE,
+            release,
+            now,
+            settings,
+            (release.provenance,),
+            row.secrets,
+            replace=True,
+            upstream=UpstreamLookup(row.clash),
+        )
+        admission.check(view, submission)
+    if release.has_docs:
+        admission.check(view, Submission(Action.DOCS, release, now, sources=(row.docs_provenance,)))
+
+
+def _publish_approved(tx: Transaction, row: StagedRelease, now: datetime) -> Release:
+    origin = _submitter_origin(tx, row)
+    earlier = tx.get(Release, row.repository, row.package, row.version)
+    if row.docs_only:
+        if earlier is None:
+            raise NotFound(f"{row.package} {row.version} is no longer published")
+        return docs.put(tx, origin, earlier, row.release.docs_checksum, now)
+    release = msgspec.structs.replace(
+        row.release,
+        retirement=earlier.retirement if earlier else None,
+        # A replacement must not restart the hour in which a public release can change.
+        created_at=earlier.created_at if earlier and row.repository == PUBLIC else now,
+        updated_at=now,
+    )
+    releases.put(tx, origin, release, row.meta, row.clash, now)
+    if row.secrets is not None:
+        secret_scans.save_results(tx, [row.secrets])
+    return release
+
+
+def _submitter_origin(view: View, row: StagedRelease) -> Origin:
+    """The actor for the publish event. The approver is the actor of the approval event."""
+    name = submitter(row)
+    if name is None:
+        return OPERATOR
+    if view.get(Organization, name) is not None:
+        return Origin(actor=Actor(organization=name))
+    user = view.get(User, name)
+    return Origin(actor=Actor(user=user)) if user is not None else OPERATOR
+
+
+def reject(
+    tx: Transaction,
+    origin: Origin,
+    repository: str,
+    name: str,
+    version: str,
+    reason: object,
+    now: datetime,
+) -> None:
+    """Delete a staged release and notify its submitter. Raises NotFound, Forbidden, Invalid."""
+    row = find(tx, repository, name, version)
+    if not origin.operator:
+        if origin.actor.user is None:
+            raise Forbidden(BY_A_PERSON)
+        if not permissions.is_owner(tx, origin.actor, repository, name, "full"):
+            raise Forbidden("only full owners and organization administrators can reject releases")
+    problem = validation.text(reason)
+    if problem is None and len(str(reason)) > REASON_LENGTH_MAX:
+        problem = f"should be at most {REASON_LENGTH_MAX} character(s)"
+    validation.check({"reason": problem})
+    tx.delete(row)
+    _record(tx, origin, "release.reject", row, now, reason=str(reason))
+    _notify_submitter(tx, row, "release_rejected", str(reason), now)
+
+
+def _withdraw(tx: Transaction, origin: Origin, row: StagedRelease, now: datetime) -> None:
+    tx.delete(row)
+    _record(tx, origin, "release.withdraw", row, now)
+
+
+def _for_maintainer(
+    view: View, origin: Origin, repository: str, name: str, version: str
+) -> tuple[Release, StagedRelease | None]:
+    """The staged or else the published release, and the version's staged row. Raises NotFound."""
+    key = (repository, name, str(releases.parse_version(version)))
+    permissions.require_owner(view, origin.actor, repository, name, "maintainer")
+    row = view.get(StagedRelease, *key)
+    release = row.release if row is not None and not row.docs_only else view.get(Release, *key)
+    if release is None:
+        raise NotFound
+    return release, row
+
+
+def publish_docs(
+    tx: Transaction,
+    origin: Origin,
+    repository: str,
+    name: str,
+    version: str,
+    checksum: bytes,
+    now: datetime,
+) -> Release | StagedRelease:
+    """Publish docs, or stage them for approval. A staged version takes precedence."""
+    release, row = _for_maintainer(tx, origin, repository, name, version)
+    source = provenance.of(origin.actor)
+    admission.check(tx, Submission(Action.DOCS, release, now, sources=(source,)))
+    if row is None or row.docs_only:
+        needed = publishing_rules.approvals(tx, repository, name)
+        if not needed or release.docs_checksum == checksum:
+            if row is not None:
+                _withdraw(tx, origin, row, now)
+            return docs.put(tx, origin, release, checksum, now)
+        # An older member would approve this row as a new release, which resets its publication
+        # time and makes a public release replaceable again.
+        cluster_version.require(tx, "0.2.0", "approval of new docs for a published release")
+        if row is None or row.release.docs_checksum != checksum:
+            package = tx.get(Package, repository, name)
+            assert package is not None
+            row = _new_row(release, package.meta, needed, now)
+            row = msgspec.structs.replace(row, docs_only=True)
+    if (row.release.docs_checksum, row.docs_provenance) == (checksum, source):
+        return row  # A retried upload keeps the approvals.
+    return _stage_docs(tx, origin, row, checksum, now)
+
+
+def _stage_docs(
+    tx: Transaction, origin: Origin, row: StagedRelease, checksum: bytes | None, now: datetime
+) -> StagedRelease:
+    changed = msgspec.structs.replace(
+        row,
+        release=msgspec.structs.replace(row.release, docs_checksum=checksum),
+        docs_uploader=origin.actor.name,
+        docs_provenance=provenance.of(origin.actor),
+    )
+    changed = _stage(tx, origin, "docs.stage", changed, now).row
+    # Clients upload docs right after the tarball, which has already notified the approvers.
+    if row.docs_only or row.approvals:
+        _notify_approvers(tx, changed, now)
+    return changed
+
+
+def delete_docs(
+    tx: Transaction, origin: Origin, repository: str, name: str, version: str, now: datetime
+) -> None:
+    """Delete the staged docs of a version or, if nothing is staged, its published docs."""
+    release, row = _for_maintainer(tx, origin, repository, name, version)
+    if row is None:
+        docs.put(tx, origin, release, None, now)
+    elif row.docs_only:
+        _withdraw(tx, origin, row, now)
+    elif release.has_docs:
+        _stage_docs(tx, origin, row, None, now)
+
+
+def revert(
+    tx: Transaction, origin: Origin, repository: str, name: str, version: str, now: datetime
+) -> None:
+    """Withdraw a staged release or, if there is none, revert the published release."""
+    _, row = _for_maintainer(tx, origin, repository, name, version)
+    if row is not None:
+        _withdraw(tx, origin, row, now)
+    if row is None or row.docs_only:
+        releases.revert(tx, origin, repository, name, version, now)
+
+
+def delete_expired(tx: Transaction, now: datetime) -> int:
+    """Delete a batch of staged releases that were not approved in time. Returns their number."""
+    expired = (row for row in tx.scan(StagedRelease) if now - row.staged_at > LIFETIME)
+    old = list(islice(expired, BATCH_MAX))
+    for row in old:
+        tx.delete(row)
+        _record(tx, OPERATOR, "release.reject", row, now, reason=EXPIRED)
+        _notify_submitter(tx, row, "release_rejected", EXPIRED, now)
+    return len(old)
+
+
+def path_of(row: StagedRelease) -> str:
+    """The path of the review page."""
+    return f"/staged/{row.repository}/{row.package}/{quote(row.version, safe='')}"
+
+
+def _as_package(row: StagedRelease) -> Package:
+    """An unsaved package row for audit records. The package may not exist yet."""
+    return Package(
+        repository=row.repository,
+        name=row.package,
+        meta=row.meta,
+        created_at=row.staged_at,
+        updated_at=row.staged_at,
+    )
+
+
+def _record(
+    tx: Transaction, origin: Origin, action: str, row: StagedRelease, now: datetime, **more: str
+) -> None:
+    """Write to the actor's and the organization's audit log. A package's log can be public."""
+    params: Params = audit_params.release(_as_package(row), row.release) | more
+    params["release"] |= {"docs_checksum": docs_checksum(row), "docs_only": row.docs_only}
+    organization = None if row.repository == PUBLIC else row.repository
+    audit.record(tx, origin, action, params, now, organization=organization)
+
+
+def _values(row: StagedRelease, reason: str) -> dict[str, str]:
+    return {
+        "repository": row.repository,
+        "package": row.package,
+        "version": row.version,
+        "publisher": submitter(row) or "",
+        "organization": "" if row.repository == PUBLIC else row.repository,
+        "reason": reason,
+        "docs_only": "yes" if row.docs_only else "",
+        "path": path_of(row),
+    }
+
+
+def _notify_approvers(tx: Transaction, row: StagedRelease, now: datetime) -> None:
+    users = approvals_eligibility.approvers(tx, row.repository, row.package).difference(
+        row.closed_to
+    )
+    mail_queue.queue_for_users(tx, sorted(users), "release_staged", _values(row, ""), now)
+
+
+def _notify_submitter(
+    tx: Transaction, row: StagedRelease, template: str, reason: str, now: datetime
+) -> None:
+    if (name := submitter(row)) is not None:
+        mail_queue.queue_for_users(tx, [name], template, _values(row, reason), now)

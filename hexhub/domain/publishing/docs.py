@@ -1,0 +1,51 @@
+"""Documentation of releases: which archive belongs to which release."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+import msgspec
+
+from cluster import Transaction, View
+from hexhub.domain.catalog import packages
+from hexhub.domain.core import audit, audit_params
+from hexhub.domain.core.audit import Origin
+from hexhub.errors import NotFound
+from hexhub.formats.version import Version
+from hexhub.schema import Package, Release
+
+
+def put(
+    tx: Transaction,
+    origin: Origin,
+    release: Release,
+    checksum: bytes | None,
+    now: datetime,
+    details: audit.Params | None = None,
+) -> Release:
+    """Attach docs that passed `admission.check` to a published release. None deletes its docs.
+
+    `details` are added to the audit record.
+    """
+    package = tx.get(Package, release.repository, release.package)
+    if package is None:
+        raise NotFound
+    changed = msgspec.structs.replace(release, docs_checksum=checksum, updated_at=now)
+    if release.docs_checksum != checksum:
+        tx.put(changed)
+        tx.put(packages.touched(package, now))
+        action = "docs.publish" if checksum else "docs.revert"
+        params = audit_params.release(package, changed) | (details or {})
+        audit.record(tx, origin, action, params, now, package=package)
+    return changed
+
+
+def versions_with_docs(view: View, repository: str, name: str) -> list[Release]:
+    """The releases of a package that have documentation, newest first by SemVer."""
+    found = (each for each in view.scan(Release, repository, name) if each.has_docs)
+    return sorted(found, key=lambda each: Version.parse(each.version), reverse=True)
+
+
+def latest_with_docs(view: View, repository: str, name: str) -> Release | None:
+    """Return the release with the default docs: the newest stable one, else the newest."""
+    return packages.latest(versions_with_docs(view, repository, name))

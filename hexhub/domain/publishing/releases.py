@@ -1,0 +1,276 @@
+"""Writes, reverts and retires published releases."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+
+import msgspec
+
+from cluster import Transaction, View
+from hexhub.domain.accounts import permissions
+from hexhub.domain.cascade import cascade
+from hexhub.domain.catalog import packages, publishing_rules, quotas
+from hexhub.domain.core import audit, audit_params, mail_queue, provenance, validation
+from hexhub.domain.core.actors import Actor
+from hexhub.domain.core.audit import Origin
+from hexhub.domain.publishing import admission
+from hexhub.domain.publishing.candidates import Candidate
+from hexhub.errors import BadRequest, Invalid, Malformed, NotFound
+from hexhub.formats.version import Version
+from hexhub.schema import (
+    PUBLIC,
+    Owner,
+    Package,
+    PackageMeta,
+    Release,
+    Retirement,
+)
+
+REASONS = ("other", "invalid", "security", "deprecated", "renamed")
+MESSAGE_LENGTH_MIN, MESSAGE_LENGTH_MAX = 3, 140
+
+
+@dataclass(frozen=True, slots=True)
+class Published:
+    package: Package
+    release: Release
+    replaced: bool
+
+
+def find(view: View, actor: Actor, repository: str, name: str, version: str) -> Release:
+    """Return a release that is visible to the actor.
+
+    Raises BadRequest for an invalid version, which takes precedence over NotFound.
+    """
+    parsed = parse_version(version)
+    package = packages.find(view, actor, repository, name)
+    return _get(view, package, parsed)
+
+
+def parse_version(text: str) -> Version:
+    """Parse a version from a URL path. Raises BadRequest."""
+    try:
+        return Version.parse(text)
+    except Malformed:
+        raise BadRequest(f"invalid version: {text}") from None
+
+
+def _get(view: View, package: Package, version: Version) -> Release:
+    release = view.get(Release, package.repository, package.name, str(version))
+    if release is None:
+        raise NotFound
+    return release
+
+
+def put(
+    tx: Transaction,
+    origin: Origin,
+    release: Release,
+    meta: PackageMeta,
+    clash: str,
+    now: datetime,
+    details: audit.Params | None = None,
+) -> Published:
+    """Write a release that passed `admission.check`, and create its package if necessary.
+
+    `details` are added to the audit record.
+    """
+    repository, name = release.repository, release.package
+    package = tx.get(Package, repository, name)
+    new = package is None
+    if package is None:
+        package = Package(
+            repository=repository,
+            name=name,
+            clash=clash,
+            trusted_only=publishing_rules.of(tx, repository, name).trusted_only,
+            created_at=now,
+            updated_at=now,
+        )
+        if repository == PUBLIC:
+            assert release.publisher is not None
+            tx.put(Owner(repository=repository, package=name, username=release.publisher))
+    earlier = tx.get(Release, repository, name, release.version)
+    growth = release.size - (earlier.size if earlier else 0)
+    quotas.charge(tx, repository, size=growth, packages=int(new))
+    package = packages.touched(package, now, meta=meta)
+    tx.put(package)
+    tx.put(release)
+    if new and package.trusted_only:
+        publishing_rules.set_trusted_only(tx, repository, name, True, now)
+    params = audit_params.release(package, release) | (details or {})
+    audit.record(tx, origin, "release.publish", params, now, package=package)
+    return Published(package, release, replaced=earlier is not None)
+
+
+def notify_owners(tx: Transaction, package: Package, release: Release, now: datetime) -> None:
+    """Queue the email that announces a release to the package's owners."""
+    values = {
+        "package": package.name,
+        "version": release.version,
+        "publisher": release.publisher or "",
+        "organization": "" if package.repository == PUBLIC else package.repository,
+    }
+    mail_queue.queue_for_users(
+        tx, packages.notification_recipients(tx, package), "release_published", values, now
+    )
+
+
+def new_release(
+    actor: Actor,
+    repository: str,
+    candidate: Candidate,
+    earlier: Release | None,
+    now: datetime,
+) -> Release:
+    """Build a release row. A replacement inherits the date, docs and retirement of `earlier`."""
+    return Release(
+        repository=repository,
+        package=candidate.name,
+        version=candidate.version,
+        inner_checksum=candidate.inner_checksum,
+        outer_checksum=candidate.outer_checksum,
+        size=candidate.size,
+        app=candidate.app,
+        build_tools=candidate.build_tools,
+        elixir=candidate.elixir,
+        requirements=candidate.requirements,
+        retirement=earlier.retirement if earlier else None,
+        docs_checksum=earlier.docs_checksum if earlier else None,
+        publisher=actor.name,
+        provenance=provenance.of(actor),
+        created_at=earlier.created_at if earlier else now,
+        updated_at=now,
+    )
+
+
+def revert(
+    tx: Transaction, origin: Origin, repository: str, name: str, version: str, now: datetime
+) -> None:
+    """Delete a release; the package is deleted with the last one."""
+    parsed = parse_version(version)
+    package = _writable(tx, origin, repository, name)
+    release = _get(tx, package, parsed)
+    if not admission.is_mutable(package, release, now):
+        raise Invalid({"inserted_at": "can only delete a release up to one hour after publication"})
+    others = [r for r in tx.scan(Release, repository, name) if r.version != release.version]
+    cascade.delete(tx, release, now)
+    quotas.charge(tx, repository, size=-release.size, packages=0 if others else -1)
+    audit.record(
+        tx, origin, "release.revert", audit_params.release(package, release), now, package=package
+    )
+    if others:
+        tx.put(packages.touched(package, now))
+        return
+    if any(
+        dependant.package != name or dependant.repository != repository
+        for dependant in tx.find(Release, "requires", f"{repository}/{name}")
+    ):
+        raise Invalid(
+            {"name": "you cannot delete this package because other packages depend on it"}
+        )
+    cascade.cascade_package(
+        tx, "revert_public" if repository == PUBLIC else "revert_private", repository, name, now
+    )
+    tx.delete(package)
+    if repository != PUBLIC and package.trusted_only:
+        publishing_rules.set_trusted_only(tx, repository, name, True, now)
+
+
+def retire(
+    tx: Transaction,
+    origin: Origin,
+    repository: str,
+    name: str,
+    version: str,
+    retirement: Retirement,
+    now: datetime,
+) -> None:
+    """Mark a release as retired. It can still be downloaded."""
+    _change_retirement(tx, origin, repository, name, version, retirement, now)
+
+
+def retire_all(
+    tx: Transaction,
+    origin: Origin,
+    repository: str,
+    name: str,
+    retirement: Retirement,
+    *,
+    replace: bool,
+    now: datetime,
+) -> None:
+    """Retire every release that is not retired yet, or all of them (`replace`)."""
+    _writable(tx, origin, repository, name)
+    for release in list(tx.scan(Release, repository, name)):
+        if release.retirement is None or replace:
+            retire(tx, origin, repository, name, release.version, retirement, now)
+
+
+def unretire(
+    tx: Transaction, origin: Origin, repository: str, name: str, version: str, now: datetime
+) -> None:
+    """Undo the retirement of a release, if it is retired."""
+    _change_retirement(tx, origin, repository, name, version, None, now)
+
+
+def _change_retirement(
+    tx: Transaction,
+    origin: Origin,
+    repository: str,
+    name: str,
+    version: str,
+    retirement: Retirement | None,
+    now: datetime,
+) -> None:
+    parsed = parse_version(version)
+    package = _writable(tx, origin, repository, name)
+    release = _get(tx, package, parsed)
+    if release.retirement == retirement:
+        return
+    release = msgspec.structs.replace(release, retirement=retirement, updated_at=now)
+    tx.put(release)
+    tx.put(packages.touched(package, now))
+    action = "release.retire" if retirement else "release.unretire"
+    audit.record(tx, origin, action, audit_params.release(package, release), now, package=package)
+
+
+def _writable(view: View, origin: Origin, repository: str, name: str) -> Package:
+    """An existing package that the actor may change as a maintainer."""
+    if not origin.operator:
+        permissions.require_owner(view, origin.actor, repository, name, "maintainer")
+    package = view.get(Package, repository, name)
+    if package is None:
+        raise NotFound
+    return package
+
+
+def parse_retirement(reason: object, message: object) -> Retirement:
+    """Validate a retirement's reason and message. Raises Invalid."""
+    problems = {"reason": _reason_problem(reason), "message": _message_problem(message)}
+    errors = {field: problem for field, problem in problems.items() if problem}
+    if errors:
+        raise Invalid({"retirement": errors})
+    return Retirement(reason=str(reason), message=None if _is_blank(message) else str(message))
+
+
+def _is_blank(message: object) -> bool:
+    return message is None or (isinstance(message, str) and not message.strip())
+
+
+def _reason_problem(reason: object) -> str | None:
+    problem = validation.text(reason)
+    return problem or (None if reason in REASONS else "is invalid")
+
+
+def _message_problem(message: object) -> str | None:
+    if _is_blank(message):
+        return None
+    if problem := validation.text(message):
+        return problem
+    if len(str(message)) < MESSAGE_LENGTH_MIN:
+        return f"should be at least {MESSAGE_LENGTH_MIN} character(s)"
+    if len(str(message)) > MESSAGE_LENGTH_MAX:
+        return f"should be at most {MESSAGE_LENGTH_MAX} character(s)"
+    return None

@@ -1,0 +1,1 @@
+"""Block rules, license rules, dependency policies and reserved names."""

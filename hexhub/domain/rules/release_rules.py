@@ -1,0 +1,373 @@
+"""Rules that block releases in a repository.
+
+The rules of `hexpm` apply to upstream releases, and an organization's rules to its own packages.
+The most specific matching `allow` or `deny` rule wins, and `deny` wins a tie. A winning `allow`
+also overrides cooldown, retired, advisory and license rules. Evaluation fails closed when data is
+missing.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from fnmatch import fnmatchcase, translate
+from typing import Any
+
+from cluster import Transaction, View
+from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core.audit import Origin
+from hexhub.domain.rules import license_rules
+from hexhub.errors import Errors, Invalid, Malformed, NotFound
+from hexhub.formats import registry as wire
+from hexhub.formats.registry_values import (
+    Advisory,
+    RegistryPackage,
+    RegistryRelease,
+    RetirementReason,
+    Severity,
+)
+from hexhub.formats.version import Requirement, Version
+from hexhub.schema import PUBLIC, Organization, Rule
+
+PATTERN = re.compile(r"[A-Za-z0-9_*]{1,128}")
+AGE = re.compile(r"([0-9]{1,5})(h|d|w|mo)")
+HOURS = {"h": 1, "d": 24, "w": 24 * 7, "mo": 24 * 30}
+SEVERITIES = tuple(each.name.lower() for each in Severity)
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """Whether a release is blocked, and by which rule. `until` is the end of a cooldown."""
+
+    refused: bool
+    rule: Rule | None = None
+    why: str = "no rule matches"
+    until: datetime | None = None
+
+
+ALLOWED = Verdict(False)
+
+
+class RuleSet:
+    """The rules of one repository."""
+
+    def __init__(self, rules: Iterable[Rule]) -> None:
+        self.rules = tuple(rules)
+        self._named = [rule for rule in self.rules if rule.kind in ("allow", "deny")]
+        self._automatic = [rule for rule in self.rules if rule.kind not in ("allow", "deny")]
+
+    @property
+    def asks_for_advisories(self) -> bool:
+        """Whether a decision needs advisories."""
+        return any(rule.kind == "advisory" for rule in self._automatic)
+
+    @property
+    def asks_for_licenses(self) -> bool:
+        """Whether a decision needs a package's licenses, which the registry does not include."""
+        return any(rule.kind == license_rules.KIND for rule in self._automatic)
+
+    def needs_licenses(self, name: str, version: str) -> bool:
+        """Whether a license rule applies to this release, and no `allow` or `deny` overrides it."""
+        patterns = (rule.pattern for rule in self._automatic if rule.kind == license_rules.KIND)
+        return any(fnmatchcase(name, each) for each in patterns) and not self._decisive(
+            name, version
+        )
+
+    @property
+    def needs_facts(self) -> bool:
+        """Whether a decision needs more than name and version."""
+        return bool(self._automatic)
+
+    def evaluate(
+        self,
+        name: str,
+        version: str,
+        package: RegistryPackage | None,
+        now: datetime,
+    ) -> Verdict:
+        """Decide whether a release is blocked. `package` is its registry entry, if available."""
+        if not self.rules:
+            return ALLOWED
+        decisive = self._decisive(name, version)
+        if decisive is not None:
+            return Verdict(decisive.kind == "deny", decisive, f"{decisive.id} matches")
+        rules = [rule for rule in self._automatic if fnmatchcase(name, rule.pattern)]
+        if not rules:
+            return ALLOWED
+        release = _find(package, version)
+        if package is None or release is None:
+            return Verdict(True, rules[0], "registry data for this release is unavailable")
+        of_licenses = [rule for rule in rules if rule.kind == license_rules.KIND]
+        verdicts = [
+            _automatic(rule, package, release, now) for rule in rules if rule not in of_licenses
+        ]
+        if of_licenses:
+            blocking, why = license_rules.evaluate(package.licenses, of_licenses)
+            verdicts.append(Verdict(blocking is not None, blocking, why))
+        return max(
+            (verdict for verdict in verdicts if verdict.refused),
+            key=lambda verdict: verdict.until or datetime.max.replace(tzinfo=now.tzinfo),
+            default=verdicts[-1] if of_licenses else ALLOWED,
+        )
+
+    def filter_index(self, path: str, entries: Mapping[str, bytes]) -> dict[str, bytes]:
+        """Remove denied releases from the per-package entries of `names` or `versions`.
+
+        These lists have neither dates nor reasons, so the other rules do not apply to them.
+        """
+        denying = [translate(rule.pattern) for rule in self.rules if rule.kind == "deny"]
+        if not denying:
+            return dict(entries)
+        concerned = re.compile("|".join(denying)).match
+        filtered = {}
+        for name, entry in entries.items():
+            left: bytes | None = entry
+            if concerned(name):
+                left = (
+                    self._filter_names(name, entry)
+                    if path == "names"
+                    else self._filter_versions(entry)
+                )
+            if left is not None:
+                filtered[name] = left
+        return filtered
+
+    def _filter_names(self, name: str, entry: bytes) -> bytes | None:
+        rules = [rule for rule in self._named if fnmatchcase(name, rule.pattern)]
+        whole = max((rule for rule in rules if rule.requirement is None), key=_rank, default=None)
+        some = any(rule.kind == "allow" and rule.requirement is not None for rule in rules)
+        return None if whole is not None and whole.kind == "deny" and not some else entry
+
+    def _filter_versions(self, entry: bytes) -> bytes | None:
+        (listed,) = wire.decode_versions(wire.join([entry], PUBLIC)).packages
+        keep = [
+            i
+            for i, version in enumerate(listed.versions)
+            if (rule := self._decisive(listed.name, version)) is None or rule.kind != "deny"
+        ]
+        if not keep:
+            return None
+        if len(keep) == len(listed.versions):
+            return entry
+        positions = {old: new for new, old in enumerate(keep)}
+        return wire.versions_chunk(
+            wire.VersionsEntry(
+                listed.name,
+                tuple(listed.versions[i] for i in keep),
+                tuple(positions[i] for i in listed.retired if i in positions),
+                tuple(positions[i] for i in listed.with_advisories if i in positions),
+            )
+        )
+
+    def _decisive(self, name: str, version: str) -> Rule | None:
+        matching = [rule for rule in self._named if _matches(rule, name, version)]
+        return max(matching, key=_rank, default=None)
+
+
+def _rank(rule: Rule) -> tuple[bool, bool, int, bool]:
+    """Rank a rule by specificity. `deny` wins a tie."""
+    exact = "*" not in rule.pattern
+    letters = len(rule.pattern.replace("*", ""))
+    return exact, rule.requirement is not None, letters, rule.kind == "deny"
+
+
+def _matches(rule: Rule, name: str, version: str) -> bool:
+    if not fnmatchcase(name, rule.pattern):
+        return False
+    if rule.requirement is None:
+        return True
+    try:
+        return Requirement.parse(rule.requirement).matches(Version.parse(version))
+    except Malformed:
+        # for a version that cannot be compared a deny applies and an allow does not
+        return rule.kind == "deny"
+
+
+def _find(package: RegistryPackage | None, version: str) -> RegistryRelease | None:
+    releases = package.releases if package else ()
+    return next((release for release in releases if release.version == version), None)
+
+
+def _automatic(
+    rule: Rule, package: RegistryPackage, release: RegistryRelease, now: datetime
+) -> Verdict:
+    match rule.kind:
+        case "cooldown":
+            return _cooldown(rule, release, now)
+        case "retired":
+            return _retired(rule, release)
+        case "advisory":
+            return _advisory(rule, package, release)
+    return Verdict(True, rule, f"{rule.id} is not supported by this version of HexHub")
+
+
+def _cooldown(rule: Rule, release: RegistryRelease, now: datetime) -> Verdict:
+    if release.published_at is None:
+        return Verdict(True, rule, "its publication time is unknown")
+    until = release.published_at + timedelta(seconds=int(rule.value or 0))
+    if now >= until:
+        return ALLOWED
+    return Verdict(
+        True, rule, f"younger than {rule.id} allows, until {until:%Y-%m-%d %H:%M} UTC", until
+    )
+
+
+def _retired(rule: Rule, release: RegistryRelease) -> Verdict:
+    if release.retired is None or release.retired.reason != RetirementReason.SECURITY:
+        return ALLOWED
+    return Verdict(True, rule, "it was retired for security")
+
+
+def _advisory(rule: Rule, package: RegistryPackage, release: RegistryRelease) -> Verdict:
+    for index in release.advisory_indexes:
+        if index >= len(package.advisories):
+            return Verdict(True, rule, "it has an advisory that the registry does not name")
+        advisory = package.advisories[index]
+        if _severity(advisory) >= SEVERITIES.index(rule.value or "none"):
+            return Verdict(True, rule, f"it has the advisory {advisory.id}")
+    return ALLOWED
+
+
+def _severity(advisory: Advisory) -> int:
+    """An unknown severity counts as the highest."""
+    if advisory.severity is None:
+        return int(Severity.CRITICAL)
+    return advisory.severity
+
+
+def of(view: View, repository: str = PUBLIC) -> RuleSet:
+    """The rules of a repository."""
+    return RuleSet(view.scan(Rule, repository))
+
+
+def list_all(view: View) -> list[Rule]:
+    """The rules of every repository, by repository and id."""
+    return list(view.scan(Rule))
+
+
+def build_rule(
+    kind: str,
+    pattern: object,
+    requirement: object,
+    value: object,
+    now: datetime,
+    repository: str = PUBLIC,
+) -> Rule:
+    """Validate user input and build a rule. Raises Invalid with all errors."""
+    errors: dict[str, str | Errors] = {}
+    names = str(pattern)
+    if not isinstance(pattern, str) or not PATTERN.fullmatch(names):
+        errors["pattern"] = "must be a package's name, with * for any characters"
+    if requirement is not None:
+        try:
+            Requirement.parse(str(requirement))
+        except Malformed as error:
+            errors["requirement"] = str(error)
+    normalized: str | None = None
+    try:
+        normalized = _value(kind, value)
+    except Invalid as error:
+        errors.update(error.errors)
+    if errors:
+        raise Invalid(errors)
+    if kind not in ("allow", "deny"):
+        requirement = None
+    needed = str(requirement) if requirement is not None else None
+    id = " ".join([kind, names, *([needed] if needed else [])])
+    if kind == license_rules.KIND:
+        # Several license rules can share a pattern, so the ID includes the license.
+        id = f"{kind} {normalized}" + (f" of {names}" if names != "*" else "")
+    return Rule(
+        repository=repository,
+        id=id,
+        kind=kind,
+        pattern=names,
+        requirement=needed,
+        value=normalized,
+        created_at=now,
+    )
+
+
+def _value(kind: str, value: object) -> str | None:
+    """Validate and normalize `Rule.value` for a kind of rule."""
+    match kind:
+        case "allow" | "deny" | "retired":
+            return None
+        case "cooldown":
+            return str(_age_s(value))
+        case "advisory":
+            return _parse_severity(value)
+        case license_rules.KIND:
+            return license_rules.parse_value(value)
+    raise Invalid({"kind": "must be allow, deny, cooldown, retired, advisory or licence"})
+
+
+def parse_rule(text: str, now: datetime, repository: str = PUBLIC) -> Rule:
+    """Parse a one-line rule. Raises Invalid.
+
+    Examples: `deny left_pad < 1.4.0`, `cooldown 7d`, `advisory high acme_*`.
+    """
+    kind, _, rest = text.strip().partition(" ")
+    if kind == license_rules.KIND:
+        licence, _, pattern = rest.partition(" of ")
+        return build_rule(kind, pattern.strip() or "*", None, licence, now, repository)
+    value = None
+    if kind in ("cooldown", "advisory"):
+        value, _, rest = rest.strip().partition(" ")
+    pattern, _, requirement = rest.strip().partition(" ")
+    if kind in ("allow", "deny") and not pattern:
+        raise Invalid({"pattern": f"{kind} needs the name of a package"})
+    return build_rule(kind, pattern or "*", requirement.strip() or None, value, now, repository)
+
+
+def format_rule(rule: Rule) -> str:
+    """Format a rule as the line that `parse_rule` accepts."""
+    if rule.kind == license_rules.KIND:
+        return rule.id
+    value = rule.value
+    if rule.kind == "cooldown":
+        hours = int(value or 0) // 3600
+        value = f"{hours // 24}d" if hours % 24 == 0 else f"{hours}h"
+    named = rule.pattern if rule.pattern != "*" or rule.kind in ("allow", "deny") else None
+    return " ".join(filter(None, (rule.kind, value, named, rule.requirement)))
+
+
+def _age_s(value: object) -> int:
+    match = AGE.fullmatch(str(value))
+    if match is None:
+        raise Invalid({"age": "must be a duration such as 12h, 7d, 2w or 1mo"})
+    return int(match[1]) * HOURS[match[2]] * 3600
+
+
+def _parse_severity(value: object) -> str:
+    if value not in SEVERITIES:
+        raise Invalid({"severity": f"must be one of {', '.join(SEVERITIES)}"})
+    return str(value)
+
+
+def add(tx: Transaction, origin: Origin, rule: Rule) -> Rule:
+    """Add a rule; one of the same id is replaced. Raises NotFound for an unknown repository."""
+    if rule.repository != PUBLIC and tx.get(Organization, rule.repository) is None:
+        raise NotFound(f"no repository {rule.repository[:100]}")
+    if rule.kind == license_rules.KIND:
+        cluster_version.require_after_first_release(tx, "license rules")
+    tx.put(rule)
+    audit.record(tx, origin, "rule.add", _audit_params(rule), rule.created_at)
+    return rule
+
+
+def remove(
+    tx: Transaction, origin: Origin, id: str, now: datetime, repository: str = PUBLIC
+) -> None:
+    """Remove a rule. Raises NotFound."""
+    rule = tx.get(Rule, repository, id)
+    if rule is None:
+        raise NotFound(f"no rule {id[:300]} of {repository[:100]}")
+    tx.delete(rule)
+    audit.record(tx, origin, "rule.remove", _audit_params(rule), now)
+
+
+def _audit_params(rule: Rule) -> dict[str, Any]:
+    return {"rule": rule.id, "repository": rule.repository, "value": rule.value}

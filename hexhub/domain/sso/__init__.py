@@ -1,0 +1,1 @@
+"""Single sign-on (SSO), group mappings and SCIM provisioning."""

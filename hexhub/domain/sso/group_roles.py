@@ -1,0 +1,329 @@
+"""Maps identity provider groups to organization roles and hub administration.
+
+OIDC reports groups at each sign-in and re-check, and SCIM whenever they change. A user's groups are
+the union of both sources.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from datetime import datetime, timedelta
+from itertools import islice
+
+from cluster import Transaction, View
+from hexhub.domain.accounts import memberships, offboarding, organizations, users
+from hexhub.domain.accounts.memberships import HUB, ROLES
+from hexhub.domain.core import audit, audit_params, validation
+from hexhub.domain.core.audit import OPERATOR, Origin
+from hexhub.errors import Invalid, NotFound
+from hexhub.formats.control_characters import has_controls
+from hexhub.schema import FormerMember, GroupMapping, GroupRole, Organization, User, UserGroups
+
+OIDC, SCIM = "oidc", "scim"
+"""The sources of groups."""
+GROUP_SIZE_MAX = 255
+"""The maximum size of a group name in bytes. The name is part of a table key."""
+GROUPS_MAX = 2_000
+"""The maximum number of groups per user and source."""
+MAPPINGS_MAX = 1_000
+KEYS_KEPT_FOR = timedelta(days=7)
+"""The grace period in which a user's keys work again if a group-based membership returns."""
+
+
+MappingsByGroup = Mapping[str, Sequence[GroupMapping]]
+"""Mappings by group name, loaded once to process many users."""
+
+
+def mappings(view: View) -> list[GroupMapping]:
+    """Return all group mappings, sorted by group name."""
+    return list(view.scan(GroupMapping))
+
+
+def mappings_by_group(view: View) -> MappingsByGroup:
+    """Return all group mappings, keyed by group name."""
+    found: dict[str, list[GroupMapping]] = {}
+    for row in view.scan(GroupMapping):
+        found.setdefault(row.group, []).append(row)
+    return found
+
+
+def in_use(view: View) -> bool:
+    """Whether any group mapping exists."""
+    return next(view.scan(GroupMapping), None) is not None
+
+
+def relevant_groups(view: View, groups: Iterable[str], required: str | None) -> tuple[str, ...]:
+    """Filter `groups` to those that have a mapping or are required for sign-in."""
+    given_by = mappings_by_group(view)
+    return tuple(name for name in _names(groups) if name in given_by or name == required)
+
+
+def parse(text: object) -> tuple[str, str]:
+    """Parse `acme:write`, or `admin` for the hub, into organization and role. Raises Invalid."""
+    typed = text.strip().lower() if isinstance(text, str) else ""
+    name, _, role = typed.rpartition(":")
+    if name and role in ROLES:
+        return name, role
+    if typed == "admin":
+        return HUB, "admin"
+    raise Invalid({"right": "expected ORGANIZATION:read, :write or :admin, or admin for the hub"})
+
+
+def format_role(row: GroupMapping) -> str:
+    """Format a mapping's role as `acme:write`, or `admin` for the hub."""
+    return f"{row.organization}:{row.role}" if row.organization else row.role
+
+
+def put(
+    tx: Transaction, origin: Origin, group: object, organization: str, role: str, now: datetime
+) -> GroupMapping:
+    """Map a group to a role in an organization or, with `HUB`, to hub administration.
+
+    The mapping takes effect for a user when `sync_roles` runs. Raises Invalid (fields `group`,
+    `organization`, `role`).
+    """
+    if not isinstance(group, str) or not group.strip():
+        raise Invalid({"group": validation.BLANK})
+    group = group.strip()
+    if len(group.encode("utf-8", "replace")) > GROUP_SIZE_MAX:
+        raise Invalid({"group": f"should be at most {GROUP_SIZE_MAX} byte(s)"})
+    if not _mappable(group):
+        raise Invalid({"group": validation.CONTROLS})
+    if organization != HUB and tx.get(Organization, organization) is None:
+        raise Invalid({"organization": f"there is no organization {organization}"})
+    if role not in ROLES:
+        raise Invalid({"role": "is invalid"})
+    if organization == HUB and role != "admin":
+        raise Invalid({"role": "must be admin for a mapping without an organization"})
+    row = GroupMapping(group=group, organization=organization, role=role, created_at=now)
+    before = tx.get(GroupMapping, group, organization)
+    if before is not None and before.role == role:
+        return before
+    if before is None and tx.count(GroupMapping) >= MAPPINGS_MAX:
+        raise Invalid({"group": f"exceeds the limit of {MAPPINGS_MAX} mappings"})
+    tx.put(row)
+    _record(tx, origin, "group.map", row, now)
+    return row
+
+
+def remove(
+    tx: Transaction, origin: Origin, group: str, given: tuple[str, str] | None, now: datetime
+) -> list[GroupMapping]:
+    """Remove a group's mapping to the `given` organization and role, or all. Raises NotFound."""
+    rows = [
+        row
+        for row in tx.scan(GroupMapping, group.strip())
+        if given in (None, (row.organization, row.role))
+    ]
+    if not rows:
+        raise NotFound(f"the group {group} has no such mapping")
+    for row in rows:
+        tx.delete(row)
+        _record(tx, origin, "group.unmap", row, now)
+    return rows
+
+
+def apply(
+    tx: Transaction,
+    username: str,
+    groups: Iterable[str],
+    source: str,
+    now: datetime,
+    given_by: MappingsByGroup | None = None,
+) -> list[str]:
+    """Store a user's groups from one source, and update the user's roles.
+
+    `groups` includes every name and ID that a mapping may use. Returns the organizations without a
+    free seat.
+    """
+    user = users.find(tx, username)
+    named = _names(groups)
+    before = tx.get(UserGroups, user.username, source)
+    if named != (before.groups if before else ()):
+        row = UserGroups(username=user.username, source=source, groups=named, changed_at=now)
+        tx.put(row) if named else tx.delete(row)
+    return sync_roles(tx, user.username, now, given_by)
+
+
+def apply_to_each(
+    tx: Transaction, people: Mapping[str, Iterable[str]], source: str, now: datetime
+) -> dict[str, list[str]]:
+    """Call `apply` for several users, skipping deleted accounts."""
+    existing = {name: groups for name, groups in people.items() if tx.get(User, name) is not None}
+    given_by = mappings_by_group(tx)
+    full = {
+        name: apply(tx, name, groups, source, now, given_by) for name, groups in existing.items()
+    }
+    return {name: organizations for name, organizations in full.items() if organizations}
+
+
+def would_change(
+    view: View,
+    username: str,
+    groups: Iterable[str],
+    source: str,
+    given_by: MappingsByGroup | None = None,
+) -> bool:
+    """Whether `apply` would change anything. Most calls can skip the write transaction."""
+    known = view.get(UserGroups, username, source)
+    if _names(groups) != (known.groups if known else ()):
+        return True
+    return is_outdated(view, username, given_by)
+
+
+def is_outdated(view: View, username: str, given_by: MappingsByGroup | None = None) -> bool:
+    """Whether a user's stored roles differ from those that the mappings now grant."""
+    wanted, existing = _desired_roles(view, username, given_by), _current_roles(view, username)
+    return wanted != {row.organization: (row.role, row.groups) for row in existing.values()} or any(
+        memberships.is_out_of_sync(view, row) for row in existing.values()
+    )
+
+
+def groups_of_user(view: View, username: str) -> set[str]:
+    """Return a user's last reported groups from all sources."""
+    return {group for row in view.scan(UserGroups, username) for group in row.groups}
+
+
+def scim_groups(view: View, username: str) -> tuple[str, ...]:
+    """Return a user's groups according to SCIM."""
+    row = view.get(UserGroups, username, SCIM)
+    return row.groups if row else ()
+
+
+def roles_for_groups(
+    given_by: MappingsByGroup, groups: Collection[str]
+) -> dict[str, tuple[str, tuple[str, ...]]]:
+    """Return the highest mapped role and the contributing groups, by organization (or `HUB`)."""
+    found: dict[str, tuple[str, tuple[str, ...]]] = {}
+    for row in (row for name in sorted(groups) for row in given_by.get(name, ())):
+        role, names = found.get(row.organization, (row.role, ()))
+        higher = memberships.highest(role, row.role)
+        assert higher is not None
+        found[row.organization] = higher, (*names, row.group)
+    return found
+
+
+def sync_roles(
+    tx: Transaction, username: str, now: datetime, given_by: MappingsByGroup | None = None
+) -> list[str]:
+    """Update a user's group-based roles. Returns the organizations without a free seat."""
+    user = tx.get(User, username)
+    if user is None:
+        return []
+    wanted, existing, full = (
+        _desired_roles(tx, username, given_by),
+        _current_roles(tx, username),
+        [],
+    )
+    for name in sorted(wanted.keys() | existing.keys()):
+        role, groups = wanted.get(name, (None, ()))
+        if name == HUB:
+            _sync_hub_admin(tx, user, role, groups, now)
+        elif not _sync_membership(tx, name, user, role, groups, now):
+            full.append(name)
+    return full
+
+
+def sync_users(tx: Transaction, usernames: Iterable[str], now: datetime) -> int:
+    """Call `sync_roles` for several users. Returns how many of them changed."""
+    changed, given_by = 0, mappings_by_group(tx)
+    for username in usernames:
+        before = _current_roles(tx, username)
+        sync_roles(tx, username, now, given_by)
+        changed += before != _current_roles(tx, username)
+    return changed
+
+
+def purge_former_members(tx: Transaction, now: datetime, batch_size: int = 100) -> int:
+    """Revoke the access of one batch of former members whose grace period has expired."""
+    late = (row for row in tx.scan(FormerMember) if row.ended_at <= now - KEYS_KEPT_FOR)
+    rows = list(islice(late, batch_size))
+    for row in rows:
+        tx.delete(row)
+        organizations.revoke_access(tx, OPERATOR, row.username, row.organization, now)
+    return len(rows)
+
+
+def _names(groups: Iterable[str]) -> tuple[str, ...]:
+    """Normalize group names and drop invalid ones. The caller enforces `GROUPS_MAX`."""
+    return tuple(sorted({group.strip() for group in groups if _mappable(group.strip())}))
+
+
+def _mappable(group: str) -> bool:
+    """Whether a group name is valid in a table key."""
+    try:
+        size = len(group.encode())
+    except UnicodeEncodeError:  # half a surrogate pair, which JSON can hold
+        return False
+    return 0 < size <= GROUP_SIZE_MAX and not has_controls(group)
+
+
+def _desired_roles(
+    view: View, username: str, given_by: MappingsByGroup | None
+) -> dict[str, tuple[str, tuple[str, ...]]]:
+    groups = groups_of_user(view, username)
+    found = (
+        roles_for_groups(mappings_by_group(view) if given_by is None else given_by, groups)
+        if groups
+        else {}
+    )
+    return {
+        name: one
+        for name, one in found.items()
+        if name == HUB or view.get(Organization, name) is not None
+    }
+
+
+def _current_roles(view: View, username: str) -> dict[str, GroupRole]:
+    return {row.organization: row for row in view.find(GroupRole, "user", username)}
+
+
+def _sync_hub_admin(
+    tx: Transaction, user: User, role: str | None, groups: tuple[str, ...], now: datetime
+) -> None:
+    effective = memberships.set_group_role(tx, HUB, user.username, role, groups) is not None
+    if effective != user.admin:
+        params = audit_params.user(user) | {"admin": effective}
+        audit.record(tx, OPERATOR, "user.update", params, now, user=user.username)
+
+
+def _sync_membership(
+    tx: Transaction, name: str, user: User, role: str | None, groups: tuple[str, ...], now: datetime
+) -> bool:
+    """Update a group-based membership. Returns False if there is no free seat."""
+    organization = tx.get(Organization, name)
+    before = organizations.role_of(tx, name, user.username)
+    if organization is None:
+        memberships.set_group_role(tx, name, user.username, None, ())
+        return True
+    if before is None and role is not None and not organizations.has_seat(tx, organization):
+        return False
+    effective = memberships.set_group_role(tx, name, user.username, role, groups)
+    if effective == before:
+        return True
+    action = (
+        "organization.member.remove"
+        if effective is None
+        else "organization.member.role"
+        if before
+        else "organization.member.add"
+    )
+    organizations.audit_membership(
+        tx,
+        OPERATOR,
+        action,
+        organization,
+        user,
+        effective,
+        now,
+        groups=groups,
+    )
+    if effective is None:
+        tx.put(FormerMember(organization=name, username=user.username, ended_at=now))
+        offboarding.offboard(tx, OPERATOR, user.username, now, name)
+    return True
+
+
+def _record(tx: Transaction, origin: Origin, action: str, row: GroupMapping, now: datetime) -> None:
+    params = {"group": row.group, "right": format_role(row)}
+    audit.record(tx, origin, action, params, now, organization=row.organization or None)

@@ -1,0 +1,170 @@
+"""SSO identities: the links between users of the OpenID provider and accounts.
+
+An identity is an issuer and a subject, never a username or email address, because those are
+reassigned. Therefore only its owner can link an existing account.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Collection
+from datetime import datetime
+
+import msgspec
+
+from cluster import Transaction, View
+from hexhub.domain.accounts import sessions, users
+from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core.audit import Origin
+from hexhub.domain.sso import group_roles, rechecks
+from hexhub.errors import Invalid, NotFound
+from hexhub.schema import Identity, PendingSignUp, ScimAccount, ScimUser, User
+
+
+def id_of(issuer: str, subject: str) -> str:
+    """Return the key of an identity."""
+    return hashlib.sha256(f"{issuer}\0{subject}".encode()).hexdigest()
+
+
+def find(view: View, issuer: str, subject: str) -> Identity | None:
+    """Return the identity of a subject, if it is linked."""
+    return view.get(Identity, id_of(issuer, subject))
+
+
+def of_user(view: View, username: str) -> Identity | None:
+    """Return the identity that is linked to an account."""
+    return next(view.find(Identity, "user", username), None)
+
+
+def username_from(preferred: str) -> str:
+    """Derive a username from the provider's, which may be an email address."""
+    return preferred.lower().partition("@")[0]
+
+
+def begin_sign_up(tx: Transaction, row: PendingSignUp) -> None:
+    """Store a sign-in until its user has created or linked an account."""
+    tx.put(row)
+
+
+def link(
+    tx: Transaction,
+    origin: Origin,
+    username: str,
+    issuer: str,
+    subject: str,
+    name: str,
+    now: datetime,
+) -> Identity:
+    """Link an identity to an account. Raises Invalid (field `identity`).
+
+    An account has one identity, so a link to a previous provider is removed.
+    """
+    other = find(tx, issuer, subject)
+    if other is not None and other.username != username:
+        raise Invalid({"identity": f"is already linked to {other.username}"})
+    former = of_user(tx, username)
+    if former is not None and former.issuer == issuer and former.subject != subject:
+        raise Invalid({"identity": f"{username} is linked to another SSO identity: unlink first"})
+    if former is not None:
+        tx.delete(former)
+    row = Identity(
+        id=id_of(issuer, subject),
+        issuer=issuer,
+        subject=subject,
+        username=users.find(tx, username).username,
+        name=name,
+        created_at=now,
+        signed_in_at=now,
+    )
+    tx.put(row)
+    if pending := tx.get(PendingSignUp, row.id):
+        tx.delete(pending)
+    _audit(tx, origin, "identity.link", row, now)
+    return row
+
+
+def unlink_own(tx: Transaction, origin: Origin, username: str, now: datetime) -> Identity:
+    """Unlink at the user's request. Raises Invalid (field `identity`), NotFound."""
+    row = of_user(tx, username)
+    if row is not None and (row.lapsed_at is not None or row.failure is not None):
+        # Otherwise a deprovisioned user with a password could avoid the coming suspension.
+        raise Invalid({"identity": "Sign in with SSO again before you unlink your account."})
+    return unlink(tx, origin, username, now)
+
+
+def unlink(tx: Transaction, origin: Origin, username: str, now: datetime) -> Identity:
+    """Remove an SSO link, the roles from the provider's groups, and all sessions.
+
+    SCIM continues to manage the account. Raises NotFound if there is no link.
+    """
+    row = of_user(tx, username)
+    if row is None:
+        raise NotFound(f"{username} is not linked to a provider")
+    tx.delete(row)
+    uses_scim = next(tx.scan(ScimUser), None) is not None
+    for account in list(tx.find(ScimAccount, "user", username)):
+        if uses_scim or account.suspended_at is not None:
+            # An older member ignores `unlinked`, and links the account again at the next sign-in.
+            cluster_version.require(tx, "0.2.0", "unlinking of accounts that SCIM manages")
+            tx.put(msgspec.structs.replace(account, unlinked=True))
+        else:
+            tx.delete(account)
+    sessions.terminate_all(tx, f"user:{username}", now)
+    group_roles.apply(tx, username, (), group_roles.OIDC, now)
+    _audit(tx, origin, "identity.unlink", row, now)
+    return row
+
+
+def create_account(
+    tx: Transaction,
+    origin: Origin,
+    issuer: str,
+    subject: str,
+    name: str,
+    username: str,
+    address: str,
+    full_name: str | None,
+    now: datetime,
+    *,
+    verified: bool,
+    proven: Collection[str] = (),
+) -> User:
+    """Create a passwordless account at the first sign-in. Raises Invalid.
+
+    `proven` lists the email addresses that the provider has verified.
+    """
+    user = users.create(
+        tx,
+        origin,
+        username,
+        address,
+        None,
+        now,
+        verified=verified,
+        full_name=full_name,
+        proven=(username_from(name), *proven),
+    )
+    link(tx, origin, user.username, issuer, subject, name, now)
+    return user
+
+
+def record_sign_in(
+    tx: Transaction,
+    issuer: str,
+    subject: str,
+    name: str,
+    refresh_token: bytes | None,
+    now: datetime,
+) -> bool:
+    """Record a sign-in, and return whether the account is active."""
+    row = find(tx, issuer, subject)
+    if row is None:
+        return False
+    row = rechecks.reset(tx, row, now)
+    tx.put(msgspec.structs.replace(row, name=name, signed_in_at=now, refresh_token=refresh_token))
+    return not users.find(tx, row.username).disabled
+
+
+def _audit(tx: Transaction, origin: Origin, action: str, row: Identity, now: datetime) -> None:
+    params = {"issuer": row.issuer, "subject": row.subject}
+    audit.record(tx, origin, action, params, now, user=row.username)

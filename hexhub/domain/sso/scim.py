@@ -1,0 +1,368 @@
+"""SCIM provisioning: the directory's users and groups, and the accounts that they manage.
+
+An account matches the SCIM user whose `externalId` equals the claim HEXHUB_OIDC_SCIM_CLAIM,
+recorded at each sign-in and re-check. Usernames and email addresses are reassigned, so they never
+establish a match.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import datetime
+from itertools import islice
+from typing import TypeVar
+
+import msgspec
+
+from cluster import Transaction, View
+from hexhub.domain.accounts import suspension, users
+from hexhub.domain.core import suspension_state, validation
+from hexhub.domain.core.audit import OPERATOR, Origin
+from hexhub.domain.sso import group_roles, identities
+from hexhub.errors import Invalid, NotFound, StateConflict
+from hexhub.schema import (
+    Identity,
+    ScimAccount,
+    ScimGroup,
+    ScimMember,
+    ScimUser,
+    User,
+    digest,
+)
+
+R = TypeVar("R", ScimUser, ScimGroup)
+
+GROUPS_MAX = group_roles.GROUPS_MAX // 3
+"""The limit per user. Each group contributes up to three names for mappings."""
+
+
+class Outdated(StateConflict):
+    """The row was changed concurrently."""
+
+
+def claim_of(issuer: str, value: str) -> str:
+    """Return the key of the `ScimAccount` for a claim value."""
+    return digest(f"{issuer}\0{value}")
+
+
+def find_user(view: View, id: str) -> ScimUser:
+    """Return a SCIM user by ID. Raises NotFound."""
+    row = view.get(ScimUser, id)
+    if row is None:
+        raise NotFound(f"there is no user {id}")
+    return row
+
+
+def find_group(view: View, id: str) -> ScimGroup:
+    """Return a SCIM group by ID. Raises NotFound."""
+    row = view.get(ScimGroup, id)
+    if row is None:
+        raise NotFound(f"there is no group {id}")
+    return row
+
+
+def look_up(view: View, record: type[R], index: str, value: str) -> list[R]:
+    """Rows by `name`, `external` id or `id`."""
+    if index == "id":
+        row = view.get(record, value)
+        return [] if row is None else [row]
+    return list(view.find(record, index, digest(value.casefold() if index == "name" else value)))
+
+
+def members(view: View, group: str, after: str, count: int) -> list[str]:
+    """Return up to `count` member IDs of a group, starting after `after`."""
+    rows = view.scan(ScimMember, group, after=(group, after) if after else None)
+    return [row.user for row in islice(rows, count)]
+
+
+def check_users(view: View, ids: Iterable[str]) -> None:
+    """Raise Invalid unless all of these SCIM users exist."""
+    for id in ids:
+        if view.get(ScimUser, id) is None:
+            raise Invalid({"members": f"there is no user {id}"})
+
+
+def put_user(
+    tx: Transaction, origin: Origin, issuer: str, row: ScimUser, now: datetime
+) -> ScimUser:
+    """Store a SCIM user and update the matching account.
+
+    `row.version` is the version that was modified, or 0 for a new user. Raises StateConflict if the
+    name or `externalId` is taken, or after a concurrent change.
+    """
+    before = tx.get(ScimUser, row.id)
+    if (before.version if before else 0) != row.version:
+        raise Outdated
+    others = look_up(tx, ScimUser, "name", row.user_name)
+    others += look_up(tx, ScimUser, "external", row.external_id) if row.external_id else []
+    if any(other.id != row.id for other in others):
+        raise StateConflict("another user has this userName or externalId")
+    row = msgspec.structs.replace(row, version=row.version + 1, updated_at=now)
+    tx.put(row)
+    if before is not None and before.external_id not in (None, row.external_id):
+        _change_external_id(tx, origin, issuer, before, row, now)
+        before = None
+    if (
+        before is None
+        or not (before.is_active and row.is_active)
+        or account_of(tx, issuer, row) is None
+    ):
+        _sync_account(tx, origin, issuer, row, now)
+    return row
+
+
+def delete_user(tx: Transaction, origin: Origin, issuer: str, id: str, now: datetime) -> None:
+    """Delete a SCIM user and suspend the matching account. Raises NotFound."""
+    row = find_user(tx, id)
+    tx.delete(row)
+    for member in list(tx.find(ScimMember, "user", id)):
+        tx.delete(member)
+    _deprovision(tx, origin, issuer, row, now)
+
+
+def _sync_account(
+    tx: Transaction, origin: Origin, issuer: str, row: ScimUser, now: datetime
+) -> None:
+    """Apply the state and groups of a SCIM user, creating the account if necessary."""
+    account = account_of(tx, issuer, row)
+    if account is None and row.is_active and row.external_id is not None:
+        account = _create_account(tx, origin, claim_of(issuer, row.external_id), row, now)
+    if account is not None:
+        _set_active(tx, origin, account, row.is_active, now)
+        set_groups(tx, row.id, account.username, now)
+
+
+def _change_external_id(
+    tx: Transaction, origin: Origin, issuer: str, before: ScimUser, row: ScimUser, now: datetime
+) -> None:
+    """Handle a new `externalId`. An account without an SSO link follows its SCIM user."""
+    account = account_of(tx, issuer, before)
+    if account is not None and row.external_id is not None:
+        claim = claim_of(issuer, row.external_id)
+        target = tx.get(ScimAccount, claim)
+        if target is not None and target.username == account.username:
+            tx.delete(account)
+            return
+        if target is None and identities.of_user(tx, account.username) is None:
+            tx.delete(account)
+            tx.put(msgspec.structs.replace(account, claim=claim))
+            return
+    _deprovision(tx, origin, issuer, before, now)
+
+
+def _deprovision(
+    tx: Transaction, origin: Origin, issuer: str, row: ScimUser, now: datetime
+) -> None:
+    """Suspend the account of a SCIM user and remove its SCIM groups."""
+    account = account_of(tx, issuer, row)
+    if account is not None:
+        # Groups first, so that the suspension does not offboard from their organizations again.
+        group_roles.apply(tx, account.username, (), group_roles.SCIM, now)
+        _set_active(tx, origin, account, False, now)
+
+
+def _create_account(
+    tx: Transaction, origin: Origin, claim: str, row: ScimUser, now: datetime
+) -> ScimAccount | None:
+    """Create an account to link at the first sign-in; None if the name or email is unavailable."""
+    username, address = identities.username_from(row.user_name), address_of(row)
+    name = row.attributes.get("displayName") or row.attributes.get("name", {}).get("formatted")
+    if name is None or validation.full_name(name) is not None:
+        name = None
+    try:
+        user = users.create(tx, origin, username, address, None, now, verified=True, full_name=name)
+    except Invalid:
+        return None
+    account = ScimAccount(claim=claim, username=user.username)
+    tx.put(account)
+    return account
+
+
+def address_of(row: ScimUser) -> str | None:
+    """Return the primary email address, else the first, else a username that is one."""
+    found = [each for each in row.attributes.get("emails", ()) if each.get("value")]
+    chosen = next((each for each in found if each.get("primary")), found[0] if found else None)
+    if chosen is not None:
+        return str(chosen["value"])
+    return row.user_name if "@" in row.user_name else None
+
+
+def _set_active(
+    tx: Transaction, origin: Origin, account: ScimAccount, on: bool, now: datetime
+) -> None:
+    """Add or lift the SCIM suspension of an account."""
+    if tx.get(User, account.username) is None:
+        return
+    if on:
+        suspension.lift(tx, origin, account.username, suspension_state.SCIM, now)
+    else:
+        suspension.add(tx, origin, account.username, suspension_state.SCIM, now)
+
+
+def accounts(view: View, issuer: str, ids: Iterable[str]) -> list[str]:
+    """Return the usernames of the accounts that match these SCIM users."""
+    rows = [view.get(ScimUser, id) for id in ids]
+    found = [account_of(view, issuer, row) for row in rows if row is not None]
+    return [account.username for account in found if account is not None]
+
+
+def account_of(view: View, issuer: str, row: ScimUser) -> ScimAccount | None:
+    """Return the account that matches a SCIM user."""
+    if row.external_id is None:
+        return None
+    return view.get(ScimAccount, claim_of(issuer, row.external_id))
+
+
+# Groups
+
+
+def set_groups(
+    tx: Transaction, user: str, username: str, now: datetime, changed: ScimGroup | None = None
+) -> list[str]:
+    """Apply the groups of a SCIM user to an account. Returns organizations without a free seat.
+
+    `changed` is a group that is being renamed.
+    """
+    return group_roles.apply(tx, username, _group_names(tx, user, changed), group_roles.SCIM, now)
+
+
+def _group_names(view: View, user: str, changed: ScimGroup | None = None) -> tuple[str, ...]:
+    """Return the display name, external ID and ID of each group of a SCIM user."""
+    names: list[str | None] = []
+    for row in view.find(ScimMember, "user", user):
+        group = changed if changed and changed.id == row.group else view.get(ScimGroup, row.group)
+        if group is not None:
+            names += (group.display_name, group.external_id, group.id)
+    return tuple(name.strip() for name in names if name is not None)
+
+
+def put_group(tx: Transaction, row: ScimGroup, now: datetime) -> ScimGroup:
+    """Store a group without changing its members. Raises Outdated."""
+    before = tx.get(ScimGroup, row.id)
+    if (before.version if before else 0) != row.version:
+        raise Outdated
+    row = msgspec.structs.replace(row, version=row.version + 1, updated_at=now)
+    tx.put(row)
+    return row
+
+
+def change_members(
+    tx: Transaction,
+    issuer: str,
+    group: str,
+    add: Iterable[str],
+    remove: Iterable[str],
+    now: datetime,
+) -> dict[str, list[str]]:
+    """Add and remove members; returns as `apply_groups` does. Raises NotFound, Invalid."""
+    find_group(tx, group)
+    changed = []
+    for id in add:
+        check_users(tx, [id])
+        if tx.get(ScimMember, group, id) is None:
+            if sum(1 for _ in tx.find(ScimMember, "user", id)) >= GROUPS_MAX:
+                raise Invalid({"members": f"{id} is in {GROUPS_MAX} groups already"})
+            tx.put(ScimMember(group=group, user=id))
+            changed.append(id)
+    for id in remove:
+        row = tx.get(ScimMember, group, id)
+        if row is not None:
+            tx.delete(row)
+            changed.append(id)
+    return apply_groups(tx, issuer, changed, now)
+
+
+def apply_groups(
+    tx: Transaction,
+    issuer: str,
+    user_ids: Iterable[str],
+    now: datetime,
+    changed: ScimGroup | None = None,
+) -> dict[str, list[str]]:
+    """Update the roles of SCIM users. Returns the organizations without a free seat, by username.
+
+    `changed` is a group that is being renamed.
+    """
+    full = {}
+    for id in user_ids:
+        row = tx.get(ScimUser, id)
+        account = None if row is None else account_of(tx, issuer, row)
+        if account is not None:
+            full[account.username] = set_groups(tx, id, account.username, now, changed)
+    return full
+
+
+def delete_group(tx: Transaction, id: str) -> None:
+    """Delete an empty group. Raises NotFound."""
+    tx.delete(find_group(tx, id))
+
+
+# Signing in
+
+
+def pending_account(view: View, issuer: str, claim: str) -> ScimAccount | None:
+    """Return the account that SCIM created for a user who has not signed in yet."""
+    account = view.get(ScimAccount, claim_of(issuer, claim)) if claim else None
+    if (
+        account is None
+        or account.unlinked
+        or identities.of_user(view, account.username) is not None
+    ):
+        return None
+    return account
+
+
+def groups_of(view: View, issuer: str, subject: str, claim: str) -> tuple[str, ...]:
+    """Return the SCIM groups of a user who signs in, whether or not an account matches yet."""
+    person = find_by_claim(view, claim)
+    if person is not None:
+        return _group_names(view, person.id)
+    identity = identities.find(view, issuer, subject)
+    return group_roles.scim_groups(view, identity.username) if identity else ()
+
+
+def link(
+    tx: Transaction,
+    origin: Origin,
+    issuer: str,
+    subject: str,
+    claim: str,
+    name: str,
+    now: datetime,
+) -> Identity | None:
+    """Link the account that SCIM created, at the first sign-in."""
+    account = pending_account(tx, issuer, claim)
+    if account is None:
+        return None
+    return identities.link(tx, origin, account.username, issuer, subject, name, now)
+
+
+def record_claim(tx: Transaction, issuer: str, claim: str, username: str, now: datetime) -> None:
+    """Record the SCIM claim of an account, and apply the state of the matching SCIM user."""
+    if not claim:
+        return
+    wanted, person = claim_of(issuer, claim), find_by_claim(tx, claim)
+    before = tx.get(ScimAccount, wanted)
+    if before is not None and before.username == username:
+        if before.unlinked:
+            tx.put(msgspec.structs.replace(before, unlinked=False))
+        return
+    if person is not None and before is not None:
+        # The SCIM user moves to this account, so nothing would deprovision the previous one.
+        if identities.of_user(tx, before.username) is None:
+            _set_active(tx, OPERATOR, before, False, now)
+        group_roles.apply(tx, before.username, (), group_roles.SCIM, now)
+    account = ScimAccount(claim=wanted, username=username)
+    tx.put(account)
+    if person is None:
+        return  # Earlier matches remain: a new claim must not take the account away from SCIM.
+    _set_active(tx, OPERATOR, account, person.is_active, now)
+    set_groups(tx, person.id, username, now)
+    for former in list(tx.find(ScimAccount, "user", username)):
+        if former.claim != wanted and not former.unlinked:
+            tx.delete(former)
+
+
+def find_by_claim(view: View, claim: str) -> ScimUser | None:
+    """Return the SCIM user whose `externalId` equals the claim."""
+    return next(iter(look_up(view, ScimUser, "external", claim)), None) if claim else None

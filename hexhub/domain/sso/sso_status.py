@@ -1,0 +1,92 @@
+"""Finds the accounts that SSO re-checks or SCIM would fail to deprovision."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from cluster import View
+from hexhub.domain.core import encryption
+from hexhub.domain.operations.secret_rotation import REFRESH_TOKEN
+from hexhub.domain.sso import group_roles, scim
+from hexhub.schema import Identity, ScimAccount, ScimUser, User, UserGroups
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """An account or SCIM user, and why it is listed."""
+
+    name: str
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class Status:
+    """The gaps in automatic deprovisioning."""
+
+    unchecked_users: list[Entry]
+    unmatched_scim_users: list[Entry]
+    detached_accounts: list[Entry]
+
+
+def status(view: View, issuer: str, root: bytes, *, rechecks: bool) -> Status:
+    """Build the report. It reads whole tables, so call it on a thread."""
+    found = (
+        _unchecked(view, issuer, root) if rechecks else (),
+        _unmatched(view, issuer),
+        (*_detached(view), *_overridden(view, issuer)),
+    )
+    return Status(*(sorted(entries, key=lambda entry: entry.name) for entries in found))
+
+
+def _is_active(view: View, username: str) -> bool:
+    user = view.get(User, username)
+    return user is not None and not user.disabled
+
+
+def _unchecked(view: View, issuer: str, root: bytes) -> Iterator[Entry]:
+    for row in view.scan(Identity):
+        if (reason := _obstacle(row, issuer, root)) and _is_active(view, row.username):
+            yield Entry(row.username, reason)
+
+
+def _obstacle(row: Identity, issuer: str, root: bytes) -> str | None:
+    if row.issuer != issuer:
+        return "linked to a previous provider"
+    if row.suspended_at is not None:
+        return "resumed by an administrator, with no SSO sign-in since"
+    if row.lapsed_at is not None:
+        return "in the grace period, waiting for a new sign-in"
+    if row.refresh_token is None:
+        return "no refresh token is stored"
+    if encryption.decrypt(root, REFRESH_TOKEN, row.refresh_token) is None:
+        return "the refresh token is encrypted with another root secret"
+    return row.failure.cause if row.failure else None
+
+
+def _unmatched(view: View, issuer: str) -> Iterator[Entry]:
+    for row in view.scan(ScimUser):
+        if scim.account_of(view, issuer, row) is None:
+            reason = "no account has its externalId" if row.external_id else "no externalId"
+            yield Entry(row.user_name, reason if row.is_active else f"deactivated, {reason}")
+
+
+def _overridden(view: View, issuer: str) -> Iterator[Entry]:
+    """Active accounts that SCIM deprovisioned. Release 0.1 ignored SCIM after `user resume`."""
+    inactive = (row.id for row in view.scan(ScimUser) if not row.is_active)
+    names = set(scim.accounts(view, issuer, inactive))
+    names.update(row.username for row in view.scan(ScimAccount) if row.suspended_at)
+    for name in names:
+        if _is_active(view, name):
+            yield Entry(name, "deprovisioned by SCIM, but resumed by an administrator")
+
+
+def _detached(view: View) -> Iterator[Entry]:
+    """Release 0.1 removed the SCIM match together with the SSO link, but retained the groups."""
+    for row in view.scan(UserGroups):
+        if (
+            row.source == group_roles.SCIM
+            and next(view.find(ScimAccount, "user", row.username), None) is None
+            and _is_active(view, row.username)
+        ):
+            yield Entry(row.username, "has SCIM groups but matches no SCIM user")

@@ -1,0 +1,1 @@
+"""Trusted publishing: CI jobs that publish with an OIDC token."""

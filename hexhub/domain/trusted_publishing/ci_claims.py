@@ -1,0 +1,187 @@
+"""Parses the claims of CI tokens and matches them against trusted publishers.
+
+A repository name can be released and registered by someone else, so a publisher also pins the
+repository's immutable IDs. `sub` is ignored because its format is configurable.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any, Final
+
+GITHUB: Final = "github"
+GITLAB: Final = "gitlab"
+FORGEJO: Final = "forgejo"
+GENERIC: Final = "generic"
+KINDS = (GITHUB, GITLAB, FORGEJO, GENERIC)
+
+GITHUB_URL = "https://token.actions.githubusercontent.com"
+"""The issuer of github.com. GitHub Enterprise uses `https://HOST/_services/token`."""
+
+STANDARD = frozenset({"iss", "aud", "sub", "exp", "iat", "nbf", "jti"})
+"""Standard JWT claims, which do not reliably identify a job."""
+
+IDENTITY = {GITHUB: "repository", FORGEJO: "repository", GITLAB: "project_path"}
+PINNED = {
+    GITHUB: ("repository_id", "repository_owner_id"),
+    FORGEJO: ("repository_id", "repository_owner_id"),
+    GITLAB: ("project_id", "namespace_id"),
+}
+PROTECTED = "ref_protected"
+ANY = "any"
+"""The value that disables the default check of `ref_protected`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Job:
+    """A CI job, independent of the CI system. Values are copied from the token's claims."""
+
+    repository: str | None = None
+    commit: str | None = None
+    ref: str | None = None
+    workflow: str | None = None
+    run: str | None = None
+    environment: str | None = None
+    started_by: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ExpectedClaims:
+    """The claims that a publisher requires. `pinned` is empty until its first use."""
+
+    claims: Mapping[str, str]
+    workflow: str | None = None
+    environment: str | None = None
+    pinned: Mapping[str, str] | None = None
+
+
+def parse_job(kind: str, claims: Mapping[str, Any]) -> Job:
+    """Extract the job's details from a token's claims."""
+    environment = claim_text(claims, "environment")
+    if kind == GITLAB:
+        return Job(
+            repository=claim_text(claims, "project_path"),
+            commit=claim_text(claims, "sha"),
+            ref=claim_text(claims, "ref_path") or claim_text(claims, "ref"),
+            workflow=_gitlab_file(claims),
+            run=claim_text(claims, "job_id"),
+            environment=environment,
+            started_by=claim_text(claims, "user_login"),
+        )
+    return Job(
+        repository=claim_text(claims, "repository"),
+        commit=claim_text(claims, "sha"),
+        ref=claim_text(claims, "ref"),
+        workflow=_workflow_file(claims),
+        run=claim_text(claims, "run_id"),
+        environment=environment,
+        started_by=claim_text(claims, "actor"),
+    )
+
+
+def claim_text(claims: Mapping[str, Any], name: str) -> str | None:
+    """Return a claim as a string, with booleans in lowercase. None if it is missing or empty."""
+    value = claims.get(name)
+    if isinstance(value, bool):
+        return str(value).lower()
+    return str(value) if isinstance(value, str | int) and str(value) else None
+
+
+def identity(kind: str, claims: Mapping[str, str]) -> str | None:
+    """Return the source repository in the claims, case-folded for comparison."""
+    name = IDENTITY.get(kind)
+    value = claim_text(claims, name) if name else None
+    return value.casefold() if value else None
+
+
+def unmatchable(kind: str, claims: Mapping[str, str], workflow: str | None) -> dict[str, str]:
+    """Errors, by field, for publisher values that no token can match.
+
+    A URL is not reduced to its path, because that path may have another owner at this issuer.
+    """
+    errors = {}
+    if (source := identity(kind, claims)) is not None:
+        parts = source.split("/")
+        valid_depth = len(parts) >= 2 if kind == GITLAB else len(parts) == 2
+        valid_names = all(re.fullmatch(r"[\w.+-]+", part) for part in parts)
+        if not (valid_depth and valid_names) or source.endswith(".git") or parts[0] == "gitlab.com":
+            errors["claims"] = "must be a repository path such as acme/core, without a host or .git"
+    if (
+        kind == GITHUB
+        and workflow
+        and not re.fullmatch(r"(\.github/workflows/)?[^/]+\.ya?ml", workflow)
+    ):
+        errors["workflow"] = "must be a file name such as publish.yml"
+    return errors
+
+
+def mismatch_reason(kind: str, expected: ExpectedClaims, claims: Mapping[str, Any]) -> str | None:
+    """Return why a job does not match a publisher, or None. The reason reveals expected values."""
+    event = claim_text(claims, "event_name") or claim_text(claims, "pipeline_source") or ""
+    if event.startswith(("pull_request", "merge_request", "external_pull_request")):
+        return f"the job was triggered by a {event}, which anyone can open"
+    wanted = dict(expected.claims)
+    if event == "workflow_run" and wanted.get("event_name") != event:
+        return (
+            "a pull request from a fork can trigger a workflow_run job; "
+            "add the claim event_name=workflow_run to the publisher to allow it"
+        )
+    if kind == GITLAB:
+        wanted.setdefault(PROTECTED, "true")
+    for name, value in wanted.items():
+        found = claim_text(claims, name)
+        same = name == IDENTITY.get(kind) and found and found.casefold() == value.casefold()
+        if not (same or found == value or (name == PROTECTED and value == ANY)):
+            return f"{name} must be {value}, but is {found or 'missing'}"
+    of = parse_job(kind, claims)
+    if expected.workflow and not _is_file(of.workflow, expected.workflow):
+        return f"the workflow must be {expected.workflow}, but is {of.workflow or 'missing'}"
+    if expected.environment and not _same_environment(kind, of.environment, expected.environment):
+        return (
+            f"the environment must be {expected.environment}, but is {of.environment or 'missing'}"
+        )
+    for name, value in (expected.pinned or {}).items():
+        if claim_text(claims, name) != value:
+            return f"{name} has changed since the first publish: the repository name was reassigned"
+    return None
+
+
+def _same_environment(kind: str, actual: str | None, expected: str) -> bool:
+    """Only GitHub ignores case; elsewhere `Release` may be a different, unprotected environment."""
+    if kind == GITHUB and actual is not None:
+        return actual.lower() == expected.lower()
+    return actual == expected
+
+
+def pins(kind: str, claims: Mapping[str, Any]) -> dict[str, str]:
+    """Return the repository and owner IDs that a publisher pins at its first use."""
+    found = {name: claim_text(claims, name) for name in PINNED.get(kind, ())}
+    return {name: value for name, value in found.items() if value}
+
+
+def _workflow_file(claims: Mapping[str, Any]) -> str | None:
+    """Extract the path from `OWNER/REPO/PATH@REF`. A reusable workflow's claim is ignored."""
+    at, repository = claim_text(claims, "workflow_ref"), claim_text(claims, "repository")
+    if at is None:
+        return claim_text(claims, "workflow")
+    path = at.partition("@")[0]
+    return path.removeprefix(f"{repository}/") if repository else path
+
+
+def _gitlab_file(claims: Mapping[str, Any]) -> str | None:
+    """Extract the path from `HOST/PROJECT//PATH@REF`. Another project's file keeps its prefix."""
+    at, project = claim_text(claims, "ci_config_ref_uri"), claim_text(claims, "project_path")
+    if at is None:
+        return None
+    where, _, path = at.partition("@")[0].partition("//")
+    return path if project and where.endswith(f"/{project}") else f"{where}//{path}"
+
+
+def _is_file(found: str | None, wanted: str) -> bool:
+    """Whether `found` equals `wanted`, optionally inside a standard workflow directory."""
+    if found is None:
+        return False
+    folders = ("", ".github/workflows/", ".forgejo/workflows/", ".gitea/workflows/")
+    return found in [f"{folder}{wanted}" for folder in folders]

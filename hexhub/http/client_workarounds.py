@@ -1,0 +1,34 @@
+"""Workarounds for bugs in released clients, mostly detected by user agent."""
+
+from __future__ import annotations
+
+import re
+
+READS_AS_SUCCESS = frozenset({400, 406, 408, 411, 413, 429, 503, 504})
+"""Statuses that rebar3_hex prints as success on a write."""
+
+_MESSAGE_CRASHES = re.compile(r"(?<![\w/.-])hex/2\.(?:[1-4]\.|5\.0-)", re.IGNORECASE)
+"""`Hex/2.2.2 (Elixir/1.18.0)` up to 2.2, `hex_core/0.15.0 hex/2.4.2` since."""
+
+
+def crashes_on_message(agent: str) -> bool:
+    """Whether `x-hex-message` crashes this client: Hex 2.1.0 and later, before 2.5.0."""
+    return _MESSAGE_CRASHES.search(agent) is not None
+
+
+def misreads_errors(agent: str) -> bool:
+    """Whether this is rebar3_hex, which reports most failed writes as successful."""
+    return agent.startswith("hex_core/") and "(httpc)" in agent
+
+
+def mask_duplicate_content_type(data: bytes) -> bytes:
+    """Mask the first of two Content-Type headers. Gleam sends a JSON one before the file's.
+
+    aiohttp rejects duplicates. The new name has the same length, so byte offsets are unchanged.
+    """
+    head = data[: data.find(b"\r\n\r\n")].lower()
+    first = head.find(b"\r\ncontent-type:")
+    if first < 0 or head.count(b"\r\ncontent-type:", first) != 2:
+        return data
+    start = first + 2
+    return data[:start] + b"x-first-type" + data[start + len("content-type") :]

@@ -1,0 +1,72 @@
+"""Builds 404 messages that name the missing resource without disclosing private ones."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from cluster import ClusterError, View
+from hexhub.domain.accounts import users
+from hexhub.domain.catalog import packages
+from hexhub.errors import NotFound
+from hexhub.formats.control_characters import for_terminal
+from hexhub.http.call import Call
+from hexhub.schema import PUBLIC, Organization, Package, Release
+
+SHOWN_MAX = 80  # characters
+
+
+def describe(call: Call) -> str | None:
+    """Return a message that names the unknown part of an API path, or None.
+
+    An organization that the caller is not a member of is treated as nonexistent.
+    """
+    path = call.path
+    repository = path.get("repository", PUBLIC).removeprefix("hexpm:")
+    organization = path.get("organization", repository)
+    with suppress(ClusterError), call.hub.store.view() as view:
+        if organization not in packages.repositories(view, call.actor):
+            return f"There is no organization {_truncate(organization)}, or you are not a member."
+        if "name" in path and (text := _package(view, call, repository)) is not None:
+            return text
+        if "who" in path and not _account_exists(view, path["who"]):
+            return f"There is no user {_truncate(path['who'])}."
+    return None
+
+
+def _package(view: View, call: Call, repository: str) -> str | None:
+    name, version = call.path["name"], call.path.get("version")
+    package = _truncate(name if repository == PUBLIC else f"{repository}/{name}")
+    if view.get(Package, repository, name) is None:
+        return f"There is no package {package}."
+    if version is None:
+        return None
+    release = view.get(Release, repository, name, version)
+    if release is None:
+        return no_version_message(package, version)
+    if not release.has_docs and call.route.pattern.endswith(("/docs", "/docs/download")):
+        return no_docs_message(package, version)
+    return None
+
+
+def no_version_message(package: str, version: str) -> str:
+    """Return the message for an unknown version."""
+    return f"{package} has no version {_truncate(version)}."
+
+
+def no_docs_message(package: str, version: str) -> str:
+    """Return the message for a release without documentation."""
+    return f"{package} {_truncate(version)} has no documentation."
+
+
+def _account_exists(view: View, who: str) -> bool:
+    if view.get(Organization, who) is not None:
+        return True
+    try:
+        users.find_public(view, who)
+    except NotFound:
+        return False
+    return True
+
+
+def _truncate(text: str) -> str:
+    return for_terminal(text if len(text) <= SHOWN_MAX else text[:SHOWN_MAX] + "…")

@@ -1,0 +1,78 @@
+"""Routes that may use stale permissions, and warnings about members that missed a revocation."""
+
+from __future__ import annotations
+
+import re
+from contextvars import ContextVar
+from datetime import UTC, datetime
+
+from hexhub.http.call import Call
+
+READ_ONLY_NOTICE = "This node cannot reach the cluster leader and is temporarily read-only."
+
+READ = frozenset(
+    {
+        *("packages", "repos", "repo", "names", "versions", "tarballs", "docs", "policies"),
+        *("diff", "search", "search.json", "recent.json", "badges", "feeds", "sitemap.xml"),
+        *("users", "setup", "", "{name}", "{path*}"),
+    }
+)
+"""First segments of the routes that only read packages and pages, with or without `/api`."""
+GUARDED = frozenset({"members", "audit-logs", "owners", "me", "test", "key"})
+"""Segments of routes that show permissions or accounts. These never use stale permissions."""
+OVERVIEW = frozenset({"/admin", "/admin/live"})
+"""Pages that administrators need during a quorum loss. They show node state, not user data."""
+
+COOKIE = "hexhub-late"
+COOKIE_MAX_AGE_S = 60
+_LATE = re.compile(r"([a-zA-Z0-9_.-]{1,64})~([0-9]{1,11})")
+
+_late: ContextVar[dict[str, float] | None] = ContextVar("late", default=None)
+
+
+def may_read(pattern: str) -> bool:
+    """Whether a route may be served with the last known permissions."""
+    if pattern in OVERVIEW:
+        return True
+    segments = pattern.removeprefix("/api").strip("/").split("/")
+    return segments[0] in READ and GUARDED.isdisjoint(segments)
+
+
+def reset() -> None:
+    """Clear the state left by an earlier request on this connection."""
+    _late.set(None)
+
+
+def record_lagging_members(late: dict[str, float]) -> None:
+    """Record members that missed a revocation, with the seconds each may still grant access."""
+    if late:
+        _late.set((_late.get() or {}) | late)
+
+
+def issue_warning(call: Call) -> str | None:
+    """Return the warning about lagging members, and set a cookie to show it on the next page."""
+    late = _late.get()
+    if not late:
+        return None
+    until = {name: int(call.now.timestamp() + seconds) for name, seconds in late.items()}
+    if call.session is not None:
+        kept = "/".join(f"{name}~{end}" for name, end in until.items())
+        call.headers["Set-Cookie"] = (
+            f"{COOKIE}={kept}; Path=/; Max-Age={COOKIE_MAX_AGE_S}; HttpOnly; SameSite=Lax"
+        )
+    return _text(until)
+
+
+def warning_from_cookie(call: Call) -> str | None:
+    """Return the warning that the preceding form submission stored in its cookie."""
+    found = _LATE.findall(call.request.cookies.get(COOKIE, ""))
+    until = {name: int(end) for name, end in found if int(end) > call.now.timestamp()}
+    return _text(until) if until else None
+
+
+def _text(until: dict[str, int]) -> str:
+    members = ", ".join(
+        f"{name} (until {datetime.fromtimestamp(end, UTC):%Y-%m-%d %H:%M} UTC at the latest)"
+        for name, end in until.items()
+    )
+    return f"Saved, but these unreachable nodes may still apply the old permissions: {members}"

@@ -1,0 +1,1 @@
+"""OpenID Connect: token validation, and the client for the SSO provider."""

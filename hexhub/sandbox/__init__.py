@@ -1,0 +1,1 @@
+"""Worker processes that handle untrusted content under CPU and memory limits."""

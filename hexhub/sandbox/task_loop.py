@@ -1,0 +1,72 @@
+"""The main loop of a worker process: one task at a time, as length-prefixed msgpack over stdio."""
+
+from __future__ import annotations
+
+import contextlib
+import resource
+import signal
+import sys
+from collections.abc import Callable, Mapping
+from types import FrameType
+from typing import Any, BinaryIO, TypeAlias
+
+import msgspec.msgpack
+
+ADDRESS_SPACE_MAX = 2 * 1024**3
+AFTER_IMPORT_S = 0.05
+"""Delay before the next attempt to interrupt a task that timed out during an import."""
+
+Handlers: TypeAlias = Mapping[str, Callable[..., Any]]
+
+
+class _TimeLimitExceeded(BaseException):
+    """Interrupts a task at its time limit. Not an Exception, so that libraries do not catch it."""
+
+
+def run(work: Handlers) -> None:
+    """Run tasks until standard input closes. `work` maps task kinds to handlers."""
+    resource.setrlimit(resource.RLIMIT_AS, (ADDRESS_SPACE_MAX, ADDRESS_SPACE_MAX))
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    signal.signal(signal.SIGPROF, _interrupt_task)
+    source, sink = sys.stdin.buffer, sys.stdout.buffer
+    sink.write(b"\n")
+    sink.flush()
+    while (task := _read_task(source)) is not None:
+        body = msgspec.msgpack.encode(_run_task(work, task))
+        sink.write(len(body).to_bytes(4, "big") + body)
+        sink.flush()
+
+
+def _run_task(work: Handlers, task: dict[str, Any]) -> tuple[bool, Any]:
+    """Run a task. Return whether it finished in time, and its result (None if it failed)."""
+    answer, in_time = None, False
+    with contextlib.suppress(_TimeLimitExceeded):
+        signal.setitimer(signal.ITIMER_PROF, task.pop("seconds"))
+        try:
+            with contextlib.suppress(Exception):
+                answer = work[task.pop("kind")](**task)
+            in_time = True
+        finally:
+            signal.setitimer(signal.ITIMER_PROF, 0)
+    return in_time, answer if in_time else None
+
+
+def _interrupt_task(_: int, frame: FrameType | None) -> None:
+    """Interrupt the task, but not during an import: later tasks would see a partial module."""
+    while frame is not None:
+        if frame.f_code.co_filename.startswith("<frozen importlib"):
+            signal.setitimer(signal.ITIMER_PROF, AFTER_IMPORT_S)
+            return
+        frame = frame.f_back
+    raise _TimeLimitExceeded
+
+
+def _read_task(source: BinaryIO) -> dict[str, Any] | None:
+    """Read the next task. An attachment follows the task and becomes its `data` argument."""
+    head = source.read(4)
+    if len(head) < 4:
+        return None
+    task = dict(msgspec.msgpack.decode(source.read(int.from_bytes(head, "big"))))
+    if (size := task.pop("attached", None)) is not None:
+        task["data"] = source.read(size)
+    return task

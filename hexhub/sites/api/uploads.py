@@ -1,0 +1,113 @@
+"""Parses uploaded archives without blocking the event loop."""
+
+from __future__ import annotations
+
+import asyncio
+import mmap
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TypeVar
+
+from hexhub.domain.catalog import publishing_rules
+from hexhub.errors import Invalid, Malformed
+from hexhub.formats import tarball
+from hexhub.formats.tarball import Tarball
+from hexhub.http.call import Call
+from hexhub.sandbox.inspection import InspectionResult
+from hexhub.sandbox.secret_scan import ScanResult
+from hexhub.sites.api.pipeline import repository
+from hexhub.storage import Spooled
+
+T = TypeVar("T")
+
+
+class UploadedPackage:
+    """An uploaded package. Authorization needs its metadata, which can be parsed separately.
+
+    Each method raises Invalid for the field `tar`.
+    """
+
+    def __init__(self, call: Call, spooled: Spooled) -> None:
+        self._call = call
+        self._spooled = spooled
+        self._inspected: InspectionResult | None = None
+        self._asked = False
+
+    @property
+    def scanned(self) -> ScanResult | None:
+        """The secret scan result, if the package has been scanned."""
+        return None if self._inspected is None else self._inspected.scanned
+
+    async def metadata(self) -> Tarball:
+        """Parse at least the metadata."""
+        inspected = await self._inspect()
+        if inspected is None:
+            return await parse_in_thread(self._call, self._spooled, tarball.read_metadata)
+        if inspected.tarball is None:
+            raise Invalid({"tar": str(inspected.problem)})
+        return inspected.tarball
+
+    async def parse_all(self) -> Tarball:
+        """Parse and validate the whole package."""
+        inspected = await self._inspect()
+        if inspected is None:
+            return await parse_in_thread(self._call, self._spooled, tarball.read)
+        if inspected.tarball is None or inspected.problem is not None:
+            raise Invalid({"tar": str(inspected.problem)})
+        return inspected.tarball
+
+    async def _inspect(self) -> InspectionResult | None:
+        """Fully parse a small package. Returns None for a large or anonymous upload.
+
+        A worker is used only if a secret scan is also needed, because the transfer costs as much
+        as parsing. Anonymous callers are rejected after the metadata, so no more is parsed.
+        """
+        call, data = self._call, self._spooled.data
+        if not self._asked and data and not call.actor.anonymous:
+            self._asked = True
+            with call.hub.store.view() as view:
+                usual = call.hub.access_settings.secret_scan
+                searched = publishing_rules.secret_scan(view, repository(call), usual) != "off"
+            self._inspected = (
+                await call.hub.sandbox.inspection.read(data) if searched else _parse_inline(data)
+            )
+        return self._inspected
+
+
+def _parse_inline(data: bytes) -> InspectionResult | None:
+    """Parse a package on the event loop. Returns None if that would be slow."""
+    try:
+        return InspectionResult(tarball.read_small(data), None, None)
+    except tarball.NotSmall:
+        return None
+    except Malformed as error:
+        problem = str(error)
+    try:
+        return InspectionResult(tarball.read_metadata(data), problem, None)
+    except Malformed as error:
+        return InspectionResult(None, str(error), None)
+
+
+async def parse_in_thread(call: Call, spooled: Spooled, read: Callable[[tarball.Buffer], T]) -> T:
+    """Parse a spooled upload on a thread. Raises Invalid for the field `tar`."""
+
+    def run() -> T:
+        if spooled.size == 0:
+            raise Malformed("empty tarball")
+        if spooled.data is not None:
+            return read(spooled.data)
+        with spooled.path.open("rb") as file:
+            data = mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ)
+        try:
+            return read(data)
+        except Malformed as error:
+            problem = str(error)  # drop the traceback, whose frames hold views of the mmap
+        finally:
+            with suppress(BufferError):
+                data.close()
+        raise Malformed(problem)
+
+    try:
+        return await asyncio.get_running_loop().run_in_executor(call.hub.files.unpacking, run)
+    except Malformed as error:
+        raise Invalid({"tar": str(error)}) from error

@@ -1,0 +1,164 @@
+"""Sends uploaded files: content type, caching, and the headers that isolate them."""
+
+from __future__ import annotations
+
+import gzip
+import hashlib
+import re
+from functools import partial
+from pathlib import PurePosixPath
+
+from aiohttp.web import Response, StreamResponse
+
+from hexhub.http.call import Call
+from hexhub.http.conditional import is_fresh
+from hexhub.http.response_cache.request_matcher import theme
+from hexhub.schema import Release
+from hexhub.sites.hexdocs import access_tokens, package_links, storage_shim, urls
+from hexhub.sites.hexdocs.access_tokens import DocsTarget
+from hexhub.storage.unpacked import Pack, PackedFile
+
+TYPES = {
+    "html": "text/html; charset=utf-8",
+    "xhtml": "text/html; charset=utf-8",
+    "css": "text/css; charset=utf-8",
+    "js": "text/javascript; charset=utf-8",
+    "mjs": "text/javascript; charset=utf-8",
+    "json": "application/json; charset=utf-8",
+    "map": "application/json; charset=utf-8",
+    "txt": "text/plain; charset=utf-8",
+    "md": "text/markdown; charset=utf-8",
+    "livemd": "text/markdown; charset=utf-8",
+    "xml": "application/xml; charset=utf-8",
+    "svg": "image/svg+xml; charset=utf-8",
+    "png": "image/png",
+    "jpg": "image/jpeg",
+    "jpeg": "image/jpeg",
+    "gif": "image/gif",
+    "webp": "image/webp",
+    "avif": "image/avif",
+    "ico": "image/x-icon",
+    "woff": "font/woff",
+    "woff2": "font/woff2",
+    "ttf": "font/ttf",
+    "otf": "font/otf",
+    "wasm": "application/wasm",
+    "pdf": "application/pdf",
+    "epub": "application/epub+zip",
+    "mp4": "video/mp4",
+    "webm": "video/webm",
+    "webmanifest": "application/manifest+json",
+}
+OCTETS = "application/octet-stream"
+HASHED = re.compile(r"-[0-9A-Fa-f]{8,}\.[a-z0-9]+$")
+SANDBOX = (
+    "sandbox allow-scripts allow-forms allow-popups allow-popups-to-escape-sandbox "
+    "allow-downloads allow-modals; form-action {forms}"
+)
+LINK_SYNTAX = {TYPES["html"]: package_links.HTML, TYPES["md"]: package_links.MARKDOWN}
+DOCTYPE = b"<!doctype html>"
+
+
+def redirect(address: str) -> Response:
+    """A redirect that is never cached, since permissions change."""
+    return Response(status=302, headers={"Location": address, "Cache-Control": "no-store"})
+
+
+def isolation_headers(call: Call, place: DocsTarget) -> dict[str, str]:
+    """The headers that isolate uploaded content."""
+    headers = {
+        "X-Content-Type-Options": "nosniff",
+        # pages without an origin need this for fonts and modules; cookies are never read here
+        "Access-Control-Allow-Origin": "*",
+        "Cross-Origin-Resource-Policy": "cross-origin",
+        "Vary": "Accept-Encoding",
+        "Referrer-Policy": "same-origin",
+    }
+    if urls.is_hub(call):
+        forms = urls.origin(call) + urls.base_path(call, place.repository, place.name)
+        headers["Content-Security-Policy"] = SANDBOX.format(forms=forms)
+    if not access_tokens.is_open(call, place.repository):
+        headers["X-Robots-Tag"] = "noindex, nofollow"
+        headers["Referrer-Policy"] = "no-referrer"
+        headers["Vary"] = "Accept-Encoding, Authorization, Cookie"
+    return headers
+
+
+def cache_scope(call: Call, place: DocsTarget) -> str:
+    """`public` or `private`: whether shared caches may store a response."""
+    return "public" if access_tokens.is_open(call, place.repository) else "private"
+
+
+async def serve_file(
+    call: Call, place: DocsTarget, pack: Pack, entry: PackedFile, release: Release
+) -> StreamResponse:
+    """A file of an archive, or 304."""
+    suffix = PurePosixPath(entry.path).suffix.lower().lstrip(".")
+    content_type = TYPES.get(suffix, OCTETS)
+    is_page = content_type.startswith("text/html")
+    script = _storage_shim(call, place) if is_page else b""
+    etag, rewritten = entry.etag, None
+    if (syntax := LINK_SYNTAX.get(content_type)) is not None:
+        page = await package_links.offload(call, entry.size, partial(pack.read, entry))
+        page, targets = await package_links.rewrite(call, release, page, syntax)
+        if script or targets:
+            digest = hashlib.sha256(script + targets.encode()).hexdigest()[:8]
+            etag, rewritten = f'{entry.etag[:-1]}-{digest}"', page
+    headers = isolation_headers(call, place) | {
+        "Content-Type": content_type,
+        "ETag": etag,
+        "Cache-Control": f"{cache_scope(call, place)}, {_age(place, entry, is_page)}",
+    }
+    if is_page and place.version and access_tokens.is_open(call, place.repository):
+        newest = DocsTarget(place.repository, place.name, None)
+        canonical = urls.page_url(call, newest, None, entry.path).partition("?")[0]
+        headers["Link"] = f'<{canonical.removesuffix("index.html")}>; rel="canonical"'
+    if script and "Cookie" not in headers["Vary"]:
+        headers["Vary"] += ", Cookie"
+    if is_fresh(call.request, etag):
+        return Response(status=304, headers=headers)
+    takes_gzip = "gzip" in call.request.headers.get("Accept-Encoding", "")
+    body, gzipped = await package_links.offload(
+        call, entry.size, partial(_body, pack, entry, rewritten, script, takes_gzip)
+    )
+    if gzipped:
+        headers["Content-Encoding"] = "gzip"
+    return Response(body=body, headers=headers)
+
+
+def serve_markdown(call: Call, place: DocsTarget, text: str) -> Response:
+    """Return a response with Markdown converted from an HTML page."""
+    headers = isolation_headers(call, place) | {
+        "Content-Type": TYPES["md"],
+        "Cache-Control": f"{cache_scope(call, place)}, max-age=60",
+    }
+    return Response(body=text.encode(), headers=headers)
+
+
+def _storage_shim(call: Call, place: DocsTarget) -> bytes:
+    """Return the script that replaces the browser's storage in a sandboxed page."""
+    if not urls.is_hub(call):
+        return b""
+    base = urls.base_path(call, place.repository, place.name)
+    return storage_shim.script(base, theme(call.request.headers.get("Cookie", "")))
+
+
+def _body(
+    pack: Pack, entry: PackedFile, page: bytes | None, script: bytes, takes_gzip: bool
+) -> tuple[bytes, bool]:
+    """Return the bytes to send, and whether they are compressed. `page` replaces the stored file."""
+    if page is None:
+        as_stored = entry.gzipped and takes_gzip
+        return (pack.read_raw(entry), True) if as_stored else (pack.read(entry), False)
+    if script:
+        has_type = page.lstrip()[:9].lower() == b"<!doctype"
+        page = (DOCTYPE if has_type else b"") + script + page
+    return (gzip.compress(page, 2, mtime=0), True) if takes_gzip else (page, False)
+
+
+def _age(place: DocsTarget, entry: PackedFile, is_page: bool) -> str:
+    if HASHED.search(entry.path):
+        return "max-age=31536000, immutable"
+    if is_page or place.version is None:
+        return "max-age=60"
+    return "max-age=3600"

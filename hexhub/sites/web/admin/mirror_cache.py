@@ -1,0 +1,301 @@
+"""The administration pages for cached upstream packages: list, refresh, evict."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from aiohttp.web import StreamResponse
+
+from hexhub.derived import table_scans
+from hexhub.domain.core import audit
+from hexhub.errors import HubError, NotFound
+from hexhub.formats.version import Version
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.hub import Hub
+from hexhub.repositories.mirror import Mirror
+from hexhub.schema import AllowedName, CachedFile, Package
+from hexhub.sites.web.admin import jobs, pipeline
+from hexhub.sites.web.common import pages
+from hexhub.sites.web.common.formatting import pluralize
+from hexhub.tasks.jobs import Progress, Work
+
+routes = Routes(pipeline.administration)
+
+EVICTION_BATCH_SIZE = 200
+REGISTRY = ""
+"""The placeholder package name for registry indexes and installers."""
+
+
+@dataclass(slots=True)
+class CachedPackage:
+    """File counts and total size in bytes for one cached package."""
+
+    name: str
+    files: int = 0
+    size: int = 0
+    versions: int = 0
+    docs: int = 0
+    removed: int = 0
+    """Versions that the upstream removed."""
+
+    def add(self, row: CachedFile) -> None:
+        self.files += 1
+        self.size += row.size
+        self.versions += row.path.startswith("tarballs/")
+        self.docs += row.path.startswith("docs/")
+        self.removed += row.removed_at is not None
+
+
+def package_of(path: str) -> str:
+    """Return the package that a cached path belongs to, or REGISTRY."""
+    kind, _, rest = path.partition("/")
+    if kind == "packages":
+        return rest
+    if kind in ("tarballs", "docs"):
+        return rest.partition("-")[0]
+    return rest.removeprefix("packages/").partition("/")[0] if kind == "api" else REGISTRY
+
+
+async def totals_by_package(hub: Hub) -> dict[str, CachedPackage]:
+    """Total the cached files by package, scanning in batches to keep the event loop free."""
+    found: dict[str, CachedPackage] = {}
+    async for rows in table_scans.rows(hub.store, CachedFile, pause_s=0):
+        for row in rows:
+            name = package_of(row.path)
+            found.setdefault(name, CachedPackage(name)).add(row)
+    return found
+
+
+def require_mirror(call: Call) -> Mirror:
+    """Return the mirror. Raises NotFound if mirroring is disabled."""
+    if call.hub.mirror is None:
+        raise NotFound("This hub has no upstream: UPSTREAM_ENABLED is false.")
+    return call.hub.mirror
+
+
+@routes.get("/kept", allow=pipeline.READ_ACCESS)
+async def list_cached(call: Call) -> StreamResponse:
+    """List cached packages by size, starting with those that have versions removed upstream."""
+    mirror = call.hub.mirror
+    if mirror is None:
+        return pipeline.page("mirror_cache_list.html", mirror=None)
+    wanted = pipeline.search_text(call)
+    by_name = await totals_by_package(call.hub)
+    registry = by_name.pop(REGISTRY, CachedPackage(REGISTRY))
+    found = sorted(
+        (each for each in by_name.values() if wanted in each.name),
+        key=lambda each: (not each.removed, -each.size, each.name),
+    )
+    part, pager = pipeline.paged(call, found)
+    return pipeline.page(
+        "mirror_cache_list.html",
+        mirror=mirror,
+        wanted=wanted,
+        found=[(each, _shadow(call, mirror, each.name)) for each in part],
+        pager_of=pager,
+        total=sum(each.size for each in by_name.values()) + registry.size,
+        files=sum(each.files for each in by_name.values()) + registry.files,
+        packages=len(by_name),
+        registry=registry,
+        removed=sum(each.removed for each in by_name.values()),
+    )
+
+
+def _shadow(call: Call, mirror: Mirror, name: str) -> str | None:
+    """Return the side served in a name conflict (`own` or `upstream`), or None without one."""
+    if name.lower() not in mirror.own_names:
+        return None
+    return "upstream" if name.lower() in mirror.preferred else "own"
+
+
+@routes.get("/kept/{name}", allow=pipeline.READ_ACCESS)
+async def show(call: Call) -> StreamResponse:
+    """Show the cached files of a package by version."""
+    mirror, name = require_mirror(call), call.path["name"]
+    rows = {row.path: row for row in _rows(call.hub, {name})}
+    if not rows:
+        raise NotFound(f"Package {name[:100]} is not cached.")
+    return pipeline.page(
+        "mirror_cache.html",
+        name=name,
+        versions=[_version(call, mirror, rows, name, each) for each in _versions(rows, name)],
+        others=[
+            (row, mirror.copies.last_used(row), mirror.mirrored.checked_at(row))
+            for path, row in sorted(rows.items())
+            if not path.startswith(("tarballs/", "docs/"))
+        ],
+        total=sum(row.size for row in rows.values()),
+        files=len(rows),
+        shadow=_shadow(call, mirror, name),
+        own=_local_packages(call, name),
+    )
+
+
+def _local_packages(call: Call, name: str) -> list[tuple[Package, AllowedName | None]]:
+    with call.hub.store.view() as view:
+        found = list(view.find(Package, "name", name.lower()))
+        return [(each, view.get(AllowedName, each.name, each.repository)) for each in found]
+
+
+def _versions(rows: Iterable[str], name: str) -> list[str]:
+    """Versions with a cached tarball or documentation, newest first."""
+    found = set()
+    for path in rows:
+        kind, _, file = path.partition("/")
+        if kind in ("tarballs", "docs"):
+            file = file.removesuffix(".tar").removesuffix(".tar.gz")
+            found.add(file.removeprefix(f"{name}-"))
+    return sorted(found, key=_order, reverse=True)
+
+
+def _order(version: str) -> tuple[bool, object]:
+    try:
+        return True, Version.parse(version)
+    except HubError:
+        return False, version
+
+
+def _version(
+    call: Call, mirror: Mirror, rows: dict[str, CachedFile], name: str, version: str
+) -> dict[str, object]:
+    tarball = rows.get(f"tarballs/{name}-{version}.tar")
+    docs = rows.get(f"docs/{name}-{version}.tar.gz")
+    there = [row for row in (tarball, docs) if row is not None]
+    return {
+        "version": version,
+        "tarball": tarball,
+        "docs": docs,
+        "fetched": max(row.fetched_at for row in there),
+        "used": max(mirror.copies.last_used(row) for row in there),
+    }
+
+
+def _rows(hub: Hub, names: set[str]) -> list[CachedFile]:
+    """Return the cached files of the named packages."""
+    found: list[CachedFile] = []
+    with hub.store.view() as view:
+        for name in sorted(names):
+            for path in (f"packages/{name}", f"api/packages/{name}"):
+                row = view.get(CachedFile, path)
+                found += [row] if row else []
+            for start in (f"tarballs/{name}-", f"docs/{name}-", f"api/packages/{name}/"):
+                for row in view.scan(CachedFile, after=(start,)):
+                    if not row.path.startswith(start):
+                        break
+                    found.append(row)
+    return found
+
+
+@routes.post("/kept/evict", allow=pipeline.WRITE_ACCESS)
+async def evict(call: Call) -> StreamResponse:
+    """Evict the selected packages. They are fetched again on the next request."""
+    mirror, names = require_mirror(call), await _selected_names(call)
+    work = eviction_job(call.hub, mirror, names)
+    return await _start_job(call, "mirror.evict", names, work)
+
+
+@routes.post("/kept/refresh", allow=pipeline.WRITE_ACCESS)
+async def refresh(call: Call) -> StreamResponse:
+    """Revalidate the selected packages against the upstream."""
+    mirror, names = require_mirror(call), await _selected_names(call)
+    work = refresh_job(call.hub, mirror, names)
+    return await _start_job(call, "mirror.refresh", names, work)
+
+
+async def _selected_names(call: Call) -> list[str]:
+    """Return the selected package names, or all that match the search."""
+    if "all" in call.body:
+        wanted = str(call.body.get("q", "")).strip().lower()
+        return sorted(name for name in await totals_by_package(call.hub) if name and wanted in name)
+    return sorted(
+        name.removeprefix("package:") for name in call.body if name.startswith("package:")
+    )
+
+
+async def _start_job(call: Call, kind: str, names: list[str], work: Work) -> StreamResponse:
+    if not names:
+        return pipeline.page(
+            "result.html",
+            status=422,
+            title="No packages selected",
+            said="Select at least one package and try again.",
+            back="/admin/kept",
+        )
+    about = (
+        names[0]
+        if len(names) == 1
+        else f"{names[0]} and {pluralize(len(names) - 1, 'other package')}"
+    )
+    begin = call.hub.jobs.begin
+    id = await begin(call.origin, kind, about, work, total=len(names), unit="package")
+    return jobs.redirect_to_job(id)
+
+
+def eviction_job(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
+    """Return a job that evicts these packages from the cache."""
+
+    async def work(progress: Progress) -> str:
+        files = size = 0
+        for start in range(0, len(names), EVICTION_BATCH_SIZE):
+            batch = names[start : start + EVICTION_BATCH_SIZE]
+            rows = _rows(hub, set(batch))
+            mirror.evict(rows)
+            await mirror.copies.flush()
+            files, size = files + len(rows), size + sum(row.size for row in rows)
+            progress.step(len(batch))
+            await asyncio.sleep(0)
+        return f"{pluralize(files, 'file')} removed from the cache."
+
+    return work
+
+
+def refresh_job(hub: Hub, mirror: Mirror, names: list[str]) -> Work:
+    """Return a job that revalidates these packages against the upstream."""
+
+    async def work(progress: Progress) -> str:
+        changed = 0
+        for name in names:
+            try:
+                new = await _refresh_package(hub, mirror, name)
+            except HubError as error:
+                progress.step(failed=True, note=f"{name}: {error}")
+                continue
+            changed += new
+            progress.step(note=f"{name}: changed upstream" if new else "")
+        checked = pluralize(len(names) - progress.job.failed, "package")
+        return f"{checked} checked; {changed or 'none'} changed upstream."
+
+    return work
+
+
+async def _refresh_package(hub: Hub, mirror: Mirror, name: str) -> bool:
+    """Revalidate a package and return whether its registry entry changed. Raises HubError."""
+    before = mirror.copies.get(f"packages/{name}")
+    copy, _ = await mirror.package(name, newer_than=hub.now())
+    if copy.failed:
+        raise HubError("the upstream request failed; the cached copy was retained")
+    for row in _rows(hub, {name}):
+        if row.path.startswith("docs/"):
+            await mirror.mirrored.get(row.path, mirror.verified.docs, newer_than=hub.now())
+    return before is None or before.checksum != copy.row.checksum
+
+
+@routes.post("/kept/{name}/forget", allow=pipeline.WRITE_ACCESS)
+async def evict_version(call: Call) -> StreamResponse:
+    """Evict one version immediately."""
+    mirror, name, version = (
+        require_mirror(call),
+        call.path["name"],
+        str(call.body.get("version", "")),
+    )
+    paths = {f"tarballs/{name}-{version}.tar", f"docs/{name}-{version}.tar.gz"}
+    rows = [row for row in _rows(call.hub, {name}) if row.path in paths]
+    mirror.evict(rows)
+    await mirror.copies.flush()
+    about = {"about": f"{name} {version}"}
+    await call.hub.store.transact(audit.record, call.origin, "mirror.evict", about, call.now)
+    left = _rows(call.hub, {name})
+    return pages.redirect(f"/admin/kept/{name}" if left else "/admin/kept")

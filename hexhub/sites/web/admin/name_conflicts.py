@@ -1,0 +1,91 @@
+"""The administration page for upstream name conflicts and reserved names."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from aiohttp.web import Response, StreamResponse
+
+from hexhub.domain.rules import upstream_names
+from hexhub.errors import Invalid, NotFound
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.schema import AllowedName, CachedFile, ReservedName
+from hexhub.sites.web.admin import pipeline, quotas
+from hexhub.sites.web.common import form_errors, pages
+from hexhub.sites.web.common.form_pipelines import form_text
+
+routes = Routes(pipeline.administration)
+
+
+@routes.get("/names", allow=pipeline.READ_ACCESS)
+async def list_conflicts(call: Call) -> StreamResponse:
+    """List name conflicts, exceptions and reserved names."""
+    return _names(call)
+
+
+def _names(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response:
+    with call.hub.store.view() as view:
+        clashes = upstream_names.clashes(view)
+        return pipeline.page(
+            "names.html",
+            status=422 if errors else 200,
+            clashes=clashes,
+            kept={each.name for each in clashes if view.get(CachedFile, f"packages/{each.name}")},
+            allowed=list(view.scan(AllowedName)),
+            reserved=list(view.scan(ReservedName)),
+            errors=errors,
+        )
+
+
+@routes.post("/names/allow", allow=pipeline.WRITE_ACCESS)
+async def allow(call: Call) -> StreamResponse:
+    """Add an exception for a conflicting name and select the package to serve."""
+    try:
+        await call.hub.store.transact(
+            upstream_names.allow,
+            call.origin,
+            form_text(call, "repository"),
+            form_text(call, "name"),
+            form_text(call, "wins"),
+            call.now,
+        )
+    except Invalid as error:
+        return _names(call, form_errors.field_messages(error.errors))
+    except NotFound:
+        return _names(call, {"repository": quotas.NO_REPOSITORY})
+    return pages.redirect("/admin/names")
+
+
+@routes.post("/names/disallow", allow=pipeline.WRITE_ACCESS)
+async def disallow(call: Call) -> StreamResponse:
+    """Remove the exception for a conflicting name."""
+    await call.hub.store.transact(
+        upstream_names.disallow,
+        call.origin,
+        form_text(call, "repository"),
+        form_text(call, "name"),
+        call.now,
+    )
+    return pages.redirect("/admin/names")
+
+
+@routes.post("/names/reserve", allow=pipeline.WRITE_ACCESS)
+async def reserve(call: Call) -> StreamResponse:
+    """Reserve names by a pattern."""
+    try:
+        await call.hub.store.transact(
+            upstream_names.reserve, call.origin, form_text(call, "pattern"), call.now
+        )
+    except Invalid as error:
+        return _names(call, form_errors.field_messages(error.errors))
+    return pages.redirect("/admin/names")
+
+
+@routes.post("/names/release", allow=pipeline.WRITE_ACCESS)
+async def remove_reservation(call: Call) -> StreamResponse:
+    """Remove a reservation."""
+    await call.hub.store.transact(
+        upstream_names.release, call.origin, form_text(call, "pattern"), call.now
+    )
+    return pages.redirect("/admin/names")

@@ -1,0 +1,131 @@
+"""Access control and navigation for the administration pages. Changes need a recent sign-in."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from aiohttp.web import Response, StreamResponse
+
+from hexhub.errors import NotFound
+from hexhub.http.call import Call
+from hexhub.http.routes import Access, Handler
+from hexhub.sites.web.common import pages, paging
+from hexhub.sites.web.common.form_pipelines import RECENTLY_AUTHENTICATED, SIGNED_IN, form_pipeline
+
+READ_ACCESS: Access = SIGNED_IN
+WRITE_ACCESS: Access = RECENTLY_AUTHENTICATED
+
+EVENT_STREAM_HEADERS = {
+    "Content-Type": "text/event-stream",
+    "Cache-Control": "no-store",
+    "X-Accel-Buffering": "no",
+}
+"""Response headers for server-sent events. X-Accel-Buffering disables nginx buffering."""
+PER_PAGE = paging.PER_PAGE
+paged = paging.paginate
+
+SECTIONS = (
+    ("", (("/admin", "Overview"), ("/admin/jobs", "Jobs"))),
+    (
+        "Access",
+        (
+            ("/admin/users", "Users"),
+            ("/admin/organizations", "Organizations"),
+            ("/admin/keys", "API keys"),
+            ("/admin/identity", "Single sign-on"),
+        ),
+    ),
+    (
+        "Packages",
+        (
+            ("/admin/repositories", "Repositories"),
+            ("/admin/packages", "Published packages"),
+            ("/admin/names", "Name conflicts"),
+            ("/admin/secrets", "Secret scanning"),
+        ),
+    ),
+    (
+        "Upstream",
+        (
+            ("/admin/upstream", "Upstream"),
+            ("/admin/kept", "Cached packages"),
+            ("/admin/rules", "Rules"),
+        ),
+    ),
+    (
+        "System",
+        (
+            ("/admin/storage", "Storage"),
+            ("/admin/backups", "Backups"),
+            ("/admin/notice", "Announcement"),
+            ("/admin/mails", "Outgoing email"),
+            ("/admin/hooks", "Webhooks"),
+            ("/admin/audit", "Audit log"),
+        ),
+    ),
+)
+"""The navigation menu, as (group, ((path, label), ...))."""
+
+HELP_TOPICS = {
+    "/admin": "operations/README",
+    "/admin/jobs": "operations/background-tasks",
+    "/admin/users": "accounts",
+    "/admin/organizations": "organizations",
+    "/admin/keys": "api-keys",
+    "/admin/identity": "sso",
+    "/admin/repositories": "operations/storage#quotas",
+    "/admin/packages": "removing-packages",
+    "/admin/names": "mirror#dependency-confusion-protection",
+    "/admin/secrets": "secret-scanning",
+    "/admin/upstream": "mirror",
+    "/admin/kept": "mirror#disk-space",
+    "/admin/rules": "package-rules",
+    "/admin/storage": "operations/storage",
+    "/admin/backups": "operations/backup",
+    "/admin/notice": "announcements",
+    "/admin/mails": "email",
+    "/admin/hooks": "webhooks",
+    "/admin/audit": "audit-log",
+}
+"""The manual topic for each menu entry."""
+
+
+async def administration(call: Call, handler: Handler) -> StreamResponse:
+    """Run the form pipeline, and return 404 unless the user is an administrator."""
+
+    async def checked(call: Call) -> StreamResponse:
+        if call.actor.user is None or not call.actor.user.admin:
+            raise NotFound
+        return await handler(call)
+
+    return await form_pipeline(
+        call, checked, page_of=lambda call: find_section(call.request.raw_path)[0]
+    )
+
+
+def find_section(path: str) -> tuple[str, str]:
+    """Return the (path, label) of the menu entry that contains a path."""
+    path = path.partition("?")[0]
+    found = SECTIONS[0][1][0]
+    for _, entries in SECTIONS:
+        for address, label in entries:
+            if path == address or (path.startswith(f"{address}/") and address != "/admin"):
+                found = (address, label)
+    return found
+
+
+def page(template: str, *, status: int = 200, **values: Any) -> Response:
+    """Render an administration template with the navigation menu."""
+    return pages.page(
+        f"admin/{template}",
+        status=status,
+        sections=SECTIONS,
+        section_of=find_section,
+        help_topics=HELP_TOPICS,
+        **values,
+    )
+
+
+def search_text(call: Call, name: str = "q") -> str:
+    """Return the search text, lowercased and truncated."""
+    return str(call.query.get(name, "")).strip().lower()[:200]

@@ -1,0 +1,215 @@
+"""The SSO administration page: settings, group mappings, failures and test sign-in."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import timedelta
+from typing import Any
+
+import msgspec
+from aiohttp.web import Response, StreamResponse
+
+from cluster import View
+from hexhub.domain.accounts import users
+from hexhub.domain.accounts.memberships import HUB, ROLES
+from hexhub.domain.sso import group_roles, groups_claim, identities, scim
+from hexhub.errors import Invalid
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.oidc.sso import ProviderSettings, SignInResult
+from hexhub.schema import Organization, User
+from hexhub.sites.shared import sso_status
+from hexhub.sites.web.admin import pipeline
+from hexhub.sites.web.common import form_errors, lockouts, pages
+from hexhub.sites.web.common.form_pipelines import form_text
+from hexhub.sites.web.common.formatting import pluralize
+from hexhub.tasks.sso_group_roles import apply_to_all
+
+routes = Routes(pipeline.administration)
+
+ADDRESS = "/admin/identity"
+GAPS_SHOWN = 100
+NO_ERRORS: Mapping[str, str] = {}
+
+
+@dataclass(frozen=True, slots=True)
+class SignInPreview:
+    """The account and roles that a test sign-in would produce."""
+
+    lets_in: bool
+    account: str
+    rights: list[tuple[str, str]]
+    """(group, role) pairs for the mapped groups."""
+    others: tuple[str, ...]
+    """Groups without a mapping."""
+    unknown: str
+    """The reason that the groups could not be determined, or an empty string."""
+    without_claim: bool
+    """Whether the groups claim is missing and treated as an empty list."""
+    asks_again: bool
+    is_watched: bool
+
+
+@routes.get("/identity", allow=pipeline.READ_ACCESS)
+async def show(call: Call) -> StreamResponse:
+    """Show the effective settings, group mappings and recent failures."""
+    return _page(call, gaps=await sso_status.load(call.hub))
+
+
+def _page(call: Call, *, status: int = 200, **values: Any) -> Response:
+    hub = call.hub
+    with hub.store.view() as view:
+        mappings = [(row, group_roles.format_role(row)) for row in group_roles.mappings(view)]
+        organizations = [row.name for row in view.scan(Organization)]
+        failures = hub.auth.sso.failures.latest(view, call.now)
+    settings = hub.auth.sso.settings
+    shown: dict[str, Any] = {
+        "here": ADDRESS,
+        "provider": settings,
+        "facts": _setting_rows(call, settings) if settings else (),
+        "mappings": mappings,
+        "places": [*((name, name) for name in organizations), ("", "this hub")],
+        "roles": ROLES if organizations else ("admin",),
+        "failures": failures,
+        "gaps": None,
+        "gaps_shown": GAPS_SHOWN,
+        "redirect_uri": f"{hub.url}/login/sso/callback",
+        "errors": NO_ERRORS,
+        "told": None,
+        "meaning": None,
+        "wrong": None,
+    }
+    return pipeline.page("sso.html", status=status, **(shown | values))
+
+
+def _setting_rows(call: Call, settings: ProviderSettings) -> tuple[tuple[str, str, str], ...]:
+    """Return (label, value, environment variable) for each setting."""
+    missing = "treat as no groups" if settings.missing_means_none else "keep existing roles"
+    recheck = f"every {_format_duration(settings.recheck)}" if settings.recheck else "never"
+    return (
+        ("Name", settings.name, "HEXHUB_OIDC_NAME"),
+        ("Issuer", settings.issuer, "HEXHUB_OIDC_ISSUER"),
+        ("Client ID", settings.client_id, "HEXHUB_OIDC_CLIENT_ID"),
+        ("Client secret", "set" if settings.client_secret else "none", "HEXHUB_OIDC_CLIENT_SECRET"),
+        ("Redirect URI", f"{call.hub.url}/login/sso/callback", ""),
+        ("Scopes", " ".join(settings.scopes), "HEXHUB_OIDC_SCOPES"),
+        ("Groups claim", settings.groups_claim, "HEXHUB_OIDC_GROUPS_CLAIM"),
+        ("Missing groups claim", missing, "HEXHUB_OIDC_MISSING_GROUPS"),
+        ("SCIM claim", settings.scim_claim, "HEXHUB_OIDC_SCIM_CLAIM"),
+        ("Required group", settings.required_group or "none", "HEXHUB_OIDC_REQUIRED_GROUP"),
+        ("Re-check", recheck, "HEXHUB_OIDC_RECHECK"),
+        (
+            "Password sign-in",
+            "enabled" if call.hub.password_sign_in else "disabled",
+            "PASSWORD_SIGN_IN",
+        ),
+        ("Grace period", _format_duration(settings.grace, "none"), "HEXHUB_OIDC_GRACE"),
+    )
+
+
+def _format_duration(time: timedelta, nothing: str = "") -> str:
+    """Format a duration, such as `hour` or `3 days`. Return `nothing` for zero."""
+    seconds = int(time.total_seconds())
+    for unit, length in (("day", 86400), ("hour", 3600), ("minute", 60), ("second", 1)):
+        if seconds and seconds % length == 0:
+            count = seconds // length
+            return unit if count == 1 and not nothing else pluralize(count, unit)
+    return nothing
+
+
+@routes.post("/identity/groups", allow=pipeline.WRITE_ACCESS)
+async def add_mapping(call: Call) -> StreamResponse:
+    """Map a group to a role and apply it to known members immediately."""
+    store, organization = call.hub.store, form_text(call, "organization") or HUB
+    try:
+        await store.transact(
+            group_roles.put,
+            call.origin,
+            form_text(call, "group"),
+            organization,
+            form_text(call, "role"),
+            call.now,
+        )
+    except Invalid as error:
+        return _page(call, status=422, errors=form_errors.field_messages(error.errors))
+    await apply_to_all(store, call.now)
+    return pages.redirect(ADDRESS)
+
+
+@routes.post("/identity/groups/remove", allow=pipeline.WRITE_ACCESS)
+async def remove_mapping(call: Call) -> StreamResponse:
+    """Remove a group mapping and revoke the role from its members immediately."""
+    store, given = call.hub.store, group_roles.parse(form_text(call, "right"))
+    lockouts.check_group_removal(call, form_text(call, "group"), given[0])
+    await store.transact(group_roles.remove, call.origin, form_text(call, "group"), given, call.now)
+    await apply_to_all(store, call.now)
+    return pages.redirect(ADDRESS)
+
+
+# The SSO callback renders these pages after a test sign-in, which creates no session.
+
+
+def render_test_result(call: Call, told: SignInResult) -> Response:
+    """Show the claims received in a test sign-in and the roles that they map to."""
+    sources = (("ID token", told.token), ("userinfo", told.userinfo or {}))
+    claims = [
+        (name, _format_claim(value), source)
+        for source, found in sources
+        for name, value in found.items()
+        if source == "ID token" or name not in told.token
+    ]
+    with call.hub.store.view() as view:
+        meaning = _preview_sign_in(view, call, told)
+    return _page(call, told=claims, meaning=meaning)
+
+
+def render_test_failure(call: Call, said: str, cause: str, status: int) -> Response:
+    """Show the user-facing error of a failed test sign-in, and its cause."""
+    return _page(call, status=status, wrong=(said, cause))
+
+
+def _format_claim(value: object) -> str:
+    """Format a claim value: strings verbatim, other types as JSON."""
+    return value if isinstance(value, str) else msgspec.json.encode(value).decode()
+
+
+def _preview_sign_in(view: View, call: Call, told: SignInResult) -> SignInPreview:
+    person, settings = told.person, call.hub.auth.sso.settings
+    identity = identities.find(view, person.issuer, person.subject)
+    known = scim.groups_of(view, person.issuer, person.subject, person.directory_id)
+    names = {*(person.groups.names or ()), *known}
+    rights = [
+        (row.group, group_roles.format_role(row))
+        for row in group_roles.mappings(view)
+        if row.group in names
+    ]
+    giving = {group for group, _ in rights}
+    return SignInPreview(
+        lets_in=settings is not None and settings.allows_groups(person.groups, known),
+        account=_describe_account(view, identity.username if identity else None, person.username),
+        rights=rights,
+        others=tuple(sorted(names - giving)),
+        unknown=person.groups.why if person.groups.names is None else "",
+        without_claim=person.groups.names == () and _lacks_claim(settings, told),
+        asks_again=person.signed_in_at is not None,
+        is_watched=person.refresh_token is not None,
+    )
+
+
+def _lacks_claim(settings: ProviderSettings | None, told: SignInResult) -> bool:
+    claim = settings.groups_claim if settings else ""
+    return all(
+        groups_claim.read(found or {}, claim) is None for found in (told.token, told.userinfo)
+    )
+
+
+def _describe_account(view: View, linked: str | None, preferred: str) -> str:
+    """Describe the account that the user would sign in to."""
+    if linked is not None:
+        state = ", disabled or suspended" if users.find(view, linked).disabled else ""
+        return f"{linked} (linked{state})"
+    name = identities.username_from(preferred)
+    if name and view.get(User, name) is not None:
+        return f"{name} already exists. The user must link that account or choose another username."
+    return f"{name} (new account)" if name else "New account. The user must choose a username."

@@ -1,0 +1,1 @@
+"""The home page, search, profiles, feeds and badges."""

@@ -1,0 +1,99 @@
+"""The home page, with recently published and cached packages."""
+
+from __future__ import annotations
+
+import msgspec
+from aiohttp.web import Response, StreamResponse
+
+from hexhub.domain.accounts import users
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.schema import PUBLIC, Key, Membership
+from hexhub.search import PublishedRelease, Query
+from hexhub.sites.web.common import pages, pending_approvals, visibility
+from hexhub.sites.web.guides import setup
+from hexhub.sites.web.packages import cached_descriptions, cached_packages
+
+routes = Routes(pages.web)
+
+RECENT = 12
+FETCHED = 8
+SCAN_LIMIT = 60
+"""The number of recent releases to read before grouping them by package."""
+SIDEBAR_SIZE = 8
+
+
+@routes.get("/", allow=pages.READER)
+async def show(call: Call) -> StreamResponse:
+    """Show recent releases, new and popular packages, and client setup instructions."""
+    hub, today = call.hub, call.now.date()
+    with hub.store.view() as view:
+        repositories = visibility.repositories(view, call)
+        user = call.actor.user
+        done = user is not None and {
+            "organization": next(view.find(Membership, "user", user.username), None) is not None,
+            "tools": any(
+                not key.revoked(call.now)
+                for key in view.find(Key, "owner", f"user:{user.username}")
+            ),
+        }
+    fetched = await cached_packages.newest(hub) if PUBLIC in repositories else []
+    recent = _by_package(await hub.search.packages.recent(repositories, SCAN_LIMIT, today))
+    popular = await hub.search.packages.find(repositories, Query(), "recent_downloads", today)
+    newest = await hub.search.packages.find(repositories, Query(), "inserted_at", today)
+    packages, releases, downloads = hub.search.packages.totals(repositories)
+    with hub.store.view() as view:
+        # This scans the users, so check only when the page would display the result.
+        needs_administrator = not packages and not users.has_administrator(view)
+    organization = setup.default_organization(call)
+    return pages.page(
+        "browse/home.html",
+        mark=_mark(recent),
+        url=hub.url,
+        fingerprint=hub.keys.fingerprint,
+        use_repository=organization or PUBLIC,
+        publish_repository=organization or setup.ORGANIZATION_PLACEHOLDER,
+        recent=[
+            (first, others, hub.search.packages.get(first.repository, first.package))
+            for first, *others in recent[:RECENT]
+        ],
+        popular=[each for each in popular[:SIDEBAR_SIZE] if each.recent_downloads],
+        newest=newest[:SIDEBAR_SIZE],
+        totals=(packages, releases, downloads),
+        needs_administrator=needs_administrator,
+        done=done,
+        pending=await pending_approvals.visible(call),
+        fetched=fetched[:FETCHED],
+        described=await cached_descriptions.load(hub, [each.name for each in fetched[:FETCHED]]),
+        public=PUBLIC,
+    )
+
+
+@routes.get("/recent.json", allow=pages.READER)
+async def newest(call: Call) -> StreamResponse:
+    """Return a marker of the latest release. The home page polls it and reloads on change."""
+    with call.hub.store.view() as view:
+        repositories = visibility.repositories(view, call)
+    recent = await call.hub.search.packages.recent(repositories, 1, call.now.date())
+    headers = {
+        "Content-Type": "application/json",
+        "Cache-Control": "no-store",
+        "X-Content-Type-Options": "nosniff",
+    }
+    return Response(body=msgspec.json.encode({"newest": _mark([recent])}), headers=headers)
+
+
+def _mark(recent: list[list[PublishedRelease]]) -> str:
+    """A value that changes with each publish."""
+    if not recent or not recent[0]:
+        return ""
+    first = recent[0][0]
+    return f"{first.at.isoformat()} {first.repository}/{first.package} {first.version}"
+
+
+def _by_package(found: list[PublishedRelease]) -> list[list[PublishedRelease]]:
+    """Group releases by package, most recently published package first."""
+    rows: dict[tuple[str, str], list[PublishedRelease]] = {}
+    for each in found:
+        rows.setdefault((each.repository, each.package), []).append(each)
+    return list(rows.values())

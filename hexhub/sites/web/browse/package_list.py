@@ -1,0 +1,205 @@
+"""The package list, package search, docs search and search suggestions."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import chain
+from urllib.parse import urlencode
+
+import msgspec
+from aiohttp.web import Response, StreamResponse
+
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.hub import Hub
+from hexhub.schema import PUBLIC
+from hexhub.search import Hit, PackageSummary, Query, spelling
+from hexhub.search.query import FILTERS
+from hexhub.sites.web.common import pages, visibility
+from hexhub.sites.web.packages import cached_descriptions, cached_packages
+
+routes = Routes(pages.web)
+contested = Routes(pages.web)
+
+PER_PAGE = 30
+SORTS = (
+    ("relevance", "Best match"),
+    ("recent_downloads", "Recent downloads"),
+    ("total_downloads", "Downloads"),
+    ("updated_at", "Updated"),
+    ("inserted_at", "Newest"),
+    ("name", "Name"),
+)
+OPERATORS = (
+    ("name:phoenix*", "by name, with * at either end"),
+    ("depends:ecto", "by dependency"),
+    ("owner:mara", "by owner (user or organization)"),
+    ("license:Apache", "by license"),
+    ("repository:acme", "by organization"),
+    ("build_tool:rebar3", "by build tool"),
+    ("description:json", "by description only"),
+    ("updated_after:2026-01-01", "by last change"),
+)
+TYPED_PACKAGES, TYPED_UPSTREAM, TYPED_DOCS = 6, 2, 6
+
+
+@contested.get("/packages", allow=pages.READER)
+async def index(call: Call) -> StreamResponse:
+    """List the packages that match a search."""
+    hub, text = call.hub, str(call.query.get("search", "")).strip()
+    chosen = str(call.query.get("sort", ""))
+    known = {name for name, _ in SORTS} - (set() if text else {"relevance"})
+    sort = chosen if chosen in known else "relevance" if text else "recent_downloads"
+    with hub.store.view() as view:
+        repositories = visibility.repositories(view, call)
+    query = Query.parse(text)
+    found = await hub.search.packages.find(repositories, query, sort, call.now.date())
+    count = max(1, -(-len(found) // PER_PAGE))
+    page = min(pages.page_number(call), count)
+    docs = await hub.search.docs.find(text, repositories, limit=5) if text and page == 1 else []
+    cached: list[cached_packages.CachedPackage] = []
+    others: list[str] = []
+    if PUBLIC in repositories and text:
+        cached, others = await cached_packages.search(hub, query)
+    elif PUBLIC in repositories and page == count:
+        cached = (await cached_packages.newest(hub))[:PER_PAGE]
+    exact = next((name for name in _names(cached, others) if name == _name(query.text)), None)
+    exact_version = next((each.version for each in cached if each.name == exact), "")
+    cached = [each for each in cached if each.name != exact and page == count]
+    others = [name for name in others if name != exact and page == count]
+    meant = (
+        []
+        if found or exact or cached or others
+        else await _spelling_suggestions(call, repositories, query)
+    )
+    shown = [*(each.name for each in cached), *([exact] if exact else [])]
+    return pages.page(
+        "browse/packages.html",
+        described=await cached_descriptions.load(hub, shown),
+        ignored=query.ignored,
+        filters=FILTERS,
+        meant=meant,
+        exact=exact if page == 1 else None,
+        exact_version=exact_version,
+        cached=cached,
+        others=others,
+        text=text,
+        found=found[(page - 1) * PER_PAGE : page * PER_PAGE],
+        total=len(found),
+        page_number=page,
+        pages=count,
+        sort=sort,
+        sorts=[(name, label) for name, label in SORTS if name in known],
+        operators=OPERATORS,
+        docs=[(hit, docs_result_path(hit)) for hit in docs],
+        link="/packages?" + urlencode({"search": text, "sort": sort}),
+        public=PUBLIC,
+    )
+
+
+def _name(text: str) -> str:
+    """Convert space-separated words to a package name."""
+    return "_".join(text.lower().split())
+
+
+def _names(cached: list[cached_packages.CachedPackage], others: list[str]) -> list[str]:
+    return [*(each.name for each in cached), *others]
+
+
+async def _spelling_suggestions(
+    call: Call, repositories: list[str], query: Query
+) -> list[dict[str, str]]:
+    """Suggest similarly spelled packages for a search without results."""
+    if replace(query, text="") != Query():
+        return []
+    hub = call.hub
+    own = await hub.search.packages.find(repositories, Query(), "name", call.now.date())
+    theirs = await cached_packages.names(hub) if PUBLIC in repositories else ()
+    close = spelling.suggest_names(query.text, chain((each.name for each in own), theirs))
+    listed = {each.name: each for each in reversed(own) if each.name in close} if close else {}
+    return [
+        _package_hit(listed[name]) if name in listed else _upstream_hit(hub, name) for name in close
+    ]
+
+
+@routes.get("/search.json", allow=pages.READER)
+async def suggest(call: Call) -> StreamResponse:
+    """Return search-as-you-type results as JSON: packages first, then documentation."""
+    text = str(call.query.get("q", ""))[:200]
+    with call.hub.store.view() as view:
+        repositories = visibility.repositories(view, call)
+    today = call.now.date()
+    query = Query.parse(text)
+    found = await call.hub.search.packages.find(repositories, query, "relevance", today)
+    docs = await call.hub.search.docs.find(text, repositories, limit=TYPED_DOCS)
+    hits = [_package_hit(each) for each in found[:TYPED_PACKAGES]]
+    if PUBLIC in repositories:
+        cached, others = await cached_packages.search(call.hub, query)
+        room = max(TYPED_UPSTREAM, TYPED_PACKAGES - len(hits))
+        names = _names(cached, others)[:room]
+        texts = await cached_descriptions.load(call.hub, names)
+        theirs = [_upstream_hit(call.hub, name, texts.get(name, "")) for name in names]
+        exact = [each for each in theirs if each["title"] == _name(text)]
+        hits = exact + hits + [each for each in theirs if each not in exact]
+    hits = hits or await _spelling_suggestions(call, repositories, query)
+    hits += [
+        {
+            "kind": f"{hit.package} {hit.version}",
+            "title": hit.title,
+            "text": "".join(hit.excerpt),
+            "url": docs_result_path(hit),
+        }
+        for hit in docs
+    ]
+    return Response(
+        body=msgspec.json.encode(hits),
+        headers={
+            "Content-Type": "application/json",
+            "Cache-Control": "private, max-age=10",
+            "Vary": "Cookie",
+            "X-Content-Type-Options": "nosniff",
+        },
+    )
+
+
+def _package_hit(each: PackageSummary) -> dict[str, str]:
+    name = each.name if each.repository == PUBLIC else f"{each.repository}/{each.name}"
+    return {
+        "kind": each.stable or each.latest or "",
+        "title": name,
+        "text": each.description,
+        "url": visibility.package_path(each.repository, each.name),
+    }
+
+
+def _upstream_hit(hub: Hub, name: str, text: str = "") -> dict[str, str]:
+    kind = pages.upstream_name(hub)
+    return {"kind": kind, "title": name, "text": text, "url": f"/packages/{name}"}
+
+
+def docs_result_path(hit: Hit) -> str:
+    """Return the path of a docs search result."""
+    return visibility.docs_path(hit.repository, hit.package, hit.version) + hit.ref
+
+
+@routes.get("/search", allow=pages.READER)
+async def docs(call: Call) -> StreamResponse:
+    """Search the full text of all documentation that the caller may read."""
+    text = str(call.query.get("q", "")).strip()[:200]
+    package = str(call.query.get("package", "")) or None
+    page = min(pages.page_number(call), 50)
+    with call.hub.store.view() as view:
+        repositories = visibility.repositories(view, call)
+    hits = await call.hub.search.docs.find(
+        text, repositories, package=package, limit=21, offset=(page - 1) * 20
+    )
+    return pages.page(
+        "browse/docs_search.html",
+        text=text,
+        package=package,
+        hits=[(hit, docs_result_path(hit)) for hit in hits[:20]],
+        page_number=page,
+        more=len(hits) > 20,
+        link="/search?" + urlencode({"q": text} | ({"package": package} if package else {})),
+        public=PUBLIC,
+    )

@@ -1,0 +1,58 @@
+"""User profile pages, listing the user's packages that are visible to the caller."""
+
+from __future__ import annotations
+
+from operator import attrgetter
+from typing import TYPE_CHECKING
+from urllib.parse import quote
+
+from aiohttp.web import StreamResponse
+
+from hexhub.derived import table_scans
+from hexhub.domain.catalog import packages
+from hexhub.errors import NotFound
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.schema import PUBLIC, Owner, User
+from hexhub.sites.web.common import pages, visibility
+from hexhub.sites.web.common.paging import paginate
+
+if TYPE_CHECKING:
+    from cluster import View
+
+contested = Routes(pages.web)
+
+
+@contested.get("/users/{name}", allow=pages.READER)
+async def show(call: Call) -> StreamResponse:
+    """Show a user's profile. Requires sign-in unless ANONYMOUS_READ is true."""
+    name = call.path["name"]
+    if call.actor.anonymous and call.hub.anonymous_read != "true":
+        return pages.redirect(f"/login?return={quote(call.request.raw_path)}")
+    with call.hub.store.view() as view:
+        user = view.get(User, name.lower())
+        if user is None or user.disabled:
+            raise NotFound
+        visible = frozenset(visibility.repositories(view, call))
+    owned = await table_scans.collect_rows(call.hub.store, Owner, user.username, index="user")
+    seen = sorted(
+        (owner for owner in owned if owner.repository in visible),
+        key=attrgetter("package", "repository"),
+    )
+    part, pager = paginate(call, seen)
+    with call.hub.store.view() as view:
+        shown = [(owner, _summary(view, call, owner)) for owner in part]
+    return pages.page(
+        "browse/profile.html",
+        person=user,
+        owned=shown,
+        pager_of=pager,
+        public=PUBLIC,
+    )
+
+
+def _summary(view: View, call: Call, owner: Owner) -> tuple[str, str]:
+    """Description and newest version of a package."""
+    package = packages.find(view, call.actor, owner.repository, owner.package)
+    newest = packages.latest(packages.releases(view, package))
+    return package.meta.description or "", newest.version if newest else ""

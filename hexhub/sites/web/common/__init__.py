@@ -1,0 +1,1 @@
+"""Rendering, sessions, forms and components that all pages share."""

@@ -1,0 +1,108 @@
+"""Turns the params of an audit record into a readable target and details."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from hexhub.domain.core import events, provenance
+from hexhub.schema import PUBLIC, AuditRecord, Provenance
+from hexhub.sites.web.common.formatting import format_limit, pluralize
+
+TARGET_FIELDS = (
+    "package", "project", "policy", "name", "username", "pattern", "address", "email",
+    "network", "group", "user", "organization", "repository", "about",
+)  # fmt: skip
+"""The first of these fields in a record names its target."""
+HIDDEN_FIELDS = frozenset({"id", "type", "user_agent", "release", "billing_active", "gravatar"})
+VALUE_LENGTH_MAX = 200
+LABELS = {
+    "bytes": "storage",
+    "keep": "releases to keep",
+    "keep_days": "days to keep",
+    "secret_scan_ignore": "secret scan exemptions",
+}
+
+
+def actor(record: AuditRecord) -> str:
+    """The username, `org:NAME` or `operator`."""
+    return record.user if record.by == "nobody" and record.user else record.by.removeprefix("user:")
+
+
+def _target_field(names: dict[str, str]) -> str:
+    return next((field for field in TARGET_FIELDS if names.get(field)), "")
+
+
+def target(record: AuditRecord) -> str:
+    """The subject of the change, such as `acme/core 2.1.0`."""
+    names = events.template_values(record.params)
+    field = _target_field(names)
+    name = names.get(field, "")
+    if field == "package":
+        if "/" not in name and names.get("repository", PUBLIC) != PUBLIC:
+            name = f"{names['repository']}/{name}"
+        name = f"{name} {names.get('version', '')}".strip()
+    return _shorten(name)
+
+
+def details(record: AuditRecord) -> str:
+    """The remaining params with labels and units, such as `storage: 10 GiB; packages: 50`."""
+    params = dict(record.params)
+    if isinstance(summary := params.get("said"), str):
+        return summary
+    if params.pop(_target_field(events.template_values(params)), None) and record.params.get(
+        "package"
+    ):
+        params.pop("repository", None)
+    if str(params.get("rule")).startswith("cooldown") and str(params.get("value")).isdecimal():
+        params["minimum_age"] = _duration(int(params.pop("value")))
+    if isinstance(params.get("bytes"), int):
+        params["bytes"] = format_limit(params["bytes"])
+    return "; ".join(
+        f"{LABELS.get(field, field.replace('_', ' '))}: {_shorten(text)}"
+        for field, value in params.items()
+        if field not in HIDDEN_FIELDS and (text := _format(value))
+    )
+
+
+def describe_provenance(record: AuditRecord) -> str:
+    """Describe a CI release: `Built from acme/core at 3f2c1a9 by publish.yml`. May be empty."""
+    release = record.params.get("release")
+    made = release.get("provenance") if isinstance(release, dict) else None
+    if made is None or record.action != "release.publish":
+        return ""
+    return provenance.summarize(msgspec.convert(made, Provenance))
+
+
+def _format(value: Any) -> str:
+    if isinstance(value, bool):
+        return "yes" if value else "no"
+    if isinstance(value, list | tuple):
+        return ", ".join(map(_format, value[:VALUE_LENGTH_MAX]))
+    if isinstance(value, dict):
+        if "domain" in value:
+            return ":".join(str(value[part]) for part in ("domain", "resource") if value.get(part))
+        if name := value.get("name") or value.get("username") or value.get("email"):
+            return str(name)
+        return ", ".join(f"{key} {text}" for key, part in value.items() if (text := _format(part)))
+    return "" if value is None else str(value)
+
+
+def _shorten(text: str) -> str:
+    return text if len(text) <= VALUE_LENGTH_MAX else f"{text[:VALUE_LENGTH_MAX]}…"
+
+
+def _duration(seconds: int) -> str:
+    for length, unit in ((86_400, "day"), (3_600, "hour"), (60, "minute")):
+        if seconds % length == 0:
+            return pluralize(seconds // length, unit)
+    return pluralize(seconds, "second")
+
+
+FILTERS = {
+    "audit_actor": actor,
+    "audit_target": target,
+    "audit_details": details,
+    "built": describe_provenance,
+}

@@ -1,0 +1,103 @@
+"""The request pipeline for pages with forms: authentication and CSRF protection."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from urllib.parse import quote
+
+from aiohttp.web import StreamResponse
+
+from hexhub.domain.accounts import sessions
+from hexhub.errors import NotFound
+from hexhub.http.call import Call
+from hexhub.http.routes import Access, Handler
+from hexhub.schema import Session, User
+from hexhub.sites.web.common import browser_sessions, flash, form_state, lockouts, pages
+
+SIGNED_IN = Access("who is signed in", credentials=True)
+RECENTLY_AUTHENTICATED = Access("who is signed in and gave the password lately", credentials=True)
+ANYONE = pages.ANYONE
+
+PAGES_OF_FORMS = (
+    (re.compile(r"/orgs/([^/]+)/(members|keys|policies)(/.*)?"), r"/orgs/\1?show=\2"),
+    (re.compile(r"(/orgs/[^/]+/publishing)/.*"), r"\1"),
+    (re.compile(r"/dashboard/profile"), "/dashboard"),
+    (re.compile(r"/oauth/device/authorize"), "/oauth/device"),
+    (re.compile(r"(/dashboard/[a-z]+)/.*"), r"\1"),
+)
+"""Maps form action paths to the pages that contain the forms."""
+
+
+async def form_pipeline(
+    call: Call, handler: Handler, *, page_of: Callable[[Call], str] | None = None
+) -> StreamResponse:
+    """Check the CSRF token and require sign-in or reauthentication, then run the handler.
+
+    `page_of` returns the page to go back to when the form's action path has no page.
+    """
+
+    async def checked(call: Call) -> StreamResponse:
+        allow, sent = call.route.allow, call.request.method not in ("GET", "HEAD")
+        if sent:
+            if browser_sessions.form_session_expired(call):
+                return _redirect_with_return("/login", call, page_of, sent)
+            browser_sessions.check_csrf(call)
+        else:
+            browser_sessions.ensure_visitor_cookie(call)
+        if allow.credentials and call.session is None:
+            return _redirect_with_return("/login", call, page_of, sent)
+        if allow is RECENTLY_AUTHENTICATED and not sessions.is_recently_confirmed(
+            require_session(call)[1], call.now
+        ):
+            return _redirect_with_return("/login/confirm", call, page_of, sent)
+        try:
+            response = await handler(call)
+        except lockouts.ConfirmationRequired as warning:
+            path = call.request.raw_path.partition("?")[0]
+            back = page_of(call) if page_of else _page_of_form(path)
+            return lockouts.confirmation_page(call, warning, browser_sessions.local_path(back))
+        if sent and allow.credentials:
+            flash.attach_default(call, response)
+        return response
+
+    return await pages.web(call, checked)
+
+
+def _redirect_with_return(
+    page: str, call: Call, page_of: Callable[[Call], str] | None, sent: bool
+) -> StreamResponse:
+    """Redirect to `page` with a return path, preserving any submitted form values."""
+    here = call.request.raw_path
+    if sent:
+        here = page_of(call) if page_of else _page_of_form(here.partition("?")[0])
+    response = pages.redirect(f"{page}?return={quote(browser_sessions.local_path(here), safe='/')}")
+    if sent:
+        form_state.save(call, response)
+    return response
+
+
+def _page_of_form(path: str) -> str:
+    for pattern, page in PAGES_OF_FORMS:
+        if found := pattern.fullmatch(path):
+            return found.expand(page)
+    return path
+
+
+def require_session(call: Call) -> tuple[User, Session]:
+    """Return the signed-in user and session. Raises NotFound for anonymous requests."""
+    if call.actor.user is None or call.session is None:
+        raise NotFound
+    return call.actor.user, call.session
+
+
+def form_text(call: Call, name: str) -> str:
+    """Return a form field without surrounding whitespace."""
+    value = call.body.get(name)
+    return value.strip() if isinstance(value, str) else ""
+
+
+def form_secret(call: Call, name: str) -> str:
+    """Return a password or token field, preserving whitespace."""
+    value = call.body.get(name)
+    return value if isinstance(value, str) else ""

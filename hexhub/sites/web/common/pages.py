@@ -1,0 +1,271 @@
+"""Page rendering, security headers, error pages and the web request pipeline."""
+
+from __future__ import annotations
+
+import contextlib
+import gzip
+import secrets
+from collections.abc import Mapping
+from contextvars import ContextVar
+from functools import cache, partial
+from http import HTTPStatus
+from urllib.parse import quote, urlsplit
+
+from aiohttp.web import BaseRequest, Response, StreamResponse
+from jinja2 import Environment, PackageLoader, StrictUndefined
+from markupsafe import Markup
+
+from cluster import ClusterError
+from hexhub import __version__
+from hexhub.derived import time_slices
+from hexhub.domain.operations import notices
+from hexhub.errors import HubError, NotFound
+from hexhub.formats.control_characters import for_markup
+from hexhub.http import responses, stale_permissions
+from hexhub.http.call import Call
+from hexhub.http.link_previews import is_preview_bot
+from hexhub.http.routes import Access, Handler
+from hexhub.hub import Branding, Hub
+from hexhub.sites.web.common import (
+    audit_values,
+    browser_sessions,
+    flash,
+    form_errors,
+    form_state,
+    formatting,
+    setup_snippets,
+    static_files,
+    visibility,
+)
+
+ANYONE = browser_sessions.ANYONE
+READER = Access("who may read here")
+FOLLOWER = Access("who may read here, or has a key in the address")
+LINK_HOLDER = Access("who holds the link")
+
+THEMES = ("light", "dark", "system")
+
+POLICY = (
+    "default-src 'none'; style-src 'nonce-{nonce}'; script-src 'nonce-{nonce}'; "
+    "img-src 'self' data:; connect-src 'self'; manifest-src 'self'; form-action 'self' {forms_to}; "
+    "frame-ancestors 'none'; base-uri 'none'"
+)
+HEADERS = {
+    "Cache-Control": "no-store",
+    # The URL of a one-time link is a secret, which no other site may learn.
+    "Referrer-Policy": "no-referrer",
+    "X-Content-Type-Options": "nosniff",
+    "Cross-Origin-Opener-Policy": "same-origin",
+    "Vary": "Accept, Accept-Encoding, Cookie",
+}
+
+TITLES = {
+    400: "Bad request",
+    401: "Sign in",
+    403: "Permission denied",
+    404: "Page not found",
+    429: "Too many requests",
+    500: "Internal error",
+    503: "Temporarily unavailable",
+}
+GENERIC_MESSAGES = frozenset({"Page not found", "Bad request", "Too many requests"})
+"""Messages that add nothing to the title."""
+HINTS = {
+    400: "Check the URL, or start again from the package list.",
+    401: "Sign in and try again.",
+    403: "Ask an owner or an administrator for access.",
+    404: "The page may have moved, or it is private and you are not signed in.",
+    409: "Another user may have made a conflicting change. Reload the page.",
+    422: "Go back, check your input and try again.",
+    429: "Wait a minute, then try again.",
+    500: "The error has been logged. Try again, or contact an administrator.",
+    502: "The upstream returned an invalid response. Try again later.",
+    503: "Nothing was changed. Try again in a few seconds.",
+}
+
+_CALL: ContextVar[Call | None] = ContextVar("call", default=None)
+
+
+@cache
+def templates() -> Environment:
+    """Return the Jinja environment with its filters and globals."""
+
+    made = Environment(
+        loader=PackageLoader("hexhub.sites.web"),
+        autoescape=True,
+        finalize=_sanitize,
+        undefined=StrictUndefined,
+        trim_blocks=True,
+        lstrip_blocks=True,
+    )
+    for each in (formatting, visibility, form_errors, audit_values):
+        made.filters.update(each.FILTERS)
+    made.globals.update(
+        asset=static_files.url_for, snippet=setup_snippets.snippet, version=__version__
+    )
+    return made
+
+
+def _sanitize(value: object) -> object:
+    """Sanitize control characters in a template value. Markup has already been sanitized."""
+    return for_markup(value) if isinstance(value, str) and not isinstance(value, Markup) else value
+
+
+def wants_page(request: BaseRequest) -> bool:
+    """Whether the client is a browser or link preview bot rather than a package manager."""
+    if "text/html" in request.headers.get("Accept", "").lower():
+        return True
+    return is_preview_bot(request.headers.get("User-Agent", "").encode("utf-8", "replace"))
+
+
+def page(template: str, *, status: int = 200, forms_to: str = "", **values: object) -> Response:
+    """Render a template. `forms_to` is an additional origin to allow in the CSP `form-action`."""
+    nonce = secrets.token_urlsafe(16)
+    text = templates().get_template(template).render(_context(nonce, values))
+    return _html_response(text, nonce, status, forms_to)
+
+
+async def long_page(template: str, *, status: int = 200, **values: object) -> Response:
+    """Render a potentially large template, yielding to the event loop as it goes."""
+    nonce = secrets.token_urlsafe(16)
+    parts = templates().get_template(template).generate(_context(nonce, values))
+    return _html_response("".join(await time_slices.gather(parts)), nonce, status)
+
+
+def _context(nonce: str, values: Mapping[str, object]) -> dict[str, object]:
+    """Merge the page's values into the context shared by all templates."""
+    call = _CALL.get()
+    return {
+        "nonce": nonce,
+        "theme": theme(call.request) if call else "system",
+        "here": call.request.raw_path.partition("?")[0] if call else "/",
+        "location": call.request.raw_path if call else "/",
+        "site": call.hub.branding if call else Branding(),
+        "purpose": site_description(call),
+        "upstream_name": upstream_name(call.hub) if call else "",
+        "actor": call.actor if call else None,
+        "csrf": browser_sessions.csrf_token(call) if call else "",
+        "hub": call.hub if call else None,
+        "notice": _notice(call) if call else None,
+        "flash": flash.read(call),
+        "now": call.now if call else None,
+        "query": str(call.query.get("search", "")) if call else "",
+        "cookies": call.request.cookies if call else {},
+        "typed": partial(form_state.values_for, call),
+        **values,
+    }
+
+
+def _html_response(text: str, nonce: str, status: int, forms_to: str = "") -> Response:
+    call = _CALL.get()
+    headers = HEADERS | {"Content-Security-Policy": POLICY.format(nonce=nonce, forms_to=forms_to)}
+    body = text.encode()
+    if call and "gzip" in call.request.headers.get("Accept-Encoding", "") and len(body) > 1000:
+        body = gzip.compress(body, 3, mtime=0)
+        headers["Content-Encoding"] = "gzip"
+    response = Response(
+        status=status, body=body, headers=headers | {"Content-Type": "text/html; charset=utf-8"}
+    )
+    form_state.clear_if_restored(call, response, text)
+    if flash.read(call):
+        response.del_cookie(flash.COOKIE, path="/")
+    return response
+
+
+def upstream_name(hub: Hub) -> str:
+    """Return the upstream's display name: hex.pm or its host. Empty without an upstream."""
+    if hub.mirror is None:
+        return ""
+    host = urlsplit(hub.mirror.upstream.settings.urls["repo"]).hostname or ""
+    return "hex.pm" if host == "repo.hex.pm" else host
+
+
+def site_description(call: Call | None) -> str:
+    """Return a one-sentence description of the hub."""
+    what = "Your team's packages and documentation"
+    if call is not None and call.hub.mirror is not None:
+        what += f", and every package from {upstream_name(call.hub)}"
+    return f"{what}, for mix, rebar3 and Gleam."
+
+
+def _notice(call: Call) -> str | None:
+    """Return the banner text: any degraded state of this node, then the operator's notice."""
+    parts = [
+        stale_permissions.warning_from_cookie(call),
+        stale_permissions.READ_ONLY_NOTICE if call.hub.node.cut_off else None,
+    ]
+    with contextlib.suppress(ClusterError), call.hub.store.view() as view:
+        found = notices.current(view)
+        parts.append(found.text if found else None)
+    return " ".join(part for part in parts if part) or None
+
+
+def theme(request: BaseRequest) -> str:
+    """Return the color theme from the theme cookie."""
+    chosen = request.cookies.get("theme", "")
+    return chosen if chosen in THEMES else "system"
+
+
+def error(status: int, message: str | None = None) -> Response:
+    """Render an error page with a suggested next step."""
+    title = TITLES.get(status) or HTTPStatus(status).phrase
+    said = (
+        bool(message) and message not in GENERIC_MESSAGES and message != HTTPStatus(status).phrase
+    )
+    return page(
+        "common/error.html",
+        status=status,
+        code=status,
+        title=title,
+        message=message if said else None,
+        hint=HINTS.get(status, ""),
+    )
+
+
+def redirect(address: str, *, status: int = 303, message: str | None = None) -> Response:
+    """Return a redirect. `message` replaces the form's default confirmation."""
+    response = Response(status=status, headers={"Location": address, "Cache-Control": "no-store"})
+    if message is not None and (call := _CALL.get()) is not None:
+        flash.attach(call, response, message)
+    return response
+
+
+def _must_sign_in(call: Call) -> bool:
+    return call.hub.anonymous_read == "false" and call.actor.anonymous
+
+
+def wants_page_anywhere(request: BaseRequest) -> bool:
+    """Whether an unknown path gets an HTML 404 page: for browsers, outside the API."""
+    return wants_page(request) and not request.raw_path.startswith("/api")
+
+
+def page_number(call: Call, name: str = "page") -> int:
+    """Return the requested page number, or 1 if it is missing or invalid."""
+    text = str(call.query.get(name, ""))
+    return max(1, int(text[:9])) if text.isascii() and text.isdigit() else 1
+
+
+async def not_found(call: Call) -> StreamResponse:
+    """The 404 page for every unknown path."""
+    raise NotFound
+
+
+async def web(call: Call, handler: Handler) -> StreamResponse:
+    """Authenticate the session, run a page handler and render errors as HTML."""
+    token = _CALL.set(call)
+    try:
+        await browser_sessions.authenticate_session(call)
+        keyed = call.route.allow is FOLLOWER and "key" in call.query
+        if call.route.allow in (READER, FOLLOWER) and not keyed and _must_sign_in(call):
+            return redirect(f"/login?return={quote(call.request.raw_path)}")
+        return await handler(call)
+    except (HubError, ClusterError) as problem:
+        status, message = responses.status_of(problem)
+        return error(status, message)
+    except Exception:
+        # The dispatcher logs the exception and sends this page.
+        with contextlib.suppress(Exception):
+            call.fault_page = error(500)
+        raise
+    finally:
+        _CALL.reset(token)

@@ -1,0 +1,147 @@
+"""Presents snippets in the web UI: the steps on each tab of the setup page."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from hexhub import snippets
+from hexhub.hub import Hub
+from hexhub.schema import PUBLIC
+from hexhub.snippets import Target
+
+OLD_HEX_NOTE = "With Hex 2.3 or older, omit --no-oauth-exchange."
+TRUSTED_NOTE = (
+    "First add the source repository as a trusted publisher of the package or organization."
+)
+MCP_NOTE = "Use an API key with the mcp permission, which can only read packages and documentation."
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """A rendered snippet with its heading."""
+
+    title: str
+    text: str
+    note: str = ""
+
+
+def target_of(hub: Hub, repository: str, read_key: str = snippets.KEY_PLACEHOLDER) -> Target:
+    """The snippet values for a repository of this hub."""
+    public_key = hub.keys.public_key_pem.decode()
+    anonymous_read = hub.anonymous_read == "true"
+    return Target(hub.url, repository, hub.keys.fingerprint, public_key, anonymous_read, read_key)
+
+
+def snippet(name: str, hub: Hub, repository: str = PUBLIC, policy: str = "POLICY") -> str:
+    """Render a snippet; templates call this."""
+    return snippets.render(name, replace(target_of(hub, repository), policy=policy))
+
+
+def gate(url: str, repository: str, *, closed: bool = False) -> Step:
+    """The step that checks a lock file in CI."""
+    target = Target(url, repository, anonymous_read=not closed)
+    return Step(
+        "Fail the build on a critical advisory",
+        snippets.render("lock-check", target),
+        f"HUB_KEY needs only the permission project:{repository}/my_app." if target.private else "",
+    )
+
+
+def tools(target: Target) -> dict[str, list[Step]]:
+    """The steps for each tool."""
+
+    def step(name: str, action: str, note: str = "") -> Step:
+        file = snippets.CATALOG[name].file
+        text = snippets.render(name, target)
+        if "--no-oauth-exchange" in text:
+            note = f"{note} {OLD_HEX_NOTE}".strip()
+        return Step(f"{action} in {file}" if file else action, text, note)
+
+    def with_key(note: str) -> str:
+        return note if target.needs_key else ""
+
+    publish = f"Publish to {target.repository}" if target.private else "Publish publicly"
+    trusted = f"{publish} without a stored secret"
+    publish_note = "Replace KEY with an API key that has write permission."
+    if not target.private:
+        publish_note += " Everyone who can read this hub can download the source code."
+    secret_note = with_key("Store an API key that can fetch packages as the secret HUB_KEY.")
+    rebar3_key = step(
+        "rebar3-key",
+        "Store the API key",
+        "If the file exists, add the entry to its map. "
+        "Never put a key in rebar.config: rebar3 publishes that file with the package.",
+    )
+    return {
+        "mix": [
+            step("mix-repository", "Add the repository"),
+            step("mix-dependency", "Add a dependency"),
+            step("mix-publish", publish, publish_note),
+        ],
+        "rebar3": [
+            step("rebar3-repository", "Add the repository", "Merge it with any existing hex term."),
+            *([rebar3_key] if target.needs_key else []),
+            *([] if target.private else [step("rebar3-environment", "Set the repository URL")]),
+            step("rebar3-dependency", "Add a dependency"),
+            step("rebar3-plugin", "Add the publishing plugin"),
+            step(
+                "rebar3-publish",
+                publish,
+                f"{publish_note} rebar3 does not report a pending approval or secret scan "
+                "findings, so check the package page afterward.",
+            ),
+        ],
+        "Gleam": [
+            step(
+                "gleam-dependency",
+                "Add a dependency",
+                "Gleam fetches only packages signed by hex.pm. "
+                "Use a path or Git dependency for packages published to this hub.",
+            ),
+            step(
+                "gleam-publish",
+                publish,
+                f"{publish_note} Adjust the file name. Do not use gleam publish, which connects to hex.pm.",
+            ),
+            step(
+                "gleam-trusted",
+                f"In CI: {trusted}",
+                f"HUB_TOKEN is the CI job's ID token. {TRUSTED_NOTE}",
+            ),
+        ],
+        "Docker": [
+            step(
+                "docker",
+                "Fetch dependencies",
+                with_key("Build with --secret id=hub_key,env=HUB_KEY. No layer stores the key."),
+            )
+        ],
+        "GitHub": [
+            step("github-fetch", "Fetch dependencies", secret_note),
+            step("github-trusted", trusted, TRUSTED_NOTE),
+        ],
+        "GitLab": [
+            step("gitlab-fetch", "Fetch dependencies", secret_note),
+            step("gitlab-trusted", trusted, f"{TRUSTED_NOTE} The tag must be protected."),
+        ],
+        "Forgejo": [step("forgejo-trusted", trusted, TRUSTED_NOTE)],
+        "Any CI": [gate(target.url, target.repository, closed=not target.anonymous_read)],
+        "Assistants": [
+            step("mcp", "Add the MCP server", f"Set HUB_KEY in your environment. {MCP_NOTE}"),
+            step("mcp-cursor", "Add the MCP server"),
+            step("mcp-vscode", "Add the MCP server"),
+            step("mcp-stdio", "Connect over standard input and output"),
+        ],
+        "Renovate": [step("renovate", "Add the registry", _renovate_note(target))],
+        "Dependabot": [step("dependabot", "Add the registry", secret_note)],
+    }
+
+
+def _renovate_note(target: Target) -> str:
+    note = "Do not set minimumReleaseAge: Renovate reads no release dates from custom registries."
+    if not target.private:
+        return note
+    return (
+        f'List each dependency that has repo: "{target.repository}" in the first rule, or Renovate '
+        f"queries hex.pm for it. To update mix.lock, add the mix repository where Renovate runs. {note}"
+    )

@@ -1,0 +1,52 @@
+"""The trusted publisher form, shared by package and organization pages."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hexhub.domain.trusted_publishing import ci_claims, issuers, publishers
+from hexhub.errors import Invalid, NotFound
+from hexhub.http.call import Call
+from hexhub.schema import Issuer, Publisher
+from hexhub.sites.web.common.form_pipelines import form_text
+
+if TYPE_CHECKING:
+    from cluster import View
+
+FIELDS = ("issuer", "sources", "workflow", "environment")
+NAMES = {"claims": "sources"}
+"""Maps domain field names to form field names."""
+
+
+def selectable_issuers(view: View) -> list[Issuer]:
+    """List the selectable issuers: those whose tokens identify the source repository."""
+    return [each for each in issuers.list_all(view) if each.kind in ci_claims.IDENTITY]
+
+
+async def add(call: Call, repository: str, package: str) -> Publisher:
+    """Add the trusted publisher described by the form. Raises Invalid."""
+    issuer = form_text(call, "issuer")
+    return await call.hub.store.transact(
+        publishers.add,
+        call.origin,
+        repository,
+        package,
+        issuer,
+        {_identity(call, issuer): form_text(call, "sources")},
+        form_text(call, "workflow"),
+        form_text(call, "environment"),
+        None,
+        call.now,
+    )
+
+
+def _identity(call: Call, issuer: str) -> str:
+    """Return the issuer's claim that identifies the source repository. Raises Invalid."""
+    with call.hub.store.view() as view:
+        try:
+            claim = ci_claims.IDENTITY.get(issuers.find(view, issuer).kind)
+        except NotFound:
+            raise Invalid({"issuer": "choose a CI system from the list"}) from None
+    if claim is None:
+        raise Invalid({"issuer": "use `hexhub publisher add` for this CI system"})
+    return claim

@@ -1,0 +1,160 @@
+"""Looks up the packages visible to the caller, and builds page paths."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from hexhub.domain.accounts import permissions
+from hexhub.domain.catalog import packages
+from hexhub.errors import Malformed, NotFound
+from hexhub.formats import registry as wire
+from hexhub.formats.version import Version
+from hexhub.http.call import Call
+from hexhub.schema import PUBLIC, Package, Release
+from hexhub.sites.web.common import upstream
+from hexhub.sites.web.common.formatting import segment
+from hexhub.storage.unpacked import PATIENCE_S, Pack
+
+if TYPE_CHECKING:
+    from cluster import View
+
+
+def repositories(view: View, call: Call) -> list[str]:
+    """List visible repositories. Anonymous callers get none unless ANONYMOUS_READ is true."""
+    if call.actor.anonymous and call.hub.anonymous_read != "true":
+        return []
+    return packages.repositories(view, call.actor)
+
+
+def may_see(view: View, call: Call, repository: str) -> bool:
+    """Whether the caller may see a repository."""
+    if call.actor.anonymous and call.hub.anonymous_read != "true":
+        return False
+    return permissions.may_see(view, call.actor, repository)
+
+
+def package(view: View, call: Call, repository: str, name: str) -> Package:
+    """Return a hosted package that the caller may see. Raises NotFound."""
+    if not may_see(view, call, repository):
+        raise NotFound
+    return packages.find(view, call.actor, repository, name)
+
+
+@dataclass(frozen=True, slots=True)
+class VisiblePackage:
+    """A package and its releases, newest first. `signed` is its upstream registry entry."""
+
+    package: Package
+    releases: list[Release]
+    signed: wire.RegistryPackage | None = None
+
+    @property
+    def ours(self) -> bool:
+        return self.signed is None
+
+    def release(self, version: str | None) -> Release:
+        """Return the given version's release, or the latest for None. Raises NotFound."""
+        if version is None:
+            found = packages.latest(self.releases)
+        else:
+            found = next((each for each in self.releases if each.version == version), None)
+        if found is None:
+            raise NotFound(f"{self.package.name} has no version {(version or '')[:60]}.")
+        return found
+
+
+async def find(call: Call, repository: str, name: str) -> VisiblePackage:
+    """Find a hosted or upstream package that the caller may see. Raises NotFound."""
+    try:
+        with call.hub.store.view() as view:
+            found = package(view, call, repository, name)
+            return VisiblePackage(found, packages.releases(view, found))
+    except NotFound:
+        closed = call.hub.anonymous_read == "false" and call.actor.anonymous
+        if repository != PUBLIC or closed:
+            raise
+    return VisiblePackage(*await upstream.find(call, name))
+
+
+async def contents(
+    call: Call, shown: VisiblePackage, release: Release, *, patience_s: float = PATIENCE_S
+) -> Pack:
+    """Return a release's files. Raises NotFound, or Unavailable while unpacking."""
+    checksum = release.outer_checksum
+    if not shown.ours:
+        checksum = await upstream.cache_tarball(call, release)
+    return await call.hub.files.unpacked.get("package", checksum, patience_s=patience_s)
+
+
+def quota_account(release: Release) -> str:
+    """Return the account whose rendering quota is charged for a release."""
+    return release.publisher or f"{release.repository}/{release.package}"
+
+
+def is_version(text: str) -> bool:
+    """Whether a segment of a path is a version; package names never look like one."""
+    try:
+        Version.parse(text)
+    except Malformed:
+        return False
+    return True
+
+
+def package_path(repository: str, name: str) -> str:
+    """The path of a package's page."""
+    return f"/packages/{name}" if repository == PUBLIC else f"/packages/{repository}/{name}"
+
+
+def release_path(repository: str, name: str, version: str) -> str:
+    """The path of a release's page."""
+    return f"{package_path(repository, name)}/{segment(version)}"
+
+
+def docs_path(repository: str, name: str, version: str | None = None) -> str:
+    """The path of documentation."""
+    base = f"/docs/{name}/" if repository == PUBLIC else f"/repos/{repository}/docs/{name}/"
+    return f"{base}{segment(version)}/" if version else base
+
+
+def diff_path(repository: str, name: str, old: str, new: str) -> str:
+    """The path of the comparison of two versions."""
+    base = f"/diff/{name}" if repository == PUBLIC else f"/diff/{repository}/{name}"
+    return f"{base}/{segment(old)}..{segment(new)}"
+
+
+def package_address(each: object) -> str:
+    """The path of the package of a search result, list entry or publish."""
+    return package_path(_repository(each), _name(each))
+
+
+def full_name(each: object) -> str:
+    """The name of a package as lists show it: with its repository, if that is private."""
+    repository = _repository(each)
+    return _name(each) if repository == PUBLIC else f"{repository}/{_name(each)}"
+
+
+def release_address(each: object) -> str:
+    """The path of the release of a search result or publish."""
+    return release_path(_repository(each), _name(each), str(getattr(each, "version", "")))
+
+
+def docs_address(each: object) -> str:
+    """The path of the newest documentation of a list entry or publish."""
+    return docs_path(_repository(each), _name(each))
+
+
+def _repository(each: object) -> str:
+    return str(getattr(each, "repository", PUBLIC))
+
+
+def _name(each: object) -> str:
+    return str(getattr(each, "package", None) or getattr(each, "name", ""))
+
+
+FILTERS = {
+    "full_name": full_name,
+    "package_address": package_address,
+    "release_address": release_address,
+    "docs_address": docs_address,
+}

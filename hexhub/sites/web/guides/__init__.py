@@ -1,0 +1,1 @@
+"""The manual, the setup page and the API reference."""

@@ -1,0 +1,142 @@
+"""Render and search the manual that ships with HexHub."""
+
+from __future__ import annotations
+
+import asyncio
+import posixpath
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from functools import cache
+from importlib import resources
+from pathlib import Path
+from typing import TYPE_CHECKING, TypeVar
+from urllib.parse import urlsplit
+
+from markupsafe import Markup
+
+from hexhub.search.index import Hit, Index
+from hexhub.search.sources import Item
+
+if TYPE_CHECKING:
+    from markdown_it.token import Token
+
+DIRECTORY = Path(str(resources.files("hexhub"))) / "manual_pages"
+"""A symbolic link to docs/ in a checkout, and a copy in the wheel."""
+INDEX_PAGE = "README"
+RESULTS_MAX = 30
+DOWNLOAD_TYPES = {".json": "application/json", ".yaml": "text/plain"}
+
+T = TypeVar("T")
+
+# The index allows one thread at a time, and anonymous searches must not occupy the shared pool.
+_thread = ThreadPoolExecutor(1, thread_name_prefix="manual")
+
+
+@dataclass(frozen=True, slots=True)
+class Page:
+    """A rendered page. `html` omits the title; `contents` has (anchor, heading) pairs."""
+
+    title: str
+    html: Markup
+    contents: list[tuple[str, str]]
+    sections: list[Item]
+
+
+async def page(name: str) -> Page | None:
+    """Return a page by its path without `.md`, rendering it on first use."""
+    return await _run(lambda: _render(name) if f"{name}.md" in _files() else None)
+
+
+async def download(name: str) -> tuple[str, bytes] | None:
+    """Return the content type and body of a file that the manual links to."""
+    content_type = DOWNLOAD_TYPES.get(posixpath.splitext(name)[1])
+    if content_type is None or name not in await _run(_files):
+        return None
+    return content_type, await _run((DIRECTORY / name).read_bytes)
+
+
+async def search(query: str) -> list[Hit]:
+    """Return the best matching sections. The `ref` of each hit is its URL."""
+    return await _run(lambda: _index().find(query, ["manual"], None, RESULTS_MAX, 0))
+
+
+async def _run(work: Callable[[], T]) -> T:
+    return await asyncio.get_running_loop().run_in_executor(_thread, work)
+
+
+@cache
+def _files() -> frozenset[str]:
+    """List the manual's files. A request can read only these."""
+    return frozenset(file.relative_to(DIRECTORY).as_posix() for file in DIRECTORY.rglob("*.*"))
+
+
+@cache
+def _index() -> Index:
+    index = Index(Path(":memory:"))
+    for name, suffix in map(posixpath.splitext, sorted(_files())):
+        if suffix == ".md" and name != INDEX_PAGE:
+            index.put("manual", name, "", "", _render(name).sections)
+    return index
+
+
+@cache
+def _render(name: str) -> Page:
+    # Imported here so that a node loads the parser only if its manual is read.
+    from hexhub.sandbox.rendering import markdown
+
+    # The manual is trusted input, so it needs neither the rendering process nor the sanitizer.
+    parser = markdown.create_parser(lambda _text, _language, _attributes: "")
+    tokens = parser.parse((DIRECTORY / f"{name}.md").read_text("utf-8"))
+    for token in tokens:
+        _rewrite_links(token.children or [], name)
+    headings = [at for at, token in enumerate(tokens) if token.type == "heading_open"]
+    title = _text(tokens[headings[0] + 1])
+    html = parser.renderer.render(tokens[headings[0] + 3 :], parser.options, {})
+    for tag in ("pre", "table"):  # Keyboard users must be able to scroll these.
+        html = html.replace(f"<{tag}>", f'<{tag} tabindex="0">')
+    contents = [
+        (str(tokens[at].attrs["id"]), _text(tokens[at + 1]))
+        for at in headings
+        if tokens[at].tag == "h2"
+    ]
+    return Page(title, Markup(html), contents, _sections(name, title, tokens, headings))
+
+
+def _sections(name: str, title: str, tokens: list[Token], headings: list[int]) -> list[Item]:
+    """Return one search entry per heading, with the page title as its kind."""
+    return [
+        Item(
+            kind=title,
+            ref=_url(name, "" if start == headings[0] else str(tokens[start].attrs["id"])),
+            title=_text(tokens[start + 1]),
+            text=" ".join(filter(None, map(_text, tokens[start + 3 : end]))),
+        )
+        for start, end in zip(headings, [*headings[1:], len(tokens)], strict=True)
+    ]
+
+
+def _text(token: Token) -> str:
+    if token.children:
+        return "".join(map(_text, token.children))
+    return " " if token.type in ("softbreak", "html_block", "html_inline") else token.content
+
+
+def _url(name: str, anchor: str) -> str:
+    return f"/help/manual/{name}" + (f"#{anchor}" if anchor else "")
+
+
+def _rewrite_links(tokens: list[Token], page: str) -> None:
+    """Point relative links at /help. Links to source files become plain text."""
+    for at, token in enumerate(tokens):
+        if token.type != "link_open":
+            continue
+        link = urlsplit(str(token.attrs["href"]))
+        if link.scheme or not link.path:
+            continue
+        target = posixpath.normpath(posixpath.join(posixpath.dirname(page), link.path))
+        if target.startswith("../"):
+            close = next(each for each in tokens[at:] if each.type == "link_close")
+            token.hidden = close.hidden = True
+        else:
+            token.attrs["href"] = _url(target.removesuffix(".md"), link.fragment)

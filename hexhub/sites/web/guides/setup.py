@@ -1,0 +1,128 @@
+"""The setup page: snippets for each tool, optionally with a newly generated API key."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from itertools import islice
+
+from aiohttp.web import StreamResponse
+
+from hexhub.domain.auth import keys
+from hexhub.errors import NotFound
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.hub import Hub
+from hexhub.schema import PUBLIC, Membership
+from hexhub.sites.web.common import api_key_forms, pages, setup_snippets, visibility
+from hexhub.sites.web.common.form_pipelines import (
+    RECENTLY_AUTHENTICATED,
+    form_pipeline,
+    require_session,
+)
+from hexhub.snippets import KEY_PLACEHOLDER
+
+routes = Routes(form_pipeline)
+
+KEY_LIFETIME = timedelta(days=365)
+ORGANIZATION_PLACEHOLDER = "ORGANIZATION"
+"""Shown to users without an organization, so that a pasted command never publishes publicly."""
+CHOICES_MAX = 30
+"""The number of organizations in the selector. The organization list links to the rest."""
+
+
+@routes.get("/setup", allow=pages.READER)
+async def show(call: Call) -> StreamResponse:
+    """Show the snippets with a placeholder for the API key."""
+    return _page(call, _repository(call), KEY_PLACEHOLDER)
+
+
+@routes.get("/setup/key", allow=RECENTLY_AUTHENTICATED)
+async def return_to_setup(call: Call) -> StreamResponse:
+    """Redirect to the setup page after reauthentication. The user must resubmit the form."""
+    return pages.redirect("/setup")
+
+
+@routes.post("/setup/key", allow=RECENTLY_AUTHENTICATED)
+async def generate_key(call: Call) -> StreamResponse:
+    """Generate an API key and show it once, embedded in the snippets."""
+    hub, repository = call.hub, _repository(call)
+    secret, key = api_key_forms.idempotent_secret(call)
+    if key is not None:
+        return _page(call, repository, secret, made=key.name)
+    user, _ = require_session(call)
+    name = f"setup {call.now:%Y-%m-%d %H:%M:%S}"
+    permission = (
+        {"domain": "repositories", "resource": None}
+        if repository == PUBLIC
+        else {"domain": "repository", "resource": repository}
+    )
+    await hub.store.transact(
+        keys.create,
+        call.origin,
+        f"user:{user.username}",
+        name,
+        [permission],
+        call.now + KEY_LIFETIME,
+        hub.secret_hash(secret),
+        call.now,
+    )
+    return _page(call, repository, secret, made=name)
+
+
+def default_organization(call: Call) -> str | None:
+    """The user's organization for snippets, preferably one they can publish to."""
+    if call.actor.user is None:
+        return None
+    with call.hub.store.view() as view:
+        rows = list(islice(view.find(Membership, "user", call.actor.user.username), CHOICES_MAX))
+    return min(rows, key=lambda row: row.role == "read").organization if rows else None
+
+
+def selected_repository(call: Call) -> str | None:
+    """The repository in the request, or else the user's organization. Raises NotFound."""
+    wanted = str(call.parameter("repository") or "")
+    if not wanted:
+        return default_organization(call)
+    with call.hub.store.view() as view:
+        if wanted != PUBLIC and not visibility.may_see(view, call, wanted):
+            raise NotFound
+    return wanted
+
+
+def _repository(call: Call) -> str:
+    return selected_repository(call) or PUBLIC
+
+
+def _page(call: Call, repository: str, secret: str, made: str | None = None) -> StreamResponse:
+    hub = call.hub
+    with hub.store.view() as view:
+        members = view.find(Membership, "user", call.actor.name) if call.actor.name else ()
+        found = [member.organization for member in islice(members, CHOICES_MAX + 1)]
+    choices = found[:CHOICES_MAX]
+    if repository not in (PUBLIC, *choices):
+        choices.append(repository)
+    return pages.page(
+        "guides/setup.html",
+        repository=repository,
+        repositories=choices,
+        more=len(found) > CHOICES_MAX,
+        tools=setup_snippets.tools(setup_snippets.target_of(hub, repository, secret)).items(),
+        closed=is_closed(hub),
+        upstream=hub.mirror is not None,
+        transparent=setup_snippets.snippet("mirror", hub) if is_mirror_open(hub) else "",
+        made=made,
+        once=hub.new_token(),
+        url=hub.url,
+        fingerprint=hub.keys.fingerprint,
+        public=PUBLIC,
+    )
+
+
+def is_closed(hub: Hub) -> bool:
+    """Whether even the public packages of this hub need a key."""
+    return hub.anonymous_read != "true"
+
+
+def is_mirror_open(hub: Hub) -> bool:
+    """Whether the upstream's packages can be fetched without a key: mix sends none to a mirror."""
+    return hub.mirror is not None and hub.anonymous_read != "false"

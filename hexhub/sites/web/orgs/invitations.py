@@ -1,0 +1,142 @@
+"""Pages for sending and accepting organization invitations."""
+
+from __future__ import annotations
+
+from urllib.parse import quote
+
+from aiohttp.web import Response, StreamResponse
+
+from hexhub.domain.accounts import invitations, memberships, organizations
+from hexhub.domain.core import validation
+from hexhub.errors import Errors, Invalid, TooManyRequests
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.schema import Organization
+from hexhub.sites.shared import account_emails, invitations as shared
+from hexhub.sites.web.common import pages
+from hexhub.sites.web.common.form_pipelines import (
+    RECENTLY_AUTHENTICATED,
+    SIGNED_IN,
+    form_pipeline,
+    form_secret,
+    form_text,
+)
+from hexhub.sites.web.orgs import organization_header
+from hexhub.sites.web.orgs.organization_webhooks import require_organization_admin
+from hexhub.sites.web.sign_in.login import start_session
+
+routes = Routes(form_pipeline)
+
+ROLES = ("read", "write", "admin")
+
+
+async def _page(
+    call: Call,
+    found: Organization,
+    *,
+    wrong: str = "",
+    link: str | None = None,
+    sent: str = "",
+    status: int = 200,
+) -> Response:
+    with call.hub.store.view() as view:
+        rows = invitations.pending(view, found.name, call.now)
+    return pages.page(
+        "orgs/organization_invitations.html",
+        status=status,
+        **await organization_header.template_context(call, found),
+        rows=rows,
+        roles=ROLES,
+        wrong=wrong,
+        link=link,
+        sent=sent,
+        mails=call.hub.sender.enabled,
+    )
+
+
+@routes.get("/orgs/{name}/invitations", allow=SIGNED_IN)
+async def index(call: Call) -> StreamResponse:
+    """List pending invitations, with the form to send one."""
+    return await _page(call, require_organization_admin(call))
+
+
+@routes.post("/orgs/{name}/invitations", allow=RECENTLY_AUTHENTICATED)
+async def change(call: Call) -> StreamResponse:
+    """Send or resend an invitation, or withdraw it if `act` is `withdraw`."""
+    found, address = require_organization_admin(call), form_text(call, "email")
+    if form_text(call, "act") == "withdraw":
+        withdraw = invitations.withdraw
+        await call.hub.store.transact(withdraw, call.origin, found.name, address, call.now)
+        return pages.redirect(f"/orgs/{found.name}/invitations")
+    try:
+        row, link = await shared.invite(
+            call, call.origin, found.name, address, form_text(call, "role")
+        )
+    except Invalid as error:
+        said = "; ".join(f"{field}: {words}" for field, words in error.errors.items())
+        return await _page(call, found, wrong=said, status=422)
+    except TooManyRequests as error:
+        return await _page(call, found, wrong=str(error), status=429)
+    return await _page(call, found, link=link, sent=row.address)
+
+
+def _token_hash(call: Call) -> str:
+    return call.hub.secret_hash(str(call.parameter("key") or ""))
+
+
+def _offer(call: Call, errors: Errors, status: int = 200) -> Response:
+    with call.hub.store.view() as view:
+        row = invitations.find(view, _token_hash(call), call.now)
+        user = call.actor.user
+        role = memberships.manual_role(view, row.organization, user.username) if user else None
+    return pages.page(
+        "orgs/invitation.html",
+        status=status,
+        invitation=row,
+        already=invitations.ALREADY_MEMBER if organizations.role_includes(role, row.role) else None,
+        key=call.parameter("key"),
+        errors=errors,
+        username=form_text(call, "username"),
+        email=form_text(call, "email") or row.address,
+    )
+
+
+@routes.get("/invitation", allow=pages.LINK_HOLDER)
+async def show(call: Call) -> StreamResponse:
+    """Show the invitation. A GET must not accept it, because email scanners follow links."""
+    return _offer(call, {})
+
+
+@routes.post("/invitation", allow=pages.LINK_HOLDER)
+async def join(call: Call) -> StreamResponse:
+    """Accept as the signed-in user, or create an account even if registration is closed."""
+    store, token_hash = call.hub.store, _token_hash(call)
+    with store.view() as view:
+        organization = invitations.find(view, token_hash, call.now).organization
+    user = call.actor.user
+    try:
+        if user is not None:
+            await store.transact(
+                invitations.accept, call.origin, token_hash, user.username, call.now
+            )
+            return pages.redirect(f"/orgs/{organization}")
+        if not call.hub.password_sign_in:
+            back = quote(f"/invitation?key={call.parameter('key')}", safe="/")
+            return pages.redirect(f"/login?return={back}")
+        password = form_secret(call, "password")
+        validation.check({"password": validation.password(password)})
+        made = await store.transact(
+            invitations.join,
+            call.origin,
+            token_hash,
+            form_text(call, "username"),
+            form_text(call, "email"),
+            await call.hub.auth.passwords.hash(password),
+            call.now,
+            confirm_addresses=call.hub.confirm_addresses,
+        )
+    except Invalid as error:
+        return _offer(call, error.errors, 422)
+    if call.hub.confirm_addresses and made.primary is not None and not made.verified:
+        await account_emails.verify_address(call, made.username, made.primary.address)
+    return await start_session(call, made.username, back=f"/setup?repository={organization}")

@@ -1,0 +1,353 @@
+"""The pages of an organization: its packages, members, keys, policies and audit log.
+
+Only members can view these pages. Changes require the `admin` role, which the domain enforces.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from datetime import timedelta
+from typing import Any
+
+from aiohttp.web import Response, StreamResponse
+
+from hexhub.derived import table_scans
+from hexhub.domain.accounts import invitations, organizations, pending_members, permissions
+from hexhub.domain.accounts.organization_keys import ADMINISTERS
+from hexhub.domain.auth import keys
+from hexhub.domain.rules import policies
+from hexhub.errors import Forbidden, Invalid, NotFound
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.schema import GroupRole, Key, KeyUse, Membership, Organization, Policy
+from hexhub.search import Query
+from hexhub.sites.web.common import api_key_forms, audit_log, form_errors, lockouts, pages
+from hexhub.sites.web.common.form_pipelines import (
+    RECENTLY_AUTHENTICATED,
+    SIGNED_IN,
+    form_pipeline,
+    form_text,
+)
+from hexhub.sites.web.common.paging import paginate
+from hexhub.sites.web.orgs import organization_header, policy_form
+
+contested = Routes(form_pipeline)
+routes = Routes(form_pipeline)
+
+TABS = ("packages", "members", "keys", "policies", "audit")
+ROLES = ("read", "write", "admin")
+LIFETIMES = ("", "30", "90", "365")
+ADMINISTRATION = {"domain": ADMINISTERS}
+"""The key permission to administer the organization that owns the key."""
+
+
+@contested.get("/orgs", allow=SIGNED_IN)
+async def list_organizations(call: Call) -> StreamResponse:
+    """List the user's organizations."""
+    return await _list_page(call)
+
+
+async def _list_page(
+    call: Call, *, status: int = 200, errors: Mapping[str, str] = form_errors.NONE
+) -> Response:
+    store = call.hub.store
+    found, pager = paginate(
+        call, await table_scans.collect_rows(store, Membership, call.actor.name or "", index="user")
+    )
+    with store.view() as view:
+        counts = {each.organization: view.count(Membership, each.organization) for each in found}
+    return pages.page(
+        "orgs/organizations.html",
+        status=status,
+        found=found,
+        pager_of=pager,
+        counts=counts,
+        errors=errors,
+    )
+
+
+@routes.post("/orgs", allow=SIGNED_IN)
+async def create(call: Call) -> StreamResponse:
+    """Create an organization; its creator administers it."""
+    try:
+        made = await call.hub.store.transact(
+            organizations.create,
+            call.origin,
+            form_text(call, "name"),
+            call.actor.name or "",
+            call.now,
+        )
+    except Invalid as error:
+        return await _list_page(call, status=422, errors=form_errors.field_messages(error.errors))
+    return pages.redirect(f"/orgs/{made.name}?show=members")
+
+
+@contested.get("/orgs/{name}", allow=SIGNED_IN)
+async def show(call: Call) -> StreamResponse:
+    """Show the tab selected by `?show=`; the default lists packages."""
+    if call.query.get("show") == "audit" and "export" in call.query:
+        return await audit_log.export(call, ("organization", _require_member(call).name))
+    return await _page(call)
+
+
+@routes.get("/orgs/{name}/manage", allow=RECENTLY_AUTHENTICATED)
+async def return_to_organization(call: Call) -> StreamResponse:
+    """Redirect to the organization after reauthentication."""
+    return pages.redirect(f"/orgs/{_require_member(call).name}?show=members")
+
+
+def _require_member(call: Call) -> Organization:
+    """Return the organization in the path. Raises NotFound unless the caller is a member."""
+    name = call.path["name"].lower()
+    with call.hub.store.view() as view:
+        if not permissions.has_role(view, call.actor, name, "read"):
+            raise NotFound
+        return organizations.find(view, name)
+
+
+def _require_admin(call: Call) -> Organization:
+    """Return the organization if the caller administers it. Raises NotFound, Forbidden."""
+    found = _require_member(call)
+    with call.hub.store.view() as view:
+        if not permissions.has_role(view, call.actor, found.name, "admin"):
+            raise Forbidden("Only administrators of the organization may change it.")
+    return found
+
+
+async def _page(
+    call: Call,
+    *,
+    tab: str | None = None,
+    wrong: str = "",
+    errors: Mapping[str, str] = form_errors.NONE,
+    made: object = None,
+    form: policy_form.Form | None = None,
+    status: int = 200,
+) -> Response:
+    found, hub = _require_member(call), call.hub
+    chosen = tab or str(call.query.get("show", "packages"))
+    head = await organization_header.template_context(call, found)
+    if chosen not in TABS or (chosen == "keys" and head["role"] != "admin"):
+        chosen = "packages"
+    rows = await _rows(call, found, chosen)
+    part, pager = paginate(call, rows, f"/orgs/{found.name}?show={chosen}")
+    with hub.store.view() as view:
+        by_groups = {
+            who: row
+            for who, _ in (part if chosen == "members" else ())
+            if (row := view.get(GroupRole, found.name, who)) is not None
+        }
+        if chosen == "keys":
+            part = [each | {"use": view.get(KeyUse, each["key"].lookup)} for each in part]
+        known = policies.all_of(view, found.name)
+        manages = chosen == "members" and head["role"] == "admin"
+        expected = pending_members.all_of(view, found.name) if manages else []
+        invited = invitations.pending(view, found.name, call.now) if manages else []
+    scope = ("organization", found.name)
+    records = await audit_log.search(call, scope) if chosen == "audit" else None
+    return pages.page(
+        "orgs/organization.html",
+        status=status,
+        **head,
+        tab=chosen,
+        roles=ROLES,
+        by_groups=by_groups,
+        expected=expected,
+        invited=invited,
+        part=part,
+        pager_of=pager,
+        records=records,
+        lifetimes=LIFETIMES,
+        wrong=wrong,
+        errors=errors,
+        once=hub.new_token(),
+        me=call.actor.name,
+        made=made,
+        policies=known,
+        form=form or _form(call, found, known),
+        severities=policies.SEVERITIES,
+        reasons=policies.REASONS,
+        actions=policies.ACTIONS,
+    )
+
+
+async def _rows(call: Call, found: Organization, tab: str) -> Sequence[Any]:
+    """Return a tab's rows, before pagination."""
+    hub = call.hub
+    if tab == "packages":
+        return await hub.search.packages.find([found.name], Query(), "name", call.now.date())
+    if tab not in ("members", "keys"):
+        return ()
+    listed = await table_scans.collect_rows(hub.store, Membership, found.name)
+    members = {row.username: row.role for row in listed}
+    if tab == "members":
+        return list(members.items())
+    held = await table_scans.collect_rows(hub.store, Key, f"org:{found.name}", index="owner")
+    return _keys([key for key in held if not key.revoked(call.now)], members)
+
+
+def _form(call: Call, found: Organization, known: list[Policy]) -> policy_form.Form:
+    """Return the policy form, prefilled if `?policy=` selects an existing policy."""
+    wanted = str(call.query.get("policy", ""))
+    return policy_form.from_policy(
+        next((one for one in known if one.name == wanted), None), found.name
+    )
+
+
+def _keys(held: Sequence[Key], members: Mapping[str, str]) -> list[dict[str, Any]]:
+    """List keys with their creators. Keys created by former members come first, for review."""
+    rows: list[dict[str, Any]] = []
+    for key in held:
+        kind, _, maker = (key.made_by or "").partition(":")
+        rows.append(
+            {
+                "key": key,
+                "maker": maker or kind,
+                "left": kind == "user" and maker not in members,
+                "administers": any(each.domain == ADMINISTERS for each in key.permissions),
+            }
+        )
+    rows.sort(key=lambda row: not row["left"])
+    return rows
+
+
+def _format_errors(error: Invalid) -> str:
+    """The errors as one sentence."""
+    parts = [f"{field}: {words}" for field, words in error.errors.items()]
+    return "; ".join(parts) or str(error)
+
+
+@routes.post("/orgs/{name}/members", allow=RECENTLY_AUTHENTICATED)
+async def add_member(call: Call) -> StreamResponse:
+    """Add a member."""
+    found = _require_admin(call)
+    try:
+        await call.hub.store.transact(
+            organizations.add_member,
+            call.origin,
+            found.name,
+            form_text(call, "who"),
+            form_text(call, "role"),
+            call.now,
+        )
+    except Invalid as error:
+        errors = form_errors.field_messages(
+            error.errors, user_id="who", name="who", organization="who"
+        )
+        return await _page(call, tab="members", errors=errors, status=422)
+    return pages.redirect(f"/orgs/{found.name}?show=members")
+
+
+@routes.post("/orgs/{name}/members/{who}", allow=RECENTLY_AUTHENTICATED)
+async def change_member(call: Call) -> StreamResponse:
+    """Change a role, or remove a member (empty `role`) and show the keys they created.
+
+    Members can remove themselves without the `admin` role.
+    """
+    who, role = call.path["who"], form_text(call, "role")
+    found = _require_member(call) if who == call.actor.name and not role else _require_admin(call)
+    lockouts.check_member_role(call, found.name, who, role)
+    revoke = call.hub.store.revoke
+    left: list[str] = []
+    try:
+        if role:
+            await revoke(organizations.set_role, call.origin, found.name, who, role, call.now)
+        else:
+            report = await revoke(
+                organizations.remove_member, call.origin, found.name, who, call.now
+            )
+            left = report.key_names
+    except Invalid as error:
+        wrong = form_errors.format_error(error.errors)
+        return await _page(call, tab="members", wrong=wrong, status=422)
+    if not role and who == call.actor.name:
+        return pages.redirect("/orgs", message=f"You left {found.name}.")
+    return pages.redirect(
+        f"/orgs/{found.name}?show={'keys' if left else 'members'}",
+        message="Role changed." if role else "Member removed.",
+    )
+
+
+@routes.post("/orgs/{name}/keys", allow=RECENTLY_AUTHENTICATED)
+async def create_key(call: Call) -> StreamResponse:
+    """Create a key of the organization; only this page shows its secret."""
+    found, hub = _require_admin(call), call.hub
+    days = form_text(call, "days")
+    if days not in LIFETIMES:
+        return await _page(call, tab="keys", wrong="Choose an expiry from the list.", status=422)
+    wanted = [{"domain": "repository", "resource": found.name}]
+    if form_text(call, "may") in ("write", "admin"):
+        wanted = [{"domain": "api", "resource": "write"}, *wanted]
+    if form_text(call, "may") == "admin":
+        wanted.append(ADMINISTRATION)
+    try:
+        if form_text(call, "may") == "project":
+            wanted = [api_key_forms.project_permission(found.name, form_text(call, "project"))]
+        elif form_text(call, "project"):
+            raise Invalid({"project": "applies only to the permission to upload lock files"})
+        secret, key = api_key_forms.idempotent_secret(call)
+        if key is None:
+            made = await hub.store.transact(
+                keys.create,
+                call.origin,
+                f"org:{found.name}",
+                form_text(call, "key"),
+                wanted,
+                call.now + timedelta(days=int(days)) if days else None,
+                hub.secret_hash(secret),
+                call.now,
+            )
+            key = made
+    except Invalid as error:
+        errors = form_errors.field_messages(error.errors, name="key")
+        return await _page(call, tab="keys", errors=errors, status=422)
+    return await _page(call, tab="keys", made={"name": key.name, "secret": secret})
+
+
+@routes.post("/orgs/{name}/keys/revoke", allow=RECENTLY_AUTHENTICATED)
+async def revoke_key(call: Call) -> StreamResponse:
+    """Revoke a key of the organization."""
+    found = _require_admin(call)
+    await call.hub.store.revoke(
+        keys.revoke, call.origin, f"org:{found.name}", form_text(call, "key"), call.now
+    )
+    return pages.redirect(f"/orgs/{found.name}?show=keys")
+
+
+@routes.post("/orgs/{name}/keys/administration", allow=RECENTLY_AUTHENTICATED)
+async def change_administration(call: Call) -> StreamResponse:
+    """Grant or revoke a key's permission to administer the organization."""
+    found = _require_admin(call)
+    change = keys.grant if form_text(call, "may") else keys.withdraw
+    owner, name = f"org:{found.name}", form_text(call, "key")
+    try:
+        await call.hub.store.revoke(change, call.origin, owner, name, ADMINISTRATION, call.now)
+    except Invalid as error:
+        return await _page(call, tab="keys", wrong=_format_errors(error), status=422)
+    return pages.redirect(f"/orgs/{found.name}?show=keys")
+
+
+@routes.post("/orgs/{name}/policies", allow=RECENTLY_AUTHENTICATED)
+async def put_policy(call: Call) -> StreamResponse:
+    """Create or change a policy."""
+    found = _require_admin(call)
+    form = policy_form.from_request(call, found.name)
+    try:
+        given = policy_form.to_api_input(form)
+        await call.hub.store.transact(
+            policies.put, call.origin, found.name, form.name, given, call.now
+        )
+    except Invalid as error:
+        wrong = policy_form.format_errors(error.errors)
+        return await _page(call, tab="policies", wrong=wrong, form=form, status=422)
+    return pages.redirect(f"/orgs/{found.name}?show=policies")
+
+
+@routes.post("/orgs/{name}/policies/delete", allow=RECENTLY_AUTHENTICATED)
+async def delete_policy(call: Call) -> StreamResponse:
+    """Delete a dependency policy."""
+    found = _require_admin(call)
+    await call.hub.store.transact(
+        policies.delete, call.origin, found.name, form_text(call, "policy"), call.now
+    )
+    return pages.redirect(f"/orgs/{found.name}?show=policies")

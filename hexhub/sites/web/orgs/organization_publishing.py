@@ -1,0 +1,118 @@
+"""An organization's publishing settings: secret scanning, approvals and retention."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from aiohttp.web import Response, StreamResponse
+
+from hexhub.domain.accounts import approvals_eligibility
+from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.publishing import secret_scans
+from hexhub.errors import Invalid
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.schema import Organization
+from hexhub.sites.web.common import form_errors, lockouts, pages, pending_approvals, retention_form
+from hexhub.sites.web.common.form_pipelines import (
+    RECENTLY_AUTHENTICATED,
+    SIGNED_IN,
+    form_pipeline,
+    form_text,
+)
+from hexhub.sites.web.orgs import organization_header
+from hexhub.sites.web.orgs.organization_webhooks import require_organization_admin
+
+routes = Routes(form_pipeline)
+
+SECRET_SCANS = (
+    ("warn", "Warn: publish the release and notify its owners"),
+    ("block", "Block: reject the release"),
+    ("off", "Off"),
+)
+APPROVALS = (
+    ("0", "None: releases are available immediately"),
+    ("1", "1 approval"),
+    ("2", "2 approvals"),
+)
+NO_ERRORS: Mapping[str, str] = {}
+
+
+async def _page(
+    call: Call,
+    found: Organization,
+    *,
+    errors: Mapping[str, str] = NO_ERRORS,
+    status: int = 200,
+    **more: object,
+) -> Response:
+    usual = dict(SECRET_SCANS)[call.hub.access_settings.secret_scan]
+    with call.hub.store.view() as view:
+        rules = publishing_rules.of(view, found.name)
+        approvers = approvals_eligibility.approvers(view, found.name, "")
+        marked = list(secret_scans.flagged_scans(view, found.name))
+        values: dict[str, Any] = retention_form.template_context(view, found.name) | more
+    return pages.page(
+        "orgs/organization_publishing.html",
+        status=status,
+        **await organization_header.template_context(call, found),
+        rules=rules,
+        secret_scans=(
+            ("", f"Hub default ({usual.partition(':')[0].lower()})"),
+            *SECRET_SCANS,
+        ),
+        approvals=APPROVALS,
+        approvers=approvers,
+        marked=marked,
+        errors=errors,
+        **values,
+    )
+
+
+@routes.get("/orgs/{name}/publishing", allow=SIGNED_IN)
+async def show(call: Call) -> StreamResponse:
+    """Show the publishing rules and the releases with secret scan findings."""
+    return await _page(call, require_organization_admin(call))
+
+
+@routes.post("/orgs/{name}/publishing", allow=RECENTLY_AUTHENTICATED)
+async def change(call: Call) -> StreamResponse:
+    """Save the publishing rules."""
+    found = require_organization_admin(call)
+    given = {
+        "secret_scan": form_text(call, "secret_scan") or None,
+        "approvals": publishing_rules.parse_approvals(form_text(call, "approvals")),
+    }
+    if "secret_scan_ignore" in call.body:
+        given["secret_scan_ignore"] = publishing_rules.parse_patterns(
+            form_text(call, "secret_scan_ignore")
+        )
+    lockouts.check_approvals(call, found.name, "", given["approvals"])
+    try:
+        rules = await call.hub.store.transact(
+            publishing_rules.change, call.origin, found.name, "", given, call.now
+        )
+    except Invalid as error:
+        return await _page(call, found, errors=form_errors.field_messages(error.errors), status=422)
+    return pages.redirect(
+        f"/orgs/{found.name}/publishing", message=pending_approvals.confirmation(rules)
+    )
+
+
+@routes.post("/orgs/{name}/publishing/retention", allow=RECENTLY_AUTHENTICATED)
+async def update_retention(call: Call) -> StreamResponse:
+    """Save, preview or remove the organization's retention policy."""
+    found = require_organization_admin(call)
+    more = await retention_form.submit(call, found.name)
+    if more is not None:
+        return await _page(call, found, status=422 if more.get("retention_errors") else 200, **more)
+    return pages.redirect(f"/orgs/{found.name}/publishing")
+
+
+@routes.post("/orgs/{name}/publishing/restore", allow=RECENTLY_AUTHENTICATED)
+async def restore(call: Call) -> StreamResponse:
+    """Restore a release that a retention policy removed."""
+    found = require_organization_admin(call)
+    await retention_form.restore(call, found.name, form_text(call, "package"))
+    return pages.redirect(f"/orgs/{found.name}/publishing")

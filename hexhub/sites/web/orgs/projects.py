@@ -1,0 +1,235 @@
+"""Project pages: an organization's applications and the findings in their lock files."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from aiohttp.web import Response, StreamResponse
+
+from hexhub.domain.accounts import organizations, permissions
+from hexhub.domain.projects import accepted_advisories, projects
+from hexhub.errors import BadRequest, Errors, Invalid, NotFound, TooLarge
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.schema import PUBLIC, ProjectFindings, ProjectLock
+from hexhub.sites.shared import lock_reports, projects_json, projects_locks, projects_sbom
+from hexhub.sites.web.common import chart, pages, setup_snippets
+from hexhub.sites.web.common.form_pipelines import (
+    SIGNED_IN,
+    form_pipeline,
+    form_text,
+    require_session,
+)
+from hexhub.sites.web.common.paging import paginate
+from hexhub.sites.web.orgs import organization_header
+
+routes = Routes(form_pipeline)
+
+PATH = "/orgs/{name}/projects"
+ONE = PATH + "/{project}"
+FINDINGS_SHOWN_MAX = 500
+CONFIRMATIONS = {
+    "upload": "The lock file was uploaded.",
+    "accept": "The advisory was accepted.",
+    "revoke": "The acceptance was revoked.",
+}
+
+
+def _organization(call: Call, role: str = "read") -> str:
+    """Require `role` in the organization and return its name. Non-members get NotFound."""
+    name = call.path["name"].lower()
+    with call.hub.store.view() as view:
+        permissions.require_access(view, call.actor, name, role)
+    return name
+
+
+def _lock(call: Call) -> ProjectLock:
+    name = _organization(call)
+    with call.hub.store.view() as view:
+        project = projects.project_name(call.path["project"])
+        return projects.find(
+            view, name, project, form_text(call, "ref") or call.query.get("ref") or None
+        )
+
+
+@routes.get("/projects", allow=SIGNED_IN)
+async def list_all(call: Call) -> StreamResponse:
+    """List the projects of all the user's organizations."""
+    with call.hub.store.view() as view:
+        found = organizations.of_user(view, require_session(call)[0].username)
+    return await _index(call, [each.name for each in found], None)
+
+
+@routes.get(PATH, allow=SIGNED_IN)
+async def list_for_organization(call: Call) -> StreamResponse:
+    """List the projects of one organization."""
+    name = _organization(call)
+    return await _index(call, [name], name)
+
+
+@routes.post(PATH, allow=SIGNED_IN)
+async def upload(call: Call) -> StreamResponse:
+    """Upload a lock file, or revoke an acceptance that this page lists."""
+    name = _organization(call, "write")
+    if form_text(call, "act") == "revoke":
+        await _revoke(call)
+        return pages.redirect(f"/orgs/{name}/projects", message=CONFIRMATIONS["revoke"])
+    data = call.body.get("lock")
+    try:
+        project, ref = (
+            projects.project_name(form_text(call, "project")),
+            projects.ref_name(form_text(call, "ref")),
+        )
+        if not isinstance(data, bytes) or not data.strip():
+            raise BadRequest("choose a mix.lock, rebar.lock or manifest.toml that is not empty")
+        lock, _ = await projects_locks.upload(call, data, "", name, project, ref)
+    except Invalid as error:
+        return await _index(call, [name], name, error.errors)
+    except (BadRequest, TooLarge) as error:
+        return await _index(call, [name], name, {"lock": str(error)})
+    return pages.redirect(projects_json.page_path(lock), message=CONFIRMATIONS["upload"])
+
+
+def _form_values(call: Call, name: str, project: str | None = None) -> dict[str, Any]:
+    """The caller's permissions and the acceptances to list."""
+    with call.hub.store.view() as view:
+        rows = (
+            accepted_advisories.of_project(view, name, project)
+            if project
+            else accepted_advisories.of_organization(view, name)
+        )
+        return {
+            "writes": permissions.has_role(view, call.actor, name, "write"),
+            "administers": permissions.has_role(view, call.actor, name, "admin"),
+            "acceptances": [lock_reports.acceptance_json(row, call.now) for row in rows],
+        }
+
+
+async def _index(
+    call: Call, names: list[str], one: str | None, errors: Errors | None = None
+) -> Response:
+    """List projects by severity, or those that use the package in `?package=`."""
+    package, asked = (str(call.query.get(each, "")).strip() for each in ("package", "versions"))
+    found, wrong = None, None
+    if package:
+        repository, _, name = package.lower().rpartition("/")
+        try:
+            requirement = projects.parse_requirement(asked) if asked else None
+            found = await projects_json.find_usages(
+                call.hub, names, repository or PUBLIC, name, requirement
+            )
+        except Invalid as error:
+            wrong = str(error.errors["requirement"])
+    head: dict[str, Any] = {"organization": None}
+    if one is not None:
+        with call.hub.store.view() as view:
+            organization = organizations.find(view, one)
+        head = await organization_header.template_context(call, organization) | _form_values(
+            call, one
+        )
+    with call.hub.store.view() as view:
+        writable = [each for each in names if permissions.has_role(view, call.actor, each, "write")]
+    return await pages.long_page(
+        "orgs/projects.html",
+        status=422 if errors else 200,
+        errors=errors or {},
+        writable=writable,
+        **head,
+        owner=names[0] if names else None,
+        gate=setup_snippets.gate(call.hub.url, names[0]) if names else None,
+        projects=[each for name in names for each in await projects_json.overview(call.hub, name)],
+        package=package,
+        versions=asked,
+        found=found,
+        wrong=wrong,
+        levels=projects_json.LEVELS,
+    )
+
+
+@routes.get(ONE, allow=SIGNED_IN)
+async def show(call: Call) -> StreamResponse:
+    """Show a project branch: findings, dependencies, SBOM and history."""
+    return await _project_page(call, _lock(call), {})
+
+
+async def _project_page(call: Call, lock: ProjectLock, errors: Errors) -> Response:
+    report = await projects_locks.recheck(call, lock)
+    with call.hub.store.view() as view:
+        row = view.get(ProjectFindings, lock.organization, lock.project, lock.ref)
+        refs = [each.ref for each in projects.branches(view, lock.organization, lock.project)]
+    dependencies, pager = paginate(
+        call, [*report.releases, *report.external], projects_json.page_path(lock)
+    )
+    shown = report.found[:FINDINGS_SHOWN_MAX]
+    return await pages.long_page(
+        "orgs/project.html",
+        status=422 if errors else 200,
+        errors=errors,
+        dependencies=dependencies,
+        pager_of=pager,
+        found=shown,
+        acceptable={
+            one.id: f"{one.id} ({each.release.name})"
+            for each in shown
+            for one in each.findings
+            if one.kind == "advisory"
+        },
+        lock=lock,
+        refs=refs,
+        report=report,
+        reports=lock_reports,
+        chart=chart.findings(row.days if row else ()),
+        **_form_values(call, lock.organization, lock.project),
+    )
+
+
+@routes.get(ONE + "/sbom", allow=SIGNED_IN)
+async def sbom(call: Call) -> StreamResponse:
+    """Download the software bill of materials."""
+    return await projects_sbom.sbom_response(call, _lock(call))
+
+
+@routes.get(ONE + "/lock", allow=SIGNED_IN)
+async def lock_file(call: Call) -> StreamResponse:
+    """Download the lock file as it was uploaded."""
+    lock = _lock(call)
+    with call.hub.store.view() as view:
+        data = projects.content(view, lock)
+    return projects_locks.download(lock, data)
+
+
+@routes.post(ONE, allow=SIGNED_IN)
+async def change(call: Call) -> StreamResponse:
+    """Accept an advisory, revoke an acceptance, or remove the project."""
+    name, act = _organization(call, "write"), form_text(call, "act")
+    lock, store = _lock(call), call.hub.store
+    if act == "remove":
+        await store.transact(projects.remove, call.origin, name, lock.project, None, call.now)
+        return pages.redirect(f"/orgs/{name}/projects", message="Project removed.")
+    if act == "revoke":
+        await _revoke(call)
+    elif act == "accept":
+        project = "" if form_text(call, "scope") == "organization" else lock.project
+        _organization(call, accepted_advisories.required_role(project))
+        terms = (
+            form_text(call, "advisory"),
+            form_text(call, "reason"),
+            form_text(call, "expires_on"),
+        )
+        try:
+            await store.transact(
+                accepted_advisories.accept, call.origin, name, project, *terms, call.now
+            )
+        except Invalid as error:
+            return await _project_page(call, lock, error.errors)
+    else:
+        raise NotFound
+    return pages.redirect(projects_json.page_path(lock), message=CONFIRMATIONS[act])
+
+
+async def _revoke(call: Call) -> None:
+    project, advisory = form_text(call, "project"), form_text(call, "advisory")
+    name = _organization(call, accepted_advisories.required_role(project))
+    await call.hub.store.revoke(
+        accepted_advisories.revoke, call.origin, name, project, advisory, call.now
+    )

@@ -1,0 +1,74 @@
+"""An organization's pending trusted publishers, for packages that do not exist yet."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from aiohttp.web import Response, StreamResponse
+
+from hexhub.domain.trusted_publishing import publishers
+from hexhub.errors import Invalid
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.schema import Organization, Package
+from hexhub.sites.web.common import form_errors, pages, trusted_publishing_form, visibility
+from hexhub.sites.web.common.form_pipelines import (
+    RECENTLY_AUTHENTICATED,
+    SIGNED_IN,
+    form_pipeline,
+    form_text,
+)
+from hexhub.sites.web.common.paging import paginate
+from hexhub.sites.web.orgs import organization_header
+from hexhub.sites.web.orgs.organization_webhooks import require_organization_admin
+
+routes = Routes(form_pipeline)
+
+
+async def _page(
+    call: Call, found: Organization, errors: Mapping[str, str] | None = None, *, status: int = 200
+) -> Response:
+    with call.hub.store.view() as view:
+        rows, pager = paginate(
+            call, publishers.pending(view, found.name), f"/orgs/{found.name}/publishers?"
+        )
+        issuers = trusted_publishing_form.selectable_issuers(view)
+    return pages.page(
+        "orgs/trusted_publishing.html",
+        status=status,
+        **await organization_header.template_context(call, found),
+        rows=rows,
+        pager_of=pager,
+        issuers=issuers,
+        errors=errors or {},
+    )
+
+
+@routes.get("/orgs/{name}/publishers", allow=SIGNED_IN)
+async def index(call: Call) -> StreamResponse:
+    """List the pending publishers, with the form to add one."""
+    return await _page(call, require_organization_admin(call))
+
+
+@routes.post("/orgs/{name}/publishers", allow=RECENTLY_AUTHENTICATED)
+async def change(call: Call) -> StreamResponse:
+    """Add a publisher, or remove one (`act` is `remove`)."""
+    found, package = require_organization_admin(call), form_text(call, "package")
+    here = f"/orgs/{found.name}/publishers"
+    if form_text(call, "act") == "remove":
+        await call.hub.store.revoke(
+            publishers.remove, call.origin, found.name, package, form_text(call, "id"), call.now
+        )
+        return pages.redirect(here)
+    try:
+        made = await trusted_publishing_form.add(call, found.name, package)
+    except Invalid as error:
+        errors = form_errors.field_messages(
+            error.errors, name="package", **trusted_publishing_form.NAMES
+        )
+        return await _page(call, found, errors, status=422)
+    with call.hub.store.view() as view:
+        exists = view.get(Package, found.name, made.package) is not None
+    if exists:
+        return pages.redirect(f"{visibility.package_path(found.name, made.package)}?show=manage")
+    return pages.redirect(here)

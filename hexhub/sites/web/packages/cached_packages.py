@@ -1,0 +1,107 @@
+"""Lists and searches upstream packages for the home and search pages."""
+
+from __future__ import annotations
+
+import asyncio
+import heapq
+import time
+from collections.abc import Collection
+from dataclasses import dataclass, field, replace
+from datetime import datetime
+from typing import TYPE_CHECKING
+from weakref import WeakKeyDictionary
+
+from hexhub.derived import table_scans
+from hexhub.errors import HubError
+from hexhub.schema import CachedFile
+from hexhub.search import Query
+
+if TYPE_CHECKING:
+    from cluster import Store
+    from hexhub.hub import Hub
+
+TTL_S = 30.0
+FOUND_MAX = 20
+KINDS = {"tarballs": ".tar", "docs": ".tar.gz"}
+"""The cache directories to list, with their file extensions."""
+
+
+@dataclass(frozen=True, slots=True)
+class CachedPackage:
+    """An upstream package and its most recently fetched release."""
+
+    name: str
+    version: str
+    at: datetime
+
+
+@dataclass
+class _Cached:
+    at: float = -TTL_S
+    found: dict[str, list[CachedPackage]] = field(
+        default_factory=lambda: {kind: [] for kind in KINDS}
+    )
+    lock: asyncio.Lock = field(default_factory=asyncio.Lock)
+
+
+_cached: WeakKeyDictionary[Store, _Cached] = WeakKeyDictionary()
+
+
+async def newest(hub: Hub, kind: str = "tarballs") -> list[CachedPackage]:
+    """List packages with cached `tarballs` or `docs`, latest fetch first. Cached for 30 s."""
+    if hub.mirror is None:
+        return []
+    cached = _cached.setdefault(hub.store, _Cached())
+    async with cached.lock:
+        if time.monotonic() - cached.at >= TTL_S:
+            cached.found = await _read(hub)
+            cached.at = time.monotonic()
+    return cached.found[kind]
+
+
+async def _read(hub: Hub) -> dict[str, list[CachedPackage]]:
+    assert hub.mirror is not None
+    found: dict[str, dict[str, CachedPackage]] = {kind: {} for kind in KINDS}
+    async for rows in table_scans.rows(hub.store, CachedFile, pause_s=0):
+        for row in rows:
+            kind, _, file = row.path.partition("/")
+            if kind not in KINDS or row.removed_at is not None:
+                continue
+            name, _, version = file.removesuffix(KINDS[kind]).partition("-")
+            known = found[kind].get(name)
+            if name not in hub.mirror.own_names and (known is None or known.at < row.fetched_at):
+                found[kind][name] = CachedPackage(name, version, row.fetched_at)
+    return {
+        kind: sorted(each.values(), key=lambda one: one.at, reverse=True)
+        for kind, each in found.items()
+    }
+
+
+async def search(hub: Hub, query: Query) -> tuple[list[CachedPackage], list[str]]:
+    """Search by name. Returns cached packages and other upstream names, exact matches first."""
+    text = query.text or (query.name or "").strip("*")
+    wanted = "_".join(text.lower().split())
+    # Only names are known for these packages, so no other filter can match.
+    narrowed = replace(query, text="", name=None) != Query()
+    if hub.mirror is None or not wanted or narrowed:
+        return [], []
+
+    def rank(name: str) -> tuple[bool, bool, int, str]:
+        return name != wanted, not name.startswith(wanted), len(name), name
+
+    cached = [each for each in await newest(hub) if wanted in each.name]
+    cached.sort(key=lambda each: rank(each.name))
+    known = {each.name for each in cached} | hub.mirror.own_names
+    more = [name for name in await names(hub) if wanted in name and name not in known]
+    return cached[:FOUND_MAX], heapq.nsmallest(FOUND_MAX, more, key=rank)
+
+
+async def names(hub: Hub) -> Collection[str]:
+    """Return all upstream package names; empty if the list is unavailable and not cached."""
+    if hub.mirror is None:
+        return ()
+    try:
+        _, entries = await hub.mirror.entries("names")
+    except HubError:
+        return ()
+    return entries

@@ -1,0 +1,204 @@
+"""Package settings forms: retirement, owners, trusted publishers, approvals and retention."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from functools import wraps
+
+from aiohttp.web import StreamResponse
+
+from hexhub.domain.accounts import users
+from hexhub.domain.catalog import owners, publishing_rules
+from hexhub.domain.publishing import releases
+from hexhub.domain.trusted_publishing import publishers
+from hexhub.errors import Invalid, NotFound
+from hexhub.http.call import Call
+from hexhub.http.routes import Handler, Routes
+from hexhub.schema import Organization
+from hexhub.sites.web.common import (
+    form_errors,
+    lockouts,
+    pages,
+    pending_approvals,
+    retention_form,
+    trusted_publishing_form,
+    visibility,
+)
+from hexhub.sites.web.common.form_pipelines import RECENTLY_AUTHENTICATED, form_pipeline, form_text
+from hexhub.sites.web.packages import package
+
+routes = Routes(form_pipeline)
+
+PATH = "/manage/{repository}/{name}"
+
+
+def _package_key(call: Call) -> tuple[str, str]:
+    """Repository and name of the package."""
+    return call.path["repository"], call.path["name"]
+
+
+def _form_handler(*fields: str) -> Callable[[Callable[[Call], Awaitable[str | None]]], Handler]:
+    """Redirect to the package with the handler's message, or show errors at these fields."""
+
+    def declare(change: Callable[[Call], Awaitable[str | None]]) -> Handler:
+        @wraps(change)
+        async def answered(call: Call) -> StreamResponse:
+            try:
+                message = await change(call)
+            except Invalid as error:
+                return await _render_errors(call, error, *fields)
+            return pages.redirect(_to_package(call), message=message)
+
+        return answered
+
+    return declare
+
+
+def _to_package(call: Call) -> str:
+    """Return the path of the manage tab, or of the package if the owner removed themselves."""
+    path = visibility.package_path(*_package_key(call))
+    left = call.route.pattern.endswith("/disown") and form_text(call, "who") == call.actor.name
+    return path if left else f"{path}?show=manage"
+
+
+@routes.get(PATH + "/{act}", allow=RECENTLY_AUTHENTICATED)
+async def return_to_package(call: Call) -> StreamResponse:
+    """Redirect to the package after reauthentication."""
+    return pages.redirect(_to_package(call))
+
+
+@routes.post(PATH + "/retire", allow=RECENTLY_AUTHENTICATED)
+@_form_handler("version", "reason", "message")
+async def retire(call: Call) -> None:
+    """Retire a release."""
+    why = releases.parse_retirement(form_text(call, "reason"), form_text(call, "message") or None)
+    await call.hub.store.transact(
+        releases.retire, call.origin, *_package_key(call), form_text(call, "version"), why, call.now
+    )
+
+
+@routes.post(PATH + "/unretire", allow=RECENTLY_AUTHENTICATED)
+@_form_handler()
+async def unretire(call: Call) -> None:
+    """Undo a retirement."""
+    await call.hub.store.transact(
+        releases.unretire, call.origin, *_package_key(call), form_text(call, "version"), call.now
+    )
+
+
+@routes.post(PATH + "/owner", allow=RECENTLY_AUTHENTICATED)
+@_form_handler("who", "level")
+async def add_owner(call: Call) -> None:
+    """Add an owner, or change a level."""
+    who, level = form_text(call, "who"), form_text(call, "level") or None
+    _require_account(call, who)
+    lockouts.check_owner_level(call, *_package_key(call), who.lower(), level or "full")
+    await call.hub.store.revoke(
+        owners.put, call.origin, *_package_key(call), who, level, transfer=False, now=call.now
+    )
+
+
+@routes.post(PATH + "/disown", allow=RECENTLY_AUTHENTICATED)
+@_form_handler()
+async def remove_owner(call: Call) -> None:
+    """Remove an owner."""
+    lockouts.check_owner_level(call, *_package_key(call), form_text(call, "who"), "")
+    await call.hub.store.revoke(
+        owners.remove, call.origin, *_package_key(call), form_text(call, "who"), call.now
+    )
+
+
+@routes.post(PATH + "/publisher", allow=RECENTLY_AUTHENTICATED)
+@_form_handler(*trusted_publishing_form.FIELDS)
+async def add_publisher(call: Call) -> None:
+    """Add a trusted publisher."""
+    await trusted_publishing_form.add(call, *_package_key(call))
+
+
+@routes.post(PATH + "/unpublisher", allow=RECENTLY_AUTHENTICATED)
+@_form_handler()
+async def remove_publisher(call: Call) -> None:
+    """Remove a trusted publisher."""
+    lockouts.check_publisher_removal(call, *_package_key(call), form_text(call, "id"))
+    await call.hub.store.revoke(
+        publishers.remove, call.origin, *_package_key(call), form_text(call, "id"), call.now
+    )
+
+
+@routes.post(PATH + "/approvals", allow=RECENTLY_AUTHENTICATED)
+@_form_handler("approvals")
+async def approvals(call: Call) -> str:
+    """Set the number of required approvals, or vote to lower it."""
+    given = {"approvals": publishing_rules.parse_approvals(form_text(call, "approvals"))}
+    lockouts.check_approvals(call, *_package_key(call), given["approvals"])
+    rules = await call.hub.store.transact(
+        publishing_rules.change, call.origin, *_package_key(call), given, call.now
+    )
+    return pending_approvals.confirmation(rules)
+
+
+@routes.post(PATH + "/secret-scan", allow=RECENTLY_AUTHENTICATED)
+@_form_handler("secret_scan_ignore")
+async def secret_scan_exemptions(call: Call) -> None:
+    """Replace the package's secret scan exemptions."""
+    given = {
+        "secret_scan_ignore": publishing_rules.parse_patterns(form_text(call, "secret_scan_ignore"))
+    }
+    await call.hub.store.transact(
+        publishing_rules.change, call.origin, *_package_key(call), given, call.now
+    )
+
+
+@routes.post(PATH + "/retention", allow=RECENTLY_AUTHENTICATED)
+async def update_retention(call: Call) -> StreamResponse:
+    """Save, preview or remove the package's retention policy."""
+    more = await retention_form.submit(call, *_package_key(call))
+    if more is None:
+        return pages.redirect(_to_package(call))
+    response = await package.render_page(call, *_package_key(call), tab="manage", more=more)
+    if more.get("retention_errors"):
+        response.set_status(422)
+    return response
+
+
+@routes.post(PATH + "/restore", allow=RECENTLY_AUTHENTICATED)
+@_form_handler()
+async def restore(call: Call) -> None:
+    """Restore a release that a retention policy removed."""
+    await retention_form.restore(call, *_package_key(call))
+
+
+@routes.post(PATH + "/trusted-only", allow=RECENTLY_AUTHENTICATED)
+@_form_handler()
+async def restrict(call: Call) -> None:
+    """Set whether only trusted publishers may publish the package."""
+    only = form_text(call, "only") == "yes"
+    await call.hub.store.transact(
+        publishers.restrict, call.origin, *_package_key(call), only, call.now
+    )
+
+
+def _require_account(call: Call, who: str) -> None:
+    """Raise Invalid unless the name or email address belongs to a user or organization."""
+    with call.hub.store.view() as view:
+        if view.get(Organization, who) is None:
+            try:
+                users.find_public(view, who)
+            except NotFound:
+                raise Invalid({"username": "unknown user"}) from None
+
+
+async def _render_errors(call: Call, error: Invalid, *fields: str) -> StreamResponse:
+    """Redisplay the form, with errors next to `fields` and any others above it."""
+    found = form_errors.field_messages(
+        error.errors, username="who", **trusted_publishing_form.NAMES
+    )
+    response = await package.render_page(
+        call,
+        *_package_key(call),
+        tab="manage",
+        wrong=" ".join(said for name, said in found.items() if name not in fields),
+        errors={name: said for name, said in found.items() if name in fields},
+    )
+    response.set_status(422)
+    return response

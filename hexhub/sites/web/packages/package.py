@@ -1,0 +1,172 @@
+"""Package and release pages: their routes and the context shared by all tabs."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any
+
+from aiohttp.web import StreamResponse
+
+from hexhub.domain.accounts import permissions
+from hexhub.domain.catalog import packages, snippets
+from hexhub.errors import NotFound
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.schema import PUBLIC, Release
+from hexhub.sites.shared import attestations
+from hexhub.sites.web.common import pages, pending_approvals, visibility
+from hexhub.sites.web.packages import (
+    files,
+    hexpm_redirects,
+    package_advisories,
+    package_dependents,
+    readmes,
+)
+from hexhub.sites.web.packages.package_tabs import TABS
+
+if TYPE_CHECKING:
+    from cluster import View
+
+contested = Routes(pages.web)
+routes = Routes(pages.web)
+
+VERSIONS_IN_MENU = 40
+
+
+@contested.get("/packages/{name}", allow=pages.READER)
+async def show(call: Call) -> StreamResponse:
+    """Show the latest stable release of a public package."""
+    return await _show(call, PUBLIC, call.path["name"], None)
+
+
+@routes.get("/packages/{name}/{rest*}", allow=pages.READER)
+async def dispatch_subpath(call: Call) -> StreamResponse:
+    """Dispatch `NAME/VERSION/...` and `ORGANIZATION/NAME[/VERSION/...]` paths."""
+    first, rest = call.path["name"], call.path["rest"].split("/")
+    if visibility.is_version(rest[0]):
+        return await _release(call, PUBLIC, first, rest)
+    if len(rest) == 1:
+        return await _private(call, first, rest[0])
+    if visibility.is_version(rest[1]):
+        return await _release(call, first, rest[0], rest[1:])
+    raise NotFound
+
+
+async def _private(call: Call, organization: str, name: str) -> StreamResponse:
+    """Show an organization's package, falling back to a hex.pm-style subpage redirect."""
+    try:
+        return await _show(call, organization, name, None)
+    except NotFound:
+        address = hexpm_redirects.tab_path(organization, name)
+        if address is None:
+            raise
+        return pages.redirect(address, status=302)
+
+
+async def _release(call: Call, repository: str, name: str, rest: list[str]) -> StreamResponse:
+    match rest:
+        case [version]:
+            return await _show(call, repository, name, version)
+        case [version, "files", *path]:
+            inside = "/".join(path)
+            file = await files.file(call, repository, name, version, inside) if inside else None
+            return file or await render_page(
+                call, repository, name, version, tab="files", folder=inside
+            )
+        case [version, "provenance"]:
+            found = await visibility.find(call, repository, name)
+            return await attestations.attestation_response(call.hub, found.release(version))
+        case [version, "raw", *path] if path:
+            return await files.raw(call, repository, name, version, "/".join(path))
+        case [version, "picture", number]:
+            return await readmes.proxy_image(call, repository, name, version, number)
+    raise NotFound
+
+
+async def _show(call: Call, repository: str, name: str, version: str | None) -> StreamResponse:
+    return await render_page(
+        call, repository, name, version, tab=str(call.query.get("show", "readme"))
+    )
+
+
+async def render_page(
+    call: Call,
+    repository: str,
+    name: str,
+    version: str | None = None,
+    *,
+    tab: str,
+    wrong: str = "",
+    errors: Mapping[str, str] | None = None,
+    folder: str = "",
+    more: Mapping[str, Any] | None = None,
+) -> StreamResponse:
+    """Render a tab of the package page.
+
+    `wrong` is a form error and `errors` are field errors. `folder` applies to the files tab.
+    `more` overrides values in the template context.
+    """
+    found = await visibility.find(call, repository, name)
+    release = found.release(version)
+    tab = tab if tab in TABS else "readme"
+    with call.hub.store.view() as view:
+        values = _shared_context(view, call, found, release)
+    values["dependants"] = await package_dependents.count(call, repository, name)
+    values["pending"] = await pending_approvals.visible(call, repository, name)
+    values |= {"tab": tab, "by_version": version is not None, "folder": folder}
+    values |= {"wrong": wrong, "errors": errors or {}}
+    values |= await TABS[tab](call, found, release, values)
+    return pages.page("packages/package.html", **values | dict(more or {}))
+
+
+def _shared_context(
+    view: View, call: Call, found: visibility.VisiblePackage, release: Release
+) -> dict[str, Any]:
+    """Return the template context shared by all tabs."""
+    package, releases = found.package, found.releases
+    repository, name = package.repository, package.name
+    newer = packages.latest(releases)
+    known = package_advisories.of_package(view, repository, name, releases, found.signed)
+    return {
+        "package": package,
+        "release": release,
+        "releases": releases,
+        "menu": releases[:VERSIONS_IN_MENU],
+        "newer": newer if newer is not None and newer.version != release.version else None,
+        "advisories": known,
+        "affecting": [each for each in known if release.version in each.versions],
+        "advised": frozenset[str]().union(*(each.versions for each in known)),
+        "base": visibility.package_path(repository, name),
+        "here_path": visibility.release_path(repository, name, release.version),
+        "docs_path": visibility.docs_path,
+        "release_path": visibility.release_path,
+        "package_path": visibility.package_path,
+        "diff_path": visibility.diff_path,
+        "ours": found.ours,
+        "may_manage": found.ours
+        and permissions.is_owner(view, call.actor, repository, name, "maintainer"),
+        "install": dependency_snippets(release, local=found.ours),
+        "public": PUBLIC,
+        "url": call.hub.url,
+    }
+
+
+def dependency_snippets(release: Release, *, local: bool) -> list[tuple[str, str]]:
+    """The dependency line for each build tool; the package's own tools come first."""
+    name, app, version = release.package, release.app, release.version
+    lines = [
+        ("mix.exs", snippets.mix(release.repository, name, app, version)),
+        ("rebar.config", snippets.rebar(name, app, version)),
+    ]
+    # Gleam accepts only hex.pm's signature, and the erlang.mk line cannot name an organization.
+    if not local:
+        lines.append(("gleam.toml", snippets.gleam(name, version)))
+    elif "gleam" in release.build_tools:
+        lines.append(("gleam.toml", snippets.gleam_path(name)))
+    if release.repository == PUBLIC:
+        lines.append(("erlang.mk", snippets.erlang_mk(name, version)))
+    first = {"rebar3": "rebar.config", "gleam": "gleam.toml", "make": "erlang.mk"}
+    wanted = "mix.exs"
+    if "mix" not in release.build_tools:
+        wanted = next((first[tool] for tool in release.build_tools if tool in first), wanted)
+    return sorted(lines, key=lambda line: line[0] != wanted)

@@ -1,0 +1,70 @@
+"""Describes audit records for a package's activity tab.
+
+Release events are visible to anyone who can see the package, since the version list reveals them
+anyway. Other events, key names and IP addresses are visible only to its owners.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Any
+
+from hexhub.domain.core import events
+from hexhub.schema import AuditRecord, Package
+from hexhub.sites.web.common import audit_values
+
+FOR_READERS = frozenset(
+    (
+        "release.publish",
+        "release.revert",
+        "release.retire",
+        "release.unretire",
+        "docs.publish",
+        "docs.revert",
+    )
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Activity:
+    """An activity entry: `who` did `what`. `why`, `key` and `ip` may be empty."""
+
+    who: str
+    person: bool
+    what: str
+    why: str
+    key: str
+    ip: str
+    moment: str
+
+
+def is_for_readers(record: AuditRecord, package: Package) -> bool:
+    """Whether non-owners may see the record. Events from a previous repository stay hidden."""
+    of = record.params.get("package")
+    there = of.get("repository") if isinstance(of, dict) else None
+    return record.action in FOR_READERS and there == package.repository
+
+
+def describe_record(record: AuditRecord, *, to_managers: bool) -> Activity:
+    """Convert an audit record to an activity entry."""
+    kind, _, name = record.by.partition(":")
+    return Activity(
+        who=name or record.user or ("An operator" if kind == "operator" else "Unknown user"),
+        person=kind == "user" or bool(kind == "nobody" and record.user),
+        what=events.summarize("", record.action, record.params),
+        why=_why(record),
+        key=(record.key or "") if to_managers else "",
+        ip=record.ip if to_managers else "",
+        moment=record.moment,
+    )
+
+
+def _why(record: AuditRecord) -> str:
+    """Return a release's provenance, or the reason and message of a retirement."""
+    if built := audit_values.describe_provenance(record):
+        return built
+    release: Any = record.params.get("release")
+    given = release.get("retirement") if isinstance(release, dict) else None
+    if record.action != "release.retire" or not isinstance(given, dict):
+        return ""
+    return ": ".join(str(given[part]) for part in ("reason", "message") if given.get(part))

@@ -1,0 +1,136 @@
+"""Lists a package's security advisories with their affected and fixed versions."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING
+
+from hexhub.domain.catalog import advisories
+from hexhub.errors import Malformed
+from hexhub.formats import registry as wire
+from hexhub.formats.version import Version, is_stable
+from hexhub.schema import Advisory, Release
+
+if TYPE_CHECKING:
+    from cluster import View
+
+RATINGS = ("critical", "high", "medium", "low")
+UNRATED = len(RATINGS)
+
+
+@dataclass(frozen=True, slots=True)
+class AdvisorySummary:
+    """An advisory prepared for display. `versions` are the affected releases."""
+
+    id: str
+    summary: str
+    url: str
+    rating: str | None
+    score: float | None
+    aliases: tuple[str, ...]
+    published_at: datetime | None
+    affected: tuple[str, ...]
+    fixed: tuple[str, ...]
+    versions: frozenset[str]
+
+    @property
+    def order(self) -> tuple[int, str]:
+        """The sort key: most severe first, then by ID."""
+        return RATINGS.index(self.rating) if self.rating in RATINGS else UNRATED, self.id
+
+
+def of_package(
+    view: View,
+    repository: str,
+    name: str,
+    releases: Sequence[Release],
+    upstream: wire.RegistryPackage | None,
+) -> list[AdvisorySummary]:
+    """Merge imported advisories with those in the upstream's signed registry."""
+    rows = advisories.of_package(view, repository, name)
+    found = [_imported(row, repository, name, releases) for row in rows]
+    said = {id_ for row in rows for id_ in (row.id, *row.aliases)}
+    if upstream is not None:
+        for at, each in enumerate(upstream.advisories):
+            if said.isdisjoint((each.id, *each.aliases)):
+                found.append(_signed(each, at, upstream, releases))
+    return sorted(found, key=lambda each: each.order)
+
+
+def _imported(
+    row: Advisory, repository: str, name: str, releases: Sequence[Release]
+) -> AdvisorySummary:
+    versions = [each.version for each in releases if _affects(row, each)]
+    named = (
+        each.fixed
+        for one in row.affected
+        if (one.repository, one.package) == (repository, name)
+        for each in one.ranges
+        if each.fixed
+    )
+    return AdvisorySummary(
+        id=row.id,
+        summary=row.summary,
+        url=advisories.page_url(row),
+        rating=row.cvss_rating,
+        score=row.cvss_score,
+        aliases=row.aliases,
+        published_at=row.published_at,
+        affected=tuple(advisories.requirements(row, repository, name)),
+        fixed=tuple(dict.fromkeys(named)) or _first_fixed(versions, releases),
+        versions=frozenset(versions),
+    )
+
+
+def _affects(row: Advisory, release: Release) -> bool:
+    """Whether it affects a release; one whose version cannot be compared counts as affected."""
+    try:
+        return advisories.affects(row, release)
+    except Malformed:
+        return True
+
+
+def _signed(
+    given: wire.Advisory, at: int, package: wire.RegistryPackage, releases: Sequence[Release]
+) -> AdvisorySummary:
+    affected = {each.version for each in package.releases if at in each.advisory_indexes}
+    versions = [each.version for each in releases if each.version in affected]
+    try:
+        rating = wire.Severity(given.severity).name.lower() if given.severity else None
+    except ValueError:
+        rating = None
+    safe = given.html_url.startswith(("https://", "http://"))
+    return AdvisorySummary(
+        id=given.id,
+        summary=given.summary,
+        url=given.html_url if safe else advisories.HTML_URL + given.id,
+        rating=rating,
+        score=given.cvss_score,
+        aliases=given.aliases,
+        published_at=None,
+        affected=tuple(_version_ranges(affected, releases)),
+        fixed=_first_fixed(versions, releases),
+        versions=frozenset(affected),
+    )
+
+
+def _version_ranges(affected: set[str], releases: Sequence[Release]) -> Iterable[str]:
+    """Group consecutive affected releases into ranges like `1.0.0 to 1.4.2`, newest first."""
+    run: list[str] = []
+    for version in [*(each.version for each in releases), ""]:
+        if version in affected:
+            run.append(version)
+        elif run:
+            yield run[0] if len(run) == 1 else f"{run[-1]} to {run[0]}"
+            run = []
+
+
+def _first_fixed(versions: Sequence[str], releases: Sequence[Release]) -> tuple[str, ...]:
+    """The first stable release that is newer than every affected one."""
+    if not versions:
+        return ()
+    newest = Version.parse(versions[0])
+    newer = [each.version for each in releases if is_stable(each.version)]
+    return tuple(each for each in newer if newest < Version.parse(each))[-1:]

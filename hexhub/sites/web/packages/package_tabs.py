@@ -1,0 +1,230 @@
+"""Builds the template context for each tab of the package page."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Collection, Iterator
+from typing import TYPE_CHECKING, Any, TypeAlias
+from urllib.parse import urlsplit
+
+from hexhub.domain.accounts import approvals_eligibility, permissions
+from hexhub.domain.catalog import downloads, owners, publishing_rules
+from hexhub.domain.core import audit, provenance
+from hexhub.domain.publishing import secret_scans
+from hexhub.domain.publishing.releases import REASONS
+from hexhub.domain.rules import upstream_names
+from hexhub.domain.trusted_publishing import publishers
+from hexhub.errors import NotFound
+from hexhub.http.call import Call
+from hexhub.schema import PUBLIC, AuditRecord, Downloads, Owner, Package, Release, Requirement, User
+from hexhub.sites.web.common import (
+    chart,
+    history,
+    paging,
+    retention_form,
+    trusted_publishing_form,
+    visibility,
+)
+from hexhub.sites.web.orgs.organization_publishing import APPROVALS
+from hexhub.sites.web.packages import (
+    cached_packages,
+    changelogs,
+    files,
+    package_activity,
+    package_dependents,
+    readmes,
+)
+
+if TYPE_CHECKING:
+    from cluster import View
+
+Values: TypeAlias = dict[str, Any]
+
+
+async def _readme(
+    call: Call, found: visibility.VisiblePackage, release: Release, values: Values
+) -> Values:
+    readme = await readmes.render(call, found, release)
+    facts = _sidebar_context(call, found, release, of_version=values["by_version"])
+    return {"readme": readme.html if readme else None, **facts}
+
+
+async def _changelog(
+    call: Call, found: visibility.VisiblePackage, release: Release, _: Values
+) -> Values:
+    changelog = await changelogs.render(call, found, release)
+    return {"changelog": changelog, "before": _previous_release(found, release)}
+
+
+def _sidebar_context(
+    call: Call, found: visibility.VisiblePackage, release: Release, *, of_version: bool
+) -> Values:
+    """Return the sidebar context, with downloads for the package or for one version."""
+    package, made, today = found.package, release.provenance, call.now.date()
+    days: dict[str, int] = {}
+    with call.hub.store.view() as view:
+        version = (release.version,) if of_version else ()
+        rows = list(view.scan(Downloads, package.repository, package.name, *version))
+        owned_by = _owners(view, package)
+    for row in rows:
+        days[row.day] = days.get(row.day, 0) + row.count
+    return {
+        "before": _previous_release(found, release),
+        "owners": owned_by,
+        "provenance": provenance.summarize(made) if made else None,
+        "sources_url": provenance.repository_url(made) if made else None,
+        "run_url": provenance.run_url(made) if made else None,
+        "unproven": provenance.versions_without_ci(found.releases),
+        "downloads": downloads.totals_by_period(rows, today),
+        "chart": chart.weekly(days, today),
+        "links": list(_links(package)),
+    }
+
+
+def _previous_release(found: visibility.VisiblePackage, release: Release) -> Release | None:
+    """The release before this one."""
+    at = found.releases.index(release) + 1
+    return found.releases[at] if at < len(found.releases) else None
+
+
+def _owners(view: View, package: Package) -> list[tuple[Owner, bool]]:
+    """Return the owners, and whether each is a user rather than an organization."""
+    found = owners.all_of(view, package)
+    return [(each, view.get(User, each.username) is not None) for each in found]
+
+
+async def _versions(
+    call: Call, found: visibility.VisiblePackage, release: Release, values: Values
+) -> Values:
+    link = f"{values['base']}?show=versions"
+    listed, pager_of = paging.paginate(call, found.releases, link)
+    sums: dict[str, int] = {}
+    with call.hub.store.view() as view:
+        for row in view.scan(Downloads, found.package.repository, found.package.name):
+            sums[row.version] = sums.get(row.version, 0) + row.count
+    unproven = provenance.versions_without_ci(found.releases)
+    return {"listed": listed, "pager_of": pager_of, "sums": sums, "unproven": unproven}
+
+
+async def _dependencies(
+    call: Call, found: visibility.VisiblePackage, release: Release, _: Values
+) -> Values:
+    theirs = await cached_packages.names(call.hub)
+    with call.hub.store.view() as view:
+        visible = frozenset(visibility.repositories(view, call))
+        return {
+            "requirements": [
+                (each, each.repository in visible and _has_page(view, each, theirs))
+                for each in _sorted(release)
+            ]
+        }
+
+
+async def _dependants(
+    call: Call, found: visibility.VisiblePackage, release: Release, values: Values
+) -> Values:
+    repository, name = found.package.repository, found.package.name
+    every = await package_dependents.find(call, repository, name)
+    part, pager_of = paging.paginate(call, every, f"{values['base']}?show=dependants")
+    with call.hub.store.view() as view:
+        listed = package_dependents.with_requirements(view, part, repository, name)
+    projects = await package_dependents.projects(call, repository, name)
+    return {"listed": listed, "pager_of": pager_of, "projects": projects}
+
+
+async def _files(
+    call: Call, found: visibility.VisiblePackage, release: Release, values: Values
+) -> Values:
+    return await files.tree_context(call, found, release, values["folder"])
+
+
+async def _advisories(
+    call: Call, found: visibility.VisiblePackage, release: Release, _: Values
+) -> Values:
+    return {}
+
+
+async def _activity(
+    call: Call, found: visibility.VisiblePackage, release: Release, values: Values
+) -> Values:
+    if not found.ours:
+        raise NotFound
+    package, manages = found.package, values["may_manage"]
+
+    def wanted(record: AuditRecord) -> bool:
+        return manages or package_activity.is_for_readers(record, package)
+
+    with call.hub.store.view() as view:
+        records = history.read(call, lambda page: audit.of_package(view, package, page, wanted))
+    acts = [package_activity.describe_record(each, to_managers=manages) for each in records.rows]
+    return {"records": records, "acts": acts}
+
+
+async def _manage(
+    call: Call, found: visibility.VisiblePackage, release: Release, values: Values
+) -> Values:
+    if not values["may_manage"]:
+        raise NotFound
+    package = found.package
+    with call.hub.store.view() as view:
+        return {
+            "owners": _owners(view, package),
+            "publishers": publishers.of_package(view, package.repository, package.name),
+            "issuers": trusted_publishing_form.selectable_issuers(view),
+            "approvers": approvals_eligibility.approvers(view, package.repository, package.name),
+            "reasons": REASONS,
+            "marked": list(secret_scans.flagged_scans(view, package.repository, package.name)),
+            "full_owner": permissions.is_owner(
+                view, call.actor, package.repository, package.name, "full"
+            ),
+            "rules": publishing_rules.of(view, package.repository, package.name),
+            "approvals": _approvals(publishing_rules.of(view, package.repository).approvals),
+            **retention_form.template_context(view, package.repository, package.name),
+            "exempt": secret_scans.EXEMPT.format(file="test/fixtures/**"),
+        }
+
+
+def _approvals(least: int) -> list[tuple[str, str]]:
+    """Return a package's approval options, given the organization's minimum."""
+    first, *more = APPROVALS
+    if least:
+        first = ("0", f"Organization default: {APPROVALS[least][1]}")
+    return [first, *more[least:]]
+
+
+def _sorted(release: Release) -> list[Requirement]:
+    """Required packages first, optional ones after, by name."""
+    return sorted(release.requirements, key=lambda each: (each.optional, each.package))
+
+
+def _has_page(view: View, requirement: Requirement, theirs: Collection[str]) -> bool:
+    """Whether the dependency has a page on this hub. `theirs` are the upstream package names."""
+    repository, name = requirement.repository, requirement.package
+    if view.get(Package, repository, name) is not None:
+        return True
+    return repository == PUBLIC and name in theirs and not upstream_names.is_withheld(view, name)
+
+
+def _links(package: Package) -> Iterator[tuple[str, str | None]]:
+    """Yield (label, URL) pairs. The URL is None unless it uses HTTP or HTTPS."""
+    for label, address in package.meta.links.items():
+        try:
+            safe = urlsplit(address).scheme in ("http", "https")
+        except ValueError:
+            safe = False
+        yield label, address if safe else None
+
+
+Tab: TypeAlias = Callable[[Call, visibility.VisiblePackage, Release, Values], Awaitable[Values]]
+
+TABS: dict[str, Tab] = {
+    "readme": _readme,
+    "changelog": _changelog,
+    "versions": _versions,
+    "dependencies": _dependencies,
+    "dependants": _dependants,
+    "files": _files,
+    "advisories": _advisories,
+    "audit": _activity,
+    "manage": _manage,
+}
+"""Context builders by `?show=` value."""

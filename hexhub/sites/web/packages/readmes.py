@@ -1,0 +1,117 @@
+"""Renders READMEs and proxies their external images."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from aiohttp.web import Response, StreamResponse
+from markupsafe import Markup
+
+from hexhub.errors import HubError, NotFound, Unavailable
+from hexhub.formats import source_text
+from hexhub.formats.control_characters import for_markup
+from hexhub.http.call import Call
+from hexhub.http.conditional import is_fresh
+from hexhub.sandbox.rendering import RenderLimitExceeded, RenderPending
+from hexhub.schema import PUBLIC, Release
+from hexhub.sites.web.common import visibility
+from hexhub.sites.web.packages import files
+from hexhub.storage.unpacked import Pack, PackedFile
+
+README_MAX = 500_000
+SHOWN_MAX = 20_000
+"""The maximum number of characters shown of an unrendered README."""
+UNPACKING_S = 1.0
+RENDER_TIMEOUT_S = 15.0
+"""How long an image request waits for its README to render."""
+_PLAIN = Markup('<p class="soft">{}</p><pre tabindex="0">{}</pre>')
+_FOLLOWS = Markup('<div data-follows="article.prose">{}</div>').format(_PLAIN)
+
+
+class Readme(NamedTuple):
+    """A rendered README and the URLs of its external images."""
+
+    html: Markup
+    pictures: list[str]
+
+
+async def render(
+    call: Call,
+    found: visibility.VisiblePackage,
+    release: Release,
+    *,
+    patience_s: float | None = None,
+) -> Readme | None:
+    """Render a release's README. Returns None if there is none.
+
+    If rendering is slow, returns the source text, which the page's script replaces later.
+    """
+    try:
+        pack = await visibility.contents(call, found, release, patience_s=UNPACKING_S)
+    except Unavailable as error:
+        return Readme(_FOLLOWS.format(str(error), ""), [])
+    except (HubError, TimeoutError):
+        return None
+    read = read_text(pack, files.readme(pack), README_MAX)
+    if read is None:
+        return None
+    entry, text = read
+    base = visibility.release_path(release.repository, release.package, release.version)
+    pictures = f"{base}/picture" if call.hub.pictures.enabled else None
+    try:
+        html, addresses = await call.hub.sandbox.rendering.render(
+            ("readme", release.outer_checksum.hex(), base, pictures or ""),
+            "readme",
+            account=visibility.quota_account(release),
+            patience_s=patience_s,
+            text=text,
+            # Resolve links relative to the actual file, even if the README is a symbolic link.
+            path=entry.path,
+            files=f"{base}/files",
+            raw=f"{base}/raw",
+            pictures=pictures,
+        )
+    except RenderLimitExceeded as error:
+        return Readme(render_source("README", text, isinstance(error, RenderPending)), [])
+    return Readme(Markup(html), addresses)
+
+
+def render_source(what: str, text: str, follows: bool) -> Markup:
+    """Show source text with an explanation. If `follows`, the page's script replaces it later."""
+    shown = text[:SHOWN_MAX]
+    if follows:
+        return _FOLLOWS.format(f"This {what} is still being rendered.", shown)
+    return _PLAIN.format(f"This {what} is too complex to render.", shown)
+
+
+def read_text(pack: Pack, path: str | None, size_max: int) -> tuple[PackedFile, str] | None:
+    """Read a file as text. Returns None if it is missing, binary or too large."""
+    entry = pack.find(path) if path else None
+    read = source_text.read(pack.read(entry)) if entry and entry.size <= size_max else None
+    return (entry, for_markup(read.lines)) if entry and read else None
+
+
+async def proxy_image(
+    call: Call, repository: str, name: str, version: str, number: str
+) -> StreamResponse:
+    """Proxy a README image by its index, so that only URLs in a README can be fetched."""
+    found = await visibility.find(call, repository, name)
+    release = found.release(version)
+    shown = await render(call, found, release, patience_s=RENDER_TIMEOUT_S)
+    addresses = shown.pictures if shown else []
+    if not re.fullmatch("[0-9]{1,3}", number) or int(number) >= len(addresses):
+        raise NotFound
+    age = "public" if repository == PUBLIC and call.hub.anonymous_read == "true" else "private"
+    try:
+        fetched = await call.hub.pictures.get(addresses[int(number)])
+    except NotFound:
+        return files.missing_image()
+    headers = files.SANDBOX_HEADERS | {
+        "Cache-Control": f"{age}, max-age=3600",
+        "ETag": fetched.etag,
+        "Content-Type": fetched.content_type,
+    }
+    if is_fresh(call.request, fetched.etag):
+        return Response(status=304, headers=headers)
+    return Response(body=fetched.body, headers=headers)

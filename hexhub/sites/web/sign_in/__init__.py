@@ -1,0 +1,1 @@
+"""Sign-in, sign-up, password resets, SSO and OAuth consent."""

@@ -1,0 +1,132 @@
+"""The browser side of the OAuth device authorization flow (RFC 8628)."""
+
+from __future__ import annotations
+
+import secrets
+from urllib.parse import quote
+
+from aiohttp.web import Response, StreamResponse
+
+from hexhub.domain.accounts import scopes, sessions, two_factor
+from hexhub.domain.auth import device_codes, oauth_clients
+from hexhub.errors import Invalid, NotFound, TooManyRequests
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.limits.failed_attempts import DEVICE_OF_IP, DEVICE_OF_USER
+from hexhub.schema import DeviceCode
+from hexhub.sites.web.common import pages
+from hexhub.sites.web.common.form_pipelines import (
+    RECENTLY_AUTHENTICATED,
+    form_pipeline,
+    form_text,
+    require_session,
+)
+
+routes = Routes(form_pipeline)
+
+TOO_MANY = "Too many invalid codes. Try again later."
+
+
+@routes.get("/oauth/device", allow=RECENTLY_AUTHENTICATED)
+async def show(call: Call) -> StreamResponse:
+    """Show the user code form, prefilled from the URL."""
+    return _form(call, device_codes.normalize_user_code(call.query.get("user_code")))
+
+
+def _form(call: Call, code: str, wrong: str | None = None, status: int = 200) -> Response:
+    return pages.page("sign_in/device.html", status=status, code=_dashed(code), wrong=wrong)
+
+
+def _dashed(code: str) -> str:
+    half = device_codes.USER_CODE_LENGTH // 2
+    return f"{code[:half]}-{code[half:]}" if len(code) > half else code
+
+
+@routes.post("/oauth/device", allow=RECENTLY_AUTHENTICATED)
+async def submit_code(call: Call) -> StreamResponse:
+    """Validate the user code and redirect to the consent form."""
+    code = device_codes.normalize_user_code(form_text(call, "user_code"))
+    try:
+        row = _find_pending(call, code)
+    except (NotFound, TooManyRequests) as error:
+        return _form(call, code, str(error), 429 if isinstance(error, TooManyRequests) else 422)
+    return pages.redirect(f"/oauth/device/authorize?user_code={quote(row.user_code)}")
+
+
+def _find_pending(call: Call, code: object) -> DeviceCode:
+    """Find a pending request, rate-limiting invalid codes. Raises NotFound, TooManyRequests."""
+    attempts = call.hub.auth.attempts
+    guessers = ((DEVICE_OF_USER, require_session(call)[0].username), (DEVICE_OF_IP, call.ip))
+    if any(attempts.is_exhausted(limit, who, call.now) for limit, who in guessers):
+        raise TooManyRequests(TOO_MANY)
+    try:
+        with call.hub.store.view() as view:
+            return device_codes.find_pending(view, code, call.now)
+    except NotFound:
+        for limit, who in guessers:
+            attempts.record_failure(limit, who, call.now)
+        raise
+
+
+@routes.get("/oauth/device/authorize", allow=RECENTLY_AUTHENTICATED)
+async def show_consent(call: Call) -> StreamResponse:
+    """Show the consent form with the client and its requested scopes."""
+    return _consent(call, _find_pending(call, call.query.get("user_code")))
+
+
+def _consent(call: Call, row: DeviceCode, wrong: str | None = None, status: int = 200) -> Response:
+    with call.hub.store.view() as view:
+        factor = two_factor.enabled(view, require_session(call)[0].username)
+        client = oauth_clients.get_client(view, row.client)
+    return pages.page(
+        "sign_in/device_authorize.html",
+        status=status,
+        row=row,
+        code=_dashed(row.user_code),
+        client=client,
+        choices=[
+            {
+                "scope": scope,
+                "meaning": scopes.describe(scope),
+                "possible": factor is not None or not scopes.allows_write([scope]),
+            }
+            for scope in row.scopes
+        ],
+        wrong=wrong,
+    )
+
+
+@routes.post("/oauth/device/authorize", allow=RECENTLY_AUTHENTICATED)
+async def submit_consent(call: Call) -> StreamResponse:
+    """Authorize the client with the selected scopes, or deny the request."""
+    store, user = call.hub.store, require_session(call)[0]
+    row = _find_pending(call, form_text(call, "user_code"))
+    if form_text(call, "decision") != "approve":
+        await store.transact(device_codes.deny, row.user_code, user.username, call.now)
+        return pages.page("sign_in/device_done.html", approved=False)
+    chosen = tuple(scope for scope in row.scopes if f"scope:{scope}" in call.body)
+    session = sessions.new_oauth_session(
+        f"user:{user.username}",
+        secrets.token_hex(16),
+        row.client,
+        row.name,
+        call.ip,
+        "",  # the user agent is recorded on first use
+        call.now,
+    )
+    with store.view() as view:
+        factor = two_factor.enabled(view, user.username)
+    try:
+        await store.transact(
+            device_codes.approve,
+            call.origin,
+            row.user_code,
+            user.username,
+            chosen,
+            session,
+            call.now,
+            two_factor=factor is not None,
+        )
+    except Invalid as error:
+        return _consent(call, row, str(error.errors["scopes"]), 422)
+    return pages.page("sign_in/device_done.html", approved=True)

@@ -1,0 +1,313 @@
+"""Signing in with a password and, if enabled, a second factor; signing out."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+
+import msgspec
+from aiohttp.web import Response, StreamResponse
+
+from cluster import Transaction
+from hexhub.domain.accounts import sessions, two_factor, users
+from hexhub.domain.auth import keys
+from hexhub.domain.sso import identities
+from hexhub.errors import NotFound, TooManyRequests
+from hexhub.http import auth, otp
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.schema import Link
+from hexhub.sites.shared import account_emails
+from hexhub.sites.web.common import browser_sessions, pages
+from hexhub.sites.web.common.form_pipelines import (
+    ANYONE,
+    SIGNED_IN,
+    form_pipeline,
+    form_secret,
+    form_text,
+    require_session,
+)
+
+routes = Routes(form_pipeline)
+
+HOME = "/dashboard"
+NEW_FOR = timedelta(days=7)
+"""How long new users without an API key land on the setup page after signing in."""
+SECOND_FACTOR_TIMEOUT = timedelta(minutes=10)
+"""The time allowed for entering the second factor after the first."""
+INVALID_CREDENTIALS = "Invalid username or password"
+WRONG_CODE = "Invalid code. Codes change every 30 seconds."
+USED_CODE = "This code has already been used. Wait for the next one."
+
+
+def _return(call: Call) -> str:
+    return browser_sessions.local_path(call.parameter("return"), HOME)
+
+
+def _landing(call: Call, username: str) -> str:
+    """Return the default page after sign-in: setup for new users, or else the dashboard."""
+    with call.hub.store.view() as view:
+        is_new = call.now - users.find(view, username).created_at < NEW_FOR
+        has_key = bool(keys.live(view, f"user:{username}", call.now))
+    return "/setup" if is_new and not has_key else HOME
+
+
+@routes.get("/login", allow=ANYONE)
+async def show(call: Call) -> StreamResponse:
+    """Show the sign-in form, or redirect if already signed in."""
+    if call.session is not None:
+        return pages.redirect(_return(call))
+    return _form(call)
+
+
+def _form(call: Call, wrong: str | None = None, status: int = 200) -> Response:
+    return form(call, _return(call), wrong, status)
+
+
+def form(call: Call, back: str, wrong: str | None = None, status: int = 200) -> Response:
+    """Render the sign-in form. `back` is the return path and `wrong` is an error message."""
+    provider = call.hub.auth.sso.settings
+    template = "sign_in/login_sso.html" if provider else "sign_in/login.html"
+    return pages.page(
+        template if call.hub.password_sign_in else "sign_in/login_provider.html",
+        status=status,
+        provider=provider,
+        back=back,
+        name=form_text(call, "username"),
+        wrong=wrong,
+        registration=call.hub.registration_open,
+    )
+
+
+@routes.post("/login", allow=ANYONE)
+async def sign_in(call: Call) -> StreamResponse:
+    """Sign in with a password. Timing does not reveal whether the username exists."""
+    try:
+        user = await auth.verify_password(
+            call, form_text(call, "username"), form_secret(call, "password")
+        )
+    except TooManyRequests as error:
+        return _form(call, str(error), 429)
+    if user is None or user.disabled:
+        return _form(call, INVALID_CREDENTIALS, 401)
+    return await continue_sign_in(call, user.username, _return(call), call.now)
+
+
+async def continue_sign_in(
+    call: Call,
+    username: str,
+    back: str,
+    confirmed_at: datetime,
+    provider_session: str | None = None,
+) -> StreamResponse:
+    """Sign in a user authenticated at `confirmed_at`, or prompt for their second factor.
+
+    `provider_session` is the identity provider's session ID (`sid`).
+    """
+    with call.hub.store.view() as view:
+        factor = two_factor.enabled(view, username)
+    if factor is None:
+        return await start_session(
+            call,
+            username,
+            back=back,
+            confirmed_at=confirmed_at,
+            provider_session=provider_session,
+        )
+    ticket, until = call.hub.new_token(), call.now + SECOND_FACTOR_TIMEOUT
+    await call.hub.store.transact(
+        users.add_link,
+        call.origin,
+        call.hub.secret_hash(ticket),
+        "two_factor",
+        username,
+        until,
+        call.now,
+        provider_session=provider_session,
+    )
+    return pages.page("sign_in/login_code.html", ticket=ticket, back=back, wrong=None)
+
+
+@routes.post("/login/code", allow=ANYONE)
+async def second_factor(call: Call) -> StreamResponse:
+    """Complete the sign-in with an authenticator code or a recovery code."""
+    hub, ticket, typed = call.hub, form_secret(call, "ticket"), form_text(call, "code")
+    ticket_hash = hub.secret_hash(ticket)
+    with hub.store.view() as view:
+        link = users.find_link(view, ticket_hash, "two_factor", call.now)
+    try:
+        wrong = await _verify_code(call, link.username, typed)
+    except TooManyRequests as error:
+        return _code_form(call, ticket, str(error), 429)
+    if wrong:
+        return _code_form(call, ticket, wrong, 401)
+    return await start_session(
+        call, link.username, ticket_hash, provider_session=link.provider_session
+    )
+
+
+def _code_form(call: Call, ticket: str, wrong: str, status: int) -> Response:
+    return pages.page(
+        "sign_in/login_code.html", status=status, ticket=ticket, back=_return(call), wrong=wrong
+    )
+
+
+async def _verify_code(call: Call, username: str, typed: str) -> str | None:
+    """Verify and consume a one-time code. Returns an error message, or None if it is valid."""
+    with call.hub.store.view() as view:
+        factor = two_factor.enabled(view, username)
+    if factor is None:
+        return WRONG_CODE
+    step = otp.verify_code(call, factor, typed)
+    if step is not None:
+        fresh = await call.hub.store.transact(two_factor.use_time_step, username, step)
+        return None if fresh else USED_CODE
+    recovery = otp.recovery_hash(call.hub, typed)
+    known = await call.hub.store.transact(two_factor.use_recovery_code, username, recovery)
+    return None if known else WRONG_CODE
+
+
+async def start_session(
+    call: Call,
+    username: str,
+    ticket_hash: str | None = None,
+    *,
+    back: str | None = None,
+    confirmed_at: datetime | None = None,
+    provider_session: str | None = None,
+) -> Response:
+    """Start a new session and redirect. Revoking the old one prevents session fixation."""
+    session, cookie = browser_sessions.new_session(call, username)
+    session = msgspec.structs.replace(
+        session, confirmed_at=confirmed_at or call.now, provider_session=provider_session
+    )
+
+    def begin(tx: Transaction) -> None:
+        link = tx.get(Link, ticket_hash) if ticket_hash else None
+        if ticket_hash and link is None:
+            raise NotFound("This sign-in attempt has expired. Sign in again.")
+        if link is not None:
+            tx.delete(link)
+        if users.find(tx, username).disabled:
+            raise NotFound("This sign-in attempt has expired. Sign in again.")
+        if call.session is not None:
+            sessions.terminate(tx, call.session, call.now)
+        sessions.create(tx, call.origin, session, call.now)
+
+    await call.hub.store.transact(begin)
+    to = back or _return(call)
+    response = pages.redirect(_landing(call, username) if to == HOME else to)
+    browser_sessions.set_session_cookie(call, response, cookie)
+    return response
+
+
+@routes.get("/login/confirm", allow=SIGNED_IN)
+async def show_reauthentication(call: Call) -> StreamResponse:
+    """Prompt the signed-in user to reauthenticate."""
+    return confirm_form(call, _return(call))
+
+
+def confirm_form(call: Call, back: str, wrong: str | None = None, status: int = 200) -> Response:
+    """Render the reauthentication form. SSO and passwordless accounts get additional methods."""
+    hub, user, password = call.hub, require_session(call)[0], has_password(call)
+    with hub.store.view() as view:
+        linked = identities.of_user(view, user.username) is not None
+        factor = two_factor.enabled(view, user.username)
+    provider = hub.auth.sso.settings if linked else None
+    return pages.page(
+        "sign_in/login_confirm.html"
+        if password and provider is None
+        else "sign_in/login_confirm_sso.html",
+        status=status,
+        back=back,
+        wrong=wrong,
+        provider=provider,
+        password=password,
+        factor=factor is not None,
+        mail=_may_mail(call),
+    )
+
+
+def has_password(call: Call) -> bool:
+    """Whether the signed-in user has a password and password sign-in is enabled."""
+    return require_session(call)[0].password_hash is not None and call.hub.password_sign_in
+
+
+def _may_mail(call: Call) -> bool:
+    """Whether the signed-in user may reauthenticate with an emailed link."""
+    return not has_password(call) and call.hub.sender.enabled and require_session(call)[0].verified
+
+
+@routes.post("/login/confirm", allow=SIGNED_IN)
+async def confirm(call: Call) -> StreamResponse:
+    """Reauthenticate with a password."""
+    user, session = require_session(call)
+    try:
+        found = await auth.verify_password(call, user.username, form_secret(call, "password"))
+    except TooManyRequests as error:
+        return confirm_form(call, _return(call), str(error), 429)
+    if found is None:
+        return confirm_form(call, _return(call), "Incorrect password", 401)
+    await call.hub.store.transact(sessions.confirm, session.id, call.now)
+    return pages.redirect(_return(call))
+
+
+@routes.post("/login/confirm/code", allow=SIGNED_IN)
+async def confirm_by_code(call: Call) -> StreamResponse:
+    """Reauthenticate with a second factor, for providers that cannot force a new sign-in."""
+    user, session = require_session(call)
+    with call.hub.store.view() as view:
+        linked = identities.of_user(view, user.username) is not None
+    if has_password(call) and (not linked or call.hub.auth.sso.settings is None):
+        raise NotFound
+    try:
+        wrong = await _verify_code(call, user.username, form_text(call, "code"))
+    except TooManyRequests as error:
+        return confirm_form(call, _return(call), str(error), 429)
+    if wrong:
+        return confirm_form(call, _return(call), wrong, 401)
+    await call.hub.store.transact(sessions.confirm, session.id, call.now)
+    return pages.redirect(_return(call))
+
+
+@routes.post("/login/confirm/mail", allow=SIGNED_IN)
+async def mail_link(call: Call) -> StreamResponse:
+    """Email a reauthentication link to a user who has no usable password."""
+    if not _may_mail(call):
+        raise NotFound
+    try:
+        await account_emails.confirm_sign_in(call, require_session(call)[0].username, _return(call))
+    except TooManyRequests as error:
+        return confirm_form(call, _return(call), str(error), 429)
+    return pages.page("sign_in/login_link.html", key=None, back=_return(call))
+
+
+@routes.get("/login/confirm/link", allow=SIGNED_IN)
+async def show_link(call: Call) -> StreamResponse:
+    """Show the emailed link's form. A GET must not confirm, as email scanners follow links."""
+    key = str(call.query.get("key", ""))
+    with call.hub.store.view() as view:
+        users.find_link(view, call.hub.secret_hash(key), users.CONFIRM, call.now)
+    return pages.page("sign_in/login_link.html", key=key, back=_return(call))
+
+
+@routes.post("/login/confirm/link", allow=SIGNED_IN)
+async def confirm_by_link(call: Call) -> StreamResponse:
+    """Reauthenticate the session that opened the link, even if another one requested it."""
+    user, session = require_session(call)
+    token_hash = call.hub.secret_hash(form_secret(call, "key"))
+    await call.hub.store.transact(
+        users.confirm_by_link, token_hash, user.username, session.id, call.now
+    )
+    return pages.redirect(_return(call))
+
+
+@routes.post("/logout", allow=ANYONE)
+async def sign_out(call: Call) -> StreamResponse:
+    """Revoke the current browser session."""
+    if call.session is not None:
+        await call.hub.store.revoke(
+            sessions.revoke, call.origin, call.session.owner, call.session.id, call.now
+        )
+    response = pages.redirect("/")
+    browser_sessions.clear_session_cookie(call, response)
+    return response

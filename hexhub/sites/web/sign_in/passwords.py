@@ -1,0 +1,110 @@
+"""Sets a password through a one-time link from the operator or a password reset email.
+
+If password sign-in is disabled, the operator's link signs the user in once instead.
+"""
+
+from __future__ import annotations
+
+from aiohttp.web import Response, StreamResponse
+
+from hexhub.domain.accounts import users
+from hexhub.domain.core import validation
+from hexhub.errors import Forbidden, Invalid, NotFound, TooManyRequests
+from hexhub.http import auth
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.sites.shared import account_emails
+from hexhub.sites.web.common import browser_sessions, pages
+from hexhub.sites.web.common.form_pipelines import ANYONE, form_pipeline, form_text
+from hexhub.sites.web.sign_in import login
+
+routes = Routes(pages.web)
+"""The key in these forms is a secret, so they need no session."""
+reset_routes = Routes(form_pipeline)
+
+
+def _token_hash(call: Call) -> str:
+    return call.hub.secret_hash(str(call.parameter("key") or ""))
+
+
+@routes.get("/password/new", allow=pages.LINK_HOLDER)
+async def show(call: Call) -> StreamResponse:
+    """Show the new password form. Without a key, redirect to the password reset form."""
+    if "key" not in call.query:
+        return pages.redirect("/password/reset")
+    with call.hub.store.view() as view:
+        link = users.find_link(view, _token_hash(call), "password", call.now)
+    browser_sessions.ensure_visitor_cookie(call)
+    if not call.hub.password_sign_in:
+        return pages.page(
+            "sign_in/password_link.html", username=link.username, key=call.parameter("key")
+        )
+    return pages.page(
+        "sign_in/password.html", username=link.username, key=call.parameter("key"), errors={}
+    )
+
+
+@routes.post("/password/new", allow=pages.LINK_HOLDER)
+async def change(call: Call) -> StreamResponse:
+    """Set the password and sign in. Invalidates the link and all other sessions."""
+    hub, password, token_hash = call.hub, call.body.get("password"), _token_hash(call)
+    if not hub.password_sign_in:
+        raise Forbidden(auth.PASSWORDS_OFF)
+    with hub.store.view() as view:
+        link = users.find_link(view, token_hash, "password", call.now)
+    try:
+        validation.check({"password": validation.password(password)})
+    except Invalid as error:
+        return pages.page(
+            "sign_in/password.html",
+            status=422,
+            username=link.username,
+            key=call.parameter("key"),
+            errors=error.errors,
+        )
+    hashed = await hub.auth.passwords.hash(str(password))
+    user = await hub.store.revoke(
+        users.use_password_link, call.origin, token_hash, hashed, call.now
+    )
+    call.session = None
+    try:
+        browser_sessions.check_csrf(call)
+    except Forbidden:
+        # Prevent login CSRF: another site must not sign this browser in to an attacker's account.
+        response = pages.page("sign_in/password_done.html", username=user.username, url=hub.url)
+        browser_sessions.clear_session_cookie(call, response)
+        return response
+    return await login.continue_sign_in(call, user.username, login.HOME, call.now)
+
+
+@reset_routes.get("/password/reset", allow=ANYONE)
+async def show_reset_form(call: Call) -> StreamResponse:
+    """Show the password reset form."""
+    if not call.hub.password_sign_in:
+        return pages.redirect("/login")
+    return _reset_page(sent=False)
+
+
+def _reset_page(*, sent: bool, wrong: str | None = None, status: int = 200) -> Response:
+    return pages.page("sign_in/password_reset.html", status=status, sent=sent, wrong=wrong)
+
+
+@reset_routes.post("/password/reset", allow=ANYONE)
+async def send_reset_link(call: Call) -> StreamResponse:
+    """Email a reset link. The response does not reveal whether the account exists."""
+    try:
+        await account_emails.reset_password(call, form_text(call, "username"))
+    except TooManyRequests as error:
+        return _reset_page(sent=False, wrong=str(error), status=429)
+    return _reset_page(sent=True)
+
+
+@reset_routes.post("/login/link", allow=ANYONE)
+async def sign_in(call: Call) -> StreamResponse:
+    """Sign in with the operator's one-time link when password sign-in is disabled."""
+    if call.hub.password_sign_in:
+        raise NotFound
+    username = await call.hub.store.transact(
+        users.use_link, _token_hash(call), "password", call.now
+    )
+    return await login.continue_sign_in(call, username, "/dashboard", call.now)

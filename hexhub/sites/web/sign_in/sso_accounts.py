@@ -1,0 +1,275 @@
+"""Creates, links and unlinks the accounts of SSO users."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from aiohttp.web import Response, StreamResponse
+
+from cluster import Transaction
+from hexhub.domain.accounts import sessions
+from hexhub.domain.core import encryption
+from hexhub.domain.sso import identities, scim
+from hexhub.errors import Errors, Invalid, MemberTooOld, NotFound
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.oidc.sso import ProviderSettings, ProviderUser
+from hexhub.schema import Identity
+from hexhub.sites.shared import account_emails
+from hexhub.sites.web.common import browser_sessions, pages
+from hexhub.sites.web.common.form_pipelines import (
+    ANYONE,
+    RECENTLY_AUTHENTICATED,
+    SIGNED_IN,
+    form_pipeline,
+    form_text,
+    require_session,
+)
+from hexhub.sites.web.sign_in import login, sso_cookie
+from hexhub.sites.web.sign_in.sso_cookie import UnlinkedIdentity
+from hexhub.tasks import sso_group_roles as giving, sso_rechecks
+
+routes = Routes(form_pipeline)
+
+NO_PENDING_SIGN_IN = "This sign-in has expired or was started in another browser. Sign in again."
+
+
+def require_provider(call: Call) -> ProviderSettings:
+    """Return the provider settings. Raises NotFound if SSO is not configured."""
+    settings = call.hub.auth.sso.settings
+    if settings is None:
+        raise NotFound
+    return settings
+
+
+async def record_sign_in(call: Call, person: ProviderUser, username: str) -> bool:
+    """Record the sign-in and apply the user's group mappings.
+
+    Returns whether the account is active. Signing in can reactivate it.
+    """
+    hub, token = call.hub, person.refresh_token
+    kept = sso_rechecks.encrypt_token(hub.store, hub.keys.root, token) if token else None
+
+    def note(tx: Transaction) -> bool:
+        issuer, subject = person.issuer, person.subject
+        scim.record_claim(tx, issuer, person.directory_id, username, call.now)
+        return identities.record_sign_in(tx, issuer, subject, _name(person), kept, call.now)
+
+    is_open = await hub.store.transact(encryption.guarded(hub.keys.root, note))
+    if is_open:
+        await giving.apply_sso_groups(
+            hub.store, hub.auth.sso.failures, username, person.groups, call.now
+        )
+    return is_open
+
+
+async def link_provisioned_account(call: Call, person: ProviderUser) -> Identity | None:
+    """Link a first-time user to their SCIM-provisioned account, if there is one."""
+    with call.hub.store.view() as view:
+        if scim.pending_account(view, person.issuer, person.directory_id) is None:
+            return None
+    return await call.hub.store.transact(
+        encryption.guarded(call.hub.keys.root, scim.link),
+        call.origin,
+        person.issuer,
+        person.subject,
+        person.directory_id,
+        _name(person),
+        call.now,
+    )
+
+
+def authentication_time(call: Call, person: ProviderUser) -> datetime:
+    """Return `auth_time`, or without it a time old enough to require reauthentication."""
+    return min(person.signed_in_at or call.now - sessions.CONFIRMED_FOR, call.now)
+
+
+def _name(person: ProviderUser) -> str:
+    return person.username or person.address
+
+
+async def handle_first_sign_in(call: Call, back: str, person: ProviderUser) -> StreamResponse:
+    """Create an account for a new identity, or prompt to link one or choose a username."""
+    newcomer = UnlinkedIdentity(person, back, call.now)
+    if call.session is not None:
+        return await _continue_at(call, "/login/sso/link", newcomer)
+    try:
+        username = identities.username_from(person.username)
+        return await _create(call, newcomer, username, person.address)
+    except Invalid:
+        return await _continue_at(call, "/login/sso/account", newcomer)
+
+
+async def _continue_at(call: Call, page: str, newcomer: UnlinkedIdentity) -> Response:
+    response = pages.redirect(page)
+    await sso_cookie.save_sign_up(call, response, newcomer)
+    return response
+
+
+async def _create(
+    call: Call, newcomer: UnlinkedIdentity, username: str, address: str
+) -> StreamResponse:
+    """Create the account and sign in. Raises Invalid for an unusable username or email."""
+    hub, person = call.hub, newcomer.person
+    proved = person.address_verified and address == person.address
+    user = await hub.store.transact(
+        encryption.guarded(hub.keys.root, identities.create_account),
+        call.origin,
+        person.issuer,
+        person.subject,
+        _name(person),
+        username,
+        address,
+        person.full_name or None,
+        call.now,
+        verified=proved or not hub.confirm_addresses,
+        proven=(address.lower(),) if proved else (),
+    )
+    if user.primary is not None and not user.primary.verified:
+        await account_emails.verify_address(call, user.username, user.primary.address)
+    await record_sign_in(call, person, user.username)
+    at = authentication_time(call, person)
+    return await login.continue_sign_in(call, user.username, newcomer.back, at, person.session)
+
+
+@routes.get("/login/sso/account", allow=ANYONE)
+async def ask_for_account(call: Call) -> StreamResponse:
+    """Offer to link an existing account or choose a username for a new one."""
+    require_provider(call)
+    newcomer = sso_cookie.load_sign_up(call)
+    if newcomer is None:
+        return pages.redirect("/login")
+    if call.session is not None:
+        return pages.redirect("/login/sso/link")
+    username = identities.username_from(newcomer.person.username)
+    return _account_form(call, username, newcomer.person.address, {})
+
+
+def _account_form(
+    call: Call, username: str, address: str, errors: Errors, status: int = 200
+) -> Response:
+    return pages.page(
+        "sign_in/sso_account.html",
+        status=status,
+        provider=require_provider(call),
+        username=username,
+        email=address,
+        errors=errors,
+    )
+
+
+@routes.post("/login/sso/account", allow=ANYONE)
+async def create_account(call: Call) -> StreamResponse:
+    """Create the account with the chosen username."""
+    require_provider(call)
+    newcomer = sso_cookie.load_sign_up(call)
+    if newcomer is None:
+        return login.form(call, "/dashboard", NO_PENDING_SIGN_IN, 400)
+    username, address = form_text(call, "username"), form_text(call, "email")
+    try:
+        response = await _create(call, newcomer, username, address)
+    except Invalid as error:
+        return _account_form(call, username, address, error.errors, 422)
+    sso_cookie.clear(call, response)
+    return response
+
+
+# Linking an existing account
+
+
+@routes.get("/login/sso/link", allow=RECENTLY_AUTHENTICATED)
+async def ask_to_link(call: Call) -> StreamResponse:
+    """Ask for confirmation before linking the SSO identity to the signed-in account."""
+    require_provider(call)
+    newcomer = sso_cookie.load_sign_up(call)
+    if newcomer is None:
+        return pages.redirect("/dashboard/sso")
+    return _link_form(call, newcomer, None)
+
+
+def _link_form(
+    call: Call, newcomer: UnlinkedIdentity, wrong: str | None, status: int = 200
+) -> Response:
+    return pages.page(
+        "sign_in/sso_link.html",
+        status=status,
+        provider=require_provider(call),
+        name=_name(newcomer.person),
+        user=require_session(call)[0],
+        wrong=wrong,
+    )
+
+
+@routes.post("/login/sso/link", allow=RECENTLY_AUTHENTICATED)
+async def link(call: Call) -> StreamResponse:
+    """Link the SSO identity to the signed-in account."""
+    require_provider(call)
+    newcomer, user = sso_cookie.load_sign_up(call), require_session(call)[0]
+    if newcomer is None:
+        return pages.redirect("/dashboard/sso")
+    person = newcomer.person
+    try:
+        await call.hub.store.transact(
+            encryption.guarded(call.hub.keys.root, identities.link),
+            call.origin,
+            user.username,
+            person.issuer,
+            person.subject,
+            _name(person),
+            call.now,
+        )
+    except Invalid as error:
+        wrong = f"This account {error.errors['identity']}."
+        cause = "the identity or account is already linked; use hexhub user unlink"
+        call.hub.auth.sso.failures.record(cause, call.now, user.username)
+        return _link_form(call, newcomer, wrong, 422)
+    await record_sign_in(call, person, user.username)
+    response = pages.redirect(newcomer.back)
+    sso_cookie.clear(call, response)
+    return response
+
+
+@routes.get("/dashboard/sso", allow=SIGNED_IN)
+async def show(call: Call) -> StreamResponse:
+    """Show the account's linked SSO identity."""
+    return _settings_page(call, None)
+
+
+def _settings_page(call: Call, wrong: str | None, status: int = 200) -> Response:
+    settings, user = require_provider(call), require_session(call)[0]
+    with call.hub.store.view() as view:
+        identity = identities.of_user(view, user.username)
+    if identity is not None and identity.issuer != settings.issuer:
+        identity = None
+    return pages.page(
+        "sign_in/dashboard_sso.html",
+        status=status,
+        provider=settings,
+        identity=identity,
+        wrong=wrong,
+    )
+
+
+@routes.post("/dashboard/sso/unlink", allow=RECENTLY_AUTHENTICATED)
+async def unlink(call: Call) -> StreamResponse:
+    """Unlink the identity and revoke all sessions, since any of them may have used it."""
+    require_provider(call)
+    user = require_session(call)[0]
+    if not call.hub.password_sign_in:
+        message = (
+            "Only an administrator can unlink this account, because SSO is required to sign in."
+        )
+        return _settings_page(call, message, 422)
+    if user.password_hash is None:
+        return _settings_page(call, "Set a password first, so that you can still sign in.", 422)
+    try:
+        await call.hub.store.revoke(identities.unlink_own, call.origin, user.username, call.now)
+    except Invalid as error:
+        return _settings_page(call, str(error.errors["identity"]), 422)
+    except MemberTooOld:
+        return _settings_page(
+            call, "The hub is being upgraded. Unlink your account afterward.", 409
+        )
+    response = pages.redirect("/login")
+    browser_sessions.clear_session_cookie(call, response)
+    return response

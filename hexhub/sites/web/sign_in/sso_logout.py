@@ -1,0 +1,81 @@
+"""The OpenID Connect Back-Channel Logout endpoint."""
+
+from __future__ import annotations
+
+import hashlib
+from datetime import datetime
+
+import msgspec
+import structlog
+from aiohttp.web import Response, StreamResponse
+
+from cluster import ClusterError, Transaction
+from hexhub.derived import table_scans
+from hexhub.domain.accounts import sessions
+from hexhub.domain.core.audit import Origin
+from hexhub.domain.sso import identities
+from hexhub.errors import HubError, NotFound
+from hexhub.http import auth, responses
+from hexhub.http.call import Call
+from hexhub.http.routes import Handler, Routes
+from hexhub.oidc import openid
+from hexhub.oidc.openid import BadToken, Logout
+from hexhub.schema import Session, SpentToken
+from hexhub.sites.web.common import pages
+
+
+async def _pipeline(call: Call, handler: Handler) -> StreamResponse:
+    """Run the handler. Failures are logged and return 400, as §2.8 requires."""
+    try:
+        response = await handler(call)
+    except NotFound as error:
+        response = responses.error_text(call, error)
+    except (HubError, ClusterError) as error:
+        structlog.get_logger().warning("back-channel logout failed", cause=str(error))
+        body = msgspec.json.encode({"error": "invalid_request", "error_description": str(error)})
+        response = Response(status=400, body=body, content_type="application/json")
+    response.headers["Cache-Control"] = "no-store"
+    return response
+
+
+routes = Routes(_pipeline)
+
+
+@routes.post("/login/sso/logout", allow=pages.ANYONE)
+async def sign_out(call: Call) -> StreamResponse:
+    """Revoke the browser sessions in a logout token. OAuth clients and API keys stay valid."""
+    hub, token = call.hub, call.body.get("logout_token")
+    settings = hub.auth.sso.settings
+    if settings is None:
+        raise NotFound
+    if not isinstance(token, str):
+        raise BadToken("logout_token is missing")
+    claims = await hub.auth.issuers.get(settings.issuer).verify(token, settings.client_id)
+    told = openid.parse_logout(claims)
+    await auth.sync_permissions(call)
+    usernames = await _affected_users(call, settings.issuer, told)
+    spent = hashlib.sha256(f"logout\0{settings.issuer}\0{told.token_id}".encode()).hexdigest()
+    await hub.store.revoke(_revoke_sessions, call.origin, usernames, told, spent, call.now)
+    return Response(status=200)
+
+
+async def _affected_users(call: Call, issuer: str, told: Logout) -> list[str]:
+    """Return the affected usernames. A token may identify only a session."""
+    if told.subject is not None:
+        with call.hub.store.view() as view:
+            identity = identities.find(view, issuer, told.subject)
+        return [identity.username] if identity else []
+    found = []
+    async for rows in table_scans.rows(call.hub.store, Session, pause_s=0):
+        found += [row.owner for row in rows if row.provider_session == told.session]
+    return [owner.partition(":")[2] for owner in dict.fromkeys(found)]
+
+
+def _revoke_sessions(
+    tx: Transaction, origin: Origin, usernames: list[str], told: Logout, spent: str, now: datetime
+) -> None:
+    if tx.get(SpentToken, spent) is not None:
+        raise BadToken("the token has already been used (jti)")
+    tx.put(SpentToken(id=spent, expires_at=told.until))
+    for username in usernames:
+        sessions.revoke_after_sso_logout(tx, origin, username, told.session, now)

@@ -1,0 +1,161 @@
+"""Two-factor authentication settings: enrollment, recovery codes and disabling."""
+
+from __future__ import annotations
+
+import base64
+import secrets
+
+import segno
+from aiohttp.web import Response, StreamResponse
+from markupsafe import Markup
+
+from hexhub.domain.accounts import two_factor
+from hexhub.domain.core import encryption
+from hexhub.errors import TooManyRequests
+from hexhub.formats import one_time_password, sealed
+from hexhub.http import otp
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.hub import Hub
+from hexhub.schema import TwoFactor
+from hexhub.sites.web.common import pages
+from hexhub.sites.web.common.form_pipelines import (
+    RECENTLY_AUTHENTICATED,
+    SIGNED_IN,
+    form_pipeline,
+    form_text,
+    require_session,
+)
+
+routes = Routes(form_pipeline)
+
+SECRET_SIZE = 20
+"""Bytes, as RFC 4226 §4 recommends for SHA-1."""
+WRONG = "Invalid code. Check your device's clock and try the next code."
+
+
+@routes.get("/dashboard/security", allow=SIGNED_IN)
+async def show(call: Call) -> StreamResponse:
+    """Show the two-factor authentication status."""
+    user = require_session(call)[0]
+    with call.hub.store.view() as view:
+        factor = two_factor.enabled(view, user.username)
+    return pages.page(
+        "user/dashboard_security.html",
+        factor=factor,
+        required=call.hub.require_two_factor,
+        wrong=None,
+    )
+
+
+@routes.post("/dashboard/security/begin", allow=RECENTLY_AUTHENTICATED)
+async def begin(call: Call) -> StreamResponse:
+    """Generate a TOTP secret, which stays inactive until the user confirms a code."""
+    user = require_session(call)[0]
+    secret = base64.b32encode(secrets.token_bytes(SECRET_SIZE))
+    store, nonce = call.hub.store, secrets.token_bytes(12)
+    wrapped = sealed.wrap(
+        call.hub.keys.sealing_key, otp.PURPOSE, secret, nonce, store.schema_number
+    )
+    await store.transact(
+        encryption.guarded(call.hub.keys.root, two_factor.begin), user.username, wrapped, call.now
+    )
+    return pages.redirect("/dashboard/security/setup")
+
+
+@routes.get("/dashboard/security/setup", allow=RECENTLY_AUTHENTICATED)
+async def setup(call: Call) -> StreamResponse:
+    """Show the pending secret as a QR code and as text."""
+    factor = _pending(call)
+    return pages.redirect("/dashboard/security") if factor is None else _setup(call, factor, None)
+
+
+def _pending(call: Call) -> TwoFactor | None:
+    with call.hub.store.view() as view:
+        factor = view.get(TwoFactor, require_session(call)[0].username)
+    return factor if factor is not None and not factor.confirmed else None
+
+
+def _setup(call: Call, factor: TwoFactor, wrong: str | None, status: int = 200) -> Response:
+    secret = otp.decrypt_secret(call.hub, factor)
+    address = one_time_password.provisioning_uri(secret, factor.username, _issuer(call.hub))
+    drawing = segno.make(address, error="m", micro=False).svg_inline(
+        scale=5, border=3, dark="#000", light="#fff", omitsize=True
+    )
+    grouped = " ".join(secret[at : at + 4] for at in range(0, len(secret), 4))
+    return pages.page(
+        "user/dashboard_two_factor.html",
+        status=status,
+        drawing=Markup(drawing),
+        secret=grouped,
+        address=address,
+        wrong=wrong,
+    )
+
+
+def _issuer(hub: Hub) -> str:
+    return f"HexHub {hub.url.partition('://')[2]}".replace(":", " ")
+
+
+@routes.post("/dashboard/security/confirm", allow=RECENTLY_AUTHENTICATED)
+async def confirm(call: Call) -> StreamResponse:
+    """Verify the code, enable two-factor authentication and show the recovery codes once."""
+    factor = _pending(call)
+    if factor is None:
+        return pages.redirect("/dashboard/security")
+    try:
+        right = otp.matches(call, factor, form_text(call, "code"))
+    except TooManyRequests as error:
+        return _setup(call, factor, str(error), 429)
+    if not right:
+        return _setup(call, factor, WRONG, 422)
+    codes = _new_codes()
+    await call.hub.store.transact(
+        two_factor.confirm,
+        call.origin,
+        factor.username,
+        factor.secret,
+        tuple(otp.recovery_hash(call.hub, code) for code in codes),
+        call.now,
+    )
+    return pages.page("user/dashboard_recovery.html", codes=codes, fresh=True)
+
+
+def _new_codes() -> list[str]:
+    """Recovery codes of 60 random bits, in three groups."""
+    texts = (base64.b32encode(secrets.token_bytes(10)).decode().lower() for _ in range(10))
+    return ["-".join((text[:4], text[4:8], text[8:12])) for text in texts]
+
+
+@routes.post("/dashboard/security/recovery", allow=RECENTLY_AUTHENTICATED)
+async def rotate(call: Call) -> StreamResponse:
+    """Create new recovery codes; the old ones become invalid."""
+    codes = _new_codes()
+    await call.hub.store.transact(
+        two_factor.rotate_recovery_codes,
+        call.origin,
+        require_session(call)[0].username,
+        tuple(otp.recovery_hash(call.hub, code) for code in codes),
+        call.now,
+    )
+    return pages.page("user/dashboard_recovery.html", codes=codes, fresh=False)
+
+
+@routes.post("/dashboard/security/off", allow=RECENTLY_AUTHENTICATED)
+async def turn_off(call: Call) -> StreamResponse:
+    """Verify a code and disable two-factor authentication."""
+    user = require_session(call)[0]
+    with call.hub.store.view() as view:
+        factor = two_factor.enabled(view, user.username)
+    if factor is None:
+        return pages.redirect("/dashboard/security")
+    if not otp.matches(call, factor, form_text(call, "code")):
+        return pages.page(
+            "user/dashboard_security.html",
+            status=422,
+            factor=factor,
+            required=call.hub.require_two_factor,
+            wrong=WRONG,
+        )
+    await call.hub.store.transact(two_factor.disable, call.origin, user.username, call.now)
+    return pages.redirect("/dashboard/security")

@@ -1,0 +1,145 @@
+"""A node-local, size-limited disk cache of unpacked archives, rebuilt on demand.
+
+Each archive becomes one pack file, named after the archive's checksum. Untrusted file names are
+never used as paths on disk.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import os
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Literal, TypeAlias
+
+from cachetools import LRUCache
+
+from hexhub.errors import Malformed, NotFound, Unavailable
+from hexhub.storage import Storage, open_referenced
+from hexhub.storage.memory import SmallBlobs
+from hexhub.storage.unpacked import archives
+from hexhub.storage.unpacked.pack import File, Pack, PackedFile
+
+Kind: TypeAlias = Literal["docs", "package"]
+
+SIZE_MAX = 2 * 1000**3
+"""Disk space for packs; the least recently opened are deleted first."""
+OPEN_MAX = 128
+PATIENCE_S = 60.0
+"""How long a request waits. Unpacking continues after a timeout, so that a retry can succeed."""
+REFUSED_MAX = 1_000
+MANY_FILES = 1_000
+"""Archives with more files are unpacked at publish time, so that the first request is fast."""
+
+__all__ = ["MANY_FILES", "PATIENCE_S", "File", "Kind", "Pack", "PackCache", "PackedFile"]
+
+
+class PackCache:
+    """Caches docs archives and package contents as packs, built on first use."""
+
+    def __init__(
+        self,
+        storage: Storage,
+        small: SmallBlobs,
+        folder: Path,
+        threads: ThreadPoolExecutor,
+        *,
+        size_max: int = SIZE_MAX,
+    ) -> None:
+        self._storage = storage
+        self._small = small
+        self._folder = folder
+        self._threads = threads
+        self._size_max = size_max
+        self._open: LRUCache[tuple[Kind, bytes], Pack] = LRUCache(OPEN_MAX)
+        self._unpacking: dict[tuple[Kind, bytes], asyncio.Task[Pack]] = {}
+        self._refused: LRUCache[tuple[Kind, bytes], str] = LRUCache(REFUSED_MAX)
+        """Errors of invalid archives. They are cached because archives are immutable."""
+
+    async def get(self, kind: Kind, checksum: bytes, *, patience_s: float = PATIENCE_S) -> Pack:
+        """Return the pack of an archive, unpacking it if necessary.
+
+        Raises NotFound if the archive is missing or invalid, and Unavailable after `patience_s`.
+        """
+        pack = self._open.get((kind, checksum))
+        if pack is not None:
+            return pack
+        if problem := self._refused.get((kind, checksum)):
+            raise NotFound(problem)
+        try:
+            async with asyncio.timeout(patience_s):
+                return await asyncio.shield(self.start_unpacking(kind, checksum))
+        except TimeoutError:
+            raise Unavailable("The files are still being unpacked.") from None
+
+    def start_unpacking(self, kind: Kind, checksum: bytes) -> asyncio.Task[Pack]:
+        """Start unpacking an archive in the background. Concurrent callers share one task."""
+        task = self._unpacking.get((kind, checksum))
+        if task is None:
+            task = asyncio.get_running_loop().create_task(self._open_or_unpack(kind, checksum))
+            self._unpacking[kind, checksum] = task
+            task.add_done_callback(lambda done: self._on_unpacked(kind, checksum, done))
+        return task
+
+    def _on_unpacked(self, kind: Kind, checksum: bytes, task: asyncio.Task[Pack]) -> None:
+        del self._unpacking[kind, checksum]
+        if task.cancelled() or task.exception() is not None:
+            return
+        self._open[kind, checksum] = task.result()
+
+    async def _open_or_unpack(self, kind: Kind, checksum: bytes) -> Pack:
+        loop = asyncio.get_running_loop()
+        path = self._folder / kind / f"{checksum.hex()}.pack"
+        try:
+            return await loop.run_in_executor(self._threads, _reopen, path)
+        except (OSError, Malformed):
+            pass
+        try:
+            # A small upstream file is cached in memory before it is written to storage.
+            archive = self._small.get(checksum)
+            if archive is None:
+                archive = await (await open_referenced(self._storage, checksum)).read()
+            return await loop.run_in_executor(self._threads, self._unpack, kind, archive, path)
+        except Malformed as error:
+            problem = self._refused[kind, checksum] = f"This archive cannot be read: {error}"
+            raise NotFound(problem) from error
+
+    def _unpack(self, kind: Kind, archive: bytes, path: Path) -> Pack:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        files = archives.docs_files(archive) if kind == "docs" else archives.package_files(archive)
+        pack = Pack.write(path, files)
+        self._evict()
+        return pack
+
+    def _evict(self) -> None:
+        """Delete the least recently opened packs until the rest fit."""
+        packs = []
+        for path in self._folder.glob("*/*.pack"):
+            with contextlib.suppress(FileNotFoundError):
+                status = path.stat()
+                packs.append((status.st_mtime, status.st_size, path))
+        excess = sum(size for _, size, _ in packs) - self._size_max
+        for _, size, path in sorted(packs)[:-1]:
+            if excess <= 0:
+                return
+            path.unlink(missing_ok=True)
+            excess -= size
+
+    def close(self) -> None:
+        """Close every pack."""
+        for task in self._unpacking.values():
+            task.cancel()
+        self._open.clear()
+
+    def clear(self) -> None:
+        """Delete all packs. They are rebuilt on demand."""
+        self._open.clear()
+        shutil.rmtree(self._folder, ignore_errors=True)
+
+
+def _reopen(path: Path) -> Pack:
+    pack = Pack.open(path)
+    os.utime(path)
+    return pack

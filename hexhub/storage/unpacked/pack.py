@@ -1,0 +1,161 @@
+"""The pack format: individually compressed files, followed by an index.
+
+Reading an entry takes one `pread`. A deleted pack remains readable while it is open.
+"""
+
+from __future__ import annotations
+
+import gzip
+import hashlib
+import os
+import zlib
+from bisect import bisect_left
+from collections.abc import Iterable
+from itertools import accumulate
+from pathlib import Path
+from posixpath import dirname, normpath
+from typing import NamedTuple
+
+import msgspec.msgpack
+
+from hexhub.errors import Malformed
+
+MAGIC = b"hexhub-pack-2\n"
+TAIL = 8
+_COMPRESSED = "png jpg jpeg gif webp avif ico woff woff2 gz zip epub mp4 webm br zst"
+COMPRESSED_SUFFIXES = frozenset(_COMPRESSED.split())
+LEVEL = 6
+LINKS_MAX = 8
+"""Limit on the length of a symbolic link chain."""
+
+
+class File(NamedTuple):
+    """A file for a pack. The content of a link is its target."""
+
+    path: str
+    content: bytes
+    mode: int = 0o644
+    link: bool = False
+
+
+class PackedFile(msgspec.Struct, array_like=True, frozen=True):
+    """A file in a pack: its position and its original size; `digest` is the hash of its bytes."""
+
+    path: str
+    offset: int
+    stored: int
+    size: int
+    gzipped: bool
+    digest: str
+    mode: int
+    link: bool
+
+    @property
+    def etag(self) -> str:
+        return f'"{self.digest}"'
+
+    @property
+    def executable(self) -> bool:
+        return bool(self.mode & 0o111) and not self.link
+
+
+class Pack:
+    """An open pack. `entries` is sorted by path, and `top` lists the top-level files."""
+
+    def __init__(self, descriptor: int, entries: list[PackedFile]) -> None:
+        self._descriptor = descriptor
+        self.entries = {entry.path: entry for entry in entries}
+        self.top = [entry.path for entry in entries if "/" not in entry.path]
+        self._ordered = entries
+        self._sizes = [0, *accumulate(entry.size for entry in entries)]
+
+    def __del__(self) -> None:
+        os.close(self._descriptor)
+
+    @classmethod
+    def open(cls, path: Path) -> Pack:
+        """Open a pack. Raises OSError, Malformed."""
+        descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+        try:
+            return cls(descriptor, _read_index(descriptor))
+        except BaseException:
+            os.close(descriptor)
+            raise
+
+    @classmethod
+    def empty(cls) -> Pack:
+        """Return a pack without files, for use as the base of a diff."""
+        return cls(os.open(os.devnull, os.O_RDONLY | os.O_CLOEXEC), [])
+
+    @classmethod
+    def write(cls, path: Path, files: Iterable[File]) -> Pack:
+        """Write a pack atomically. Raises OSError and propagates errors from `files`."""
+        partial = path.with_suffix(f".{os.urandom(6).hex()}.partial")
+        try:
+            with partial.open("wb") as file:
+                file.write(MAGIC)
+                rows = []
+                start = len(MAGIC)
+                for name, content, mode, link in files:
+                    stored, gzipped = _compress(name, content)
+                    digest = hashlib.sha256(content).hexdigest()[:32]
+                    size = len(content)
+                    rows.append(
+                        PackedFile(name, start, len(stored), size, gzipped, digest, mode, link)
+                    )
+                    start += file.write(stored)
+                rows.sort(key=lambda row: row.path)
+                file.write(msgspec.msgpack.encode(rows) + start.to_bytes(TAIL, "big"))
+            partial.replace(path)
+        finally:
+            partial.unlink(missing_ok=True)
+        return cls.open(path)
+
+    def find(self, path: str) -> PackedFile | None:
+        """The file at a path, following links."""
+        for _ in range(LINKS_MAX):
+            entry = self.entries.get(path)
+            if entry is None or not entry.link:
+                return entry
+            path = normpath(f"{dirname(path)}/{self.read(entry).decode()}").lstrip("/")
+        return None
+
+    def list_folder(self, folder: str, first: int, count: int) -> tuple[list[PackedFile], int, int]:
+        """Return a page of the files under `folder` ("" for all), and their total count and size."""
+        start, end = 0, len(self._ordered)
+        if folder:
+            # paths are sorted, and `0` is the character after a slash
+            start = bisect_left(self._ordered, f"{folder}/", key=lambda entry: entry.path)
+            end = bisect_left(self._ordered, f"{folder}0", key=lambda entry: entry.path)
+        listed = self._ordered[start + first : min(end, start + first + count)]
+        return listed, end - start, self._sizes[end] - self._sizes[start]
+
+    def read(self, entry: PackedFile) -> bytes:
+        """Return a file's decompressed content."""
+        data = self.read_raw(entry)
+        return zlib.decompress(data, wbits=31) if entry.gzipped else data
+
+    def read_raw(self, entry: PackedFile) -> bytes:
+        """The bytes as they are stored: a gzip stream when `entry.gzipped`."""
+        return os.pread(self._descriptor, entry.stored, entry.offset)
+
+
+def _compress(name: str, content: bytes) -> tuple[bytes, bool]:
+    if name.rpartition(".")[2].lower() in COMPRESSED_SUFFIXES or len(content) < 256:
+        return content, False
+    smaller = gzip.compress(content, LEVEL, mtime=0)
+    return (smaller, True) if len(smaller) < len(content) * 0.9 else (content, False)
+
+
+def _read_index(descriptor: int) -> list[PackedFile]:
+    size = os.fstat(descriptor).st_size
+    try:
+        if os.pread(descriptor, len(MAGIC), 0) != MAGIC:
+            raise Malformed("not a pack")
+        start = int.from_bytes(os.pread(descriptor, TAIL, size - TAIL), "big")
+        return _ROWS.decode(os.pread(descriptor, size - TAIL - start, start))
+    except (OSError, ValueError, OverflowError, msgspec.DecodeError) as error:
+        raise Malformed("the pack is truncated") from error
+
+
+_ROWS = msgspec.msgpack.Decoder(list[PackedFile])

@@ -1,0 +1,206 @@
+"""Rechecks project lock files after relevant changes, and all of them daily.
+
+Only the leader runs checks. Followers buffer recent changes, so that a new leader can send the
+alerts that its predecessor missed.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from contextlib import asynccontextmanager
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING, Protocol
+
+from cluster import Change, Record, View
+from hexhub.domain.catalog import advisories
+from hexhub.domain.projects import project_alerts, projects
+from hexhub.schema import (
+    PUBLIC,
+    AcceptedAdvisory,
+    Advisory,
+    CachedFile,
+    ProjectFindings,
+    ProjectLock,
+    Release,
+    Rule,
+)
+from hexhub.task_runner import Batch, Task
+
+if TYPE_CHECKING:
+    from cluster import Node
+    from hexhub.domain.projects.lock_findings import CheckedRelease
+    from hexhub.formats.lockfile import LockedRelease
+
+LOOK_EVERY_S = 5.0
+SETTLE_S = 2.0
+"""Debounce interval, so that an import results in one email."""
+REMEMBER_S = 600.0
+HOURLY_S = 3600.0
+BATCH_SIZE = 20
+CONCERN = frozenset({AcceptedAdvisory, Advisory, Release, Rule, CachedFile})
+ENTRY = "packages/"
+"""Path prefix of registry entries in the mirror cache."""
+CHECK_EVERY = timedelta(days=1)
+
+LockKey = tuple[str, str, str]
+
+
+class LockChecker(Protocol):
+    """Finds problems in locked releases. Implemented in `repositories/lock_check.py`."""
+
+    async def check(
+        self,
+        releases: Sequence[LockedRelease],
+        may_see: Callable[[str], bool],
+        organization: str,
+        project: str,
+    ) -> list[CheckedRelease]: ...
+
+
+class ProjectChecks:
+    def __init__(
+        self, node: Node, check: Callable[[], LockChecker], now: Callable[[], datetime]
+    ) -> None:
+        self._node = node
+        self._store = node.store
+        self._check = check
+        self._now = now
+        self._changes: dict[tuple[type[Record], tuple[str, ...]], float] = {}
+        """Rows that have changed, and when."""
+        self._pending: dict[LockKey, None] = {}
+        """Branches that are affected by a change and not yet checked successfully."""
+        self._checking = asyncio.Lock()
+        self._wake = asyncio.Event()
+
+    def tasks(self) -> Iterator[Task]:
+        """Recheck projects after relevant changes and daily, and delete stale branches."""
+        # Followers run this task too: they collect changes in case they become the leader.
+        yield Task(
+            "project_checks",
+            self._process_changes,
+            LOOK_EVERY_S,
+            wake=self._wake,
+            debounce_s=SETTLE_S,
+            resources=self._subscribed,
+        )
+        yield Task("project_daily_checks", self.check_old, HOURLY_S, leader_only=True)
+        yield Task("project_cleanup", self.delete_stale, HOURLY_S, leader_only=True)
+
+    @asynccontextmanager
+    async def _subscribed(self) -> AsyncIterator[None]:
+        unsubscribe = self._store.subscribe(self.changed)
+        try:
+            yield
+        finally:
+            unsubscribe()
+
+    async def _process_changes(self) -> None:
+        if self._node.leading:
+            await self.check_changed()
+        else:
+            self._forget(asyncio.get_running_loop().time() - REMEMBER_S)
+
+    def changed(self, change: Change) -> None:
+        """Buffer the changed rows that can affect findings."""
+        at = asyncio.get_running_loop().time()
+        for record, key in change.keys or ():
+            if record in CONCERN and (record is not CachedFile or key[0].startswith(ENTRY)):
+                self._changes[record, key] = at
+                self._wake.set()
+
+    def _forget(self, before: float) -> None:
+        for name in [name for name, at in self._changes.items() if at < before]:
+            del self._changes[name]
+
+    async def check_changed(self) -> None:
+        """Check the projects affected by buffered changes, then queue due emails."""
+        self._pending |= dict.fromkeys(self.affected_branches())
+        self._changes.clear()
+        await self._check_each(list(self._pending))
+
+    def affected_branches(self) -> list[LockKey]:
+        """Return the branches affected by buffered changes."""
+        found: dict[LockKey, None] = {}
+        with self._store.view() as view:
+            for record, key in self._changes:
+                for lock in _affected_locks(view, record, key):
+                    found[lock.organization, lock.project, lock.ref] = None
+        return list(found)
+
+    async def check_old(self) -> None:
+        """Redo incomplete and day-old checks: cooldowns end, and the upstream retires releases."""
+        now = self._now()
+        with self._store.view() as view:
+            old = [
+                (row.organization, row.project, row.ref)
+                for row in view.scan(ProjectFindings)
+                if row.incomplete or row.checked_at + CHECK_EVERY <= now
+            ]
+        await self._check_each(old)
+
+    async def _check_each(self, keys: Iterable[LockKey]) -> None:
+        """Check the branches, then queue the digest emails that are due."""
+        check = self._check()
+        async with self._checking:
+            with Batch() as batch:
+                for key in keys:
+                    with batch.item("/".join(key)):
+                        await self._check_branch(check, key)
+                        self._pending.pop(key, None)
+                await self._send()
+
+    async def _check_branch(self, check: LockChecker, key: LockKey) -> None:
+        with self._store.view() as view:
+            lock = view.get(ProjectLock, *key)
+            if lock is None:
+                return
+            releases = projects.releases(view, lock)
+        seen = {PUBLIC, lock.organization, *lock.sees}
+        results = await check.check(releases, seen.__contains__, lock.organization, lock.project)
+        await self._store.transact(project_alerts.record_and_notify, lock, results, self._now())
+
+    async def _send(self) -> None:
+        now = self._now()
+        with self._store.view() as view:
+            due = project_alerts.due(view, now)
+        for start in range(0, len(due), BATCH_SIZE):
+            await self._store.transact(
+                project_alerts.send_digests, due[start : start + BATCH_SIZE], now
+            )
+
+    async def delete_stale(self) -> None:
+        """Delete inactive branches and superseded uploads."""
+        now = self._now()
+        with self._store.view() as view:
+            old, left = projects.stale_branches(view, now), projects.leftovers(view, now)
+        with Batch() as batch:
+            for key in old:
+                with batch.item("/".join(key)):
+                    await self._store.transact(projects.delete_stale, [key], now)
+            for each in left:
+                with batch.item("superseded upload"):
+                    while await self._store.transact(projects.delete_leftover, each):
+                        pass
+
+
+def _affected_locks(
+    view: View, record: type[Record], key: tuple[str, ...]
+) -> Iterator[ProjectLock]:
+    """Yield the branches affected by a changed row, using the package index."""
+    if record is Rule:
+        yield from view.scan(ProjectLock)
+    elif record is AcceptedAdvisory:
+        yield from view.scan(ProjectLock, *filter(None, key[:2]))
+    elif record is Release:
+        repository, package, version = key
+        found = projects.locks_using(view, repository, package)
+        yield from (lock for lock, row in found if row.version == version)
+    elif record is CachedFile:
+        found = projects.locks_using(view, PUBLIC, key[0].removeprefix(ENTRY))
+        yield from (lock for lock, _ in found)
+    elif (advisory := view.get(Advisory, key[0])) is not None:
+        for about in advisory.affected:
+            for lock, row in projects.locks_using(view, about.repository, about.package):
+                if advisories.may_affect(advisory, about.repository, about.package, row.version):
+                    yield lock

@@ -1,0 +1,114 @@
+"""Synchronizes roles with SSO and SCIM groups after a user's groups or a mapping change."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from datetime import datetime, timedelta
+from typing import TYPE_CHECKING
+
+from hexhub.derived import table_scans
+from hexhub.domain.sso import group_roles
+from hexhub.domain.sso.group_roles import OIDC
+from hexhub.domain.sso.groups_claim import Groups
+from hexhub.limits.sso_failures import Failures
+from hexhub.schema import UserGroups
+from hexhub.task_runner import Task
+
+if TYPE_CHECKING:
+    from cluster import Store
+
+EVERY_S = 600.0
+BATCH_SIZE = 50
+"""Users per transaction and per view."""
+NEXT = timedelta(microseconds=1)
+"""Each transaction gets its own timestamp, because audit records are numbered per timestamp."""
+BATCH_LENGTH_MAX = 100_000
+"""Total length of group names per transaction, to stay below the transaction size limit."""
+
+
+async def apply(
+    store: Store, username: str, groups: Collection[str], source: str, now: datetime
+) -> list[str]:
+    """Apply a user's groups. Returns the organizations that had no free seat."""
+    full = await apply_to_each(store, {username: groups}, source, now)
+    return full.get(username, [])
+
+
+async def apply_to_each(
+    store: Store, people: Mapping[str, Collection[str]], source: str, now: datetime
+) -> dict[str, list[str]]:
+    """Apply several users' groups, writing only changes. Returns full organizations by user."""
+    full: dict[str, list[str]] = {}
+    for some in _batches(people, lambda name: sum(map(len, people[name]))):
+        with store.view() as view:
+            given_by = group_roles.mappings_by_group(view)
+            late = {
+                name: people[name]
+                for name in some
+                if group_roles.would_change(view, name, people[name], source, given_by)
+            }
+        if late:
+            full |= await store.revoke(group_roles.apply_to_each, late, source, now)
+            now += NEXT
+        await asyncio.sleep(0)
+    return full
+
+
+async def apply_sso_groups(
+    store: Store, failures: Failures, username: str, groups: Groups, now: datetime
+) -> None:
+    """Apply the groups reported by the SSO provider, and record any problems.
+
+    If the provider did not report groups, the user's memberships are unchanged.
+    """
+    if groups.names is None:
+        with store.view() as view:
+            known_otherwise = bool(group_roles.scim_groups(view, username))
+        if groups.why and not known_otherwise:
+            event = "SSO groups are unavailable; memberships are unchanged"
+            failures.record(groups.why, now, username, event=event)
+        return
+    for organization in await apply(store, username, groups.names, OIDC, now):
+        cause = f"{organization} has no seat left for a member of a mapped group"
+        failures.record(cause, now, username, event="SSO group membership not granted")
+
+
+async def apply_to_all(store: Store, now: datetime) -> int:
+    """Reapply the current mappings to all users. Returns the number of users changed."""
+    changed = 0
+    async for rows in table_scans.rows(store, UserGroups, pause_s=0):
+        for some in _batches(dict.fromkeys(row.username for row in rows)):
+            with store.view() as view:
+                given_by = group_roles.mappings_by_group(view)
+                late = [name for name in some if group_roles.is_outdated(view, name, given_by)]
+            if late:
+                changed += await store.revoke(group_roles.sync_users, late, now)
+                now += NEXT
+            await asyncio.sleep(0)
+    return changed
+
+
+def _batches(names: Iterable[str], length: Callable[[str], int] = len) -> Iterator[list[str]]:
+    """Split names into transaction-sized batches. `length` returns the size of each."""
+    some: list[str] = []
+    left = BATCH_LENGTH_MAX
+    for name in names:
+        left -= length(name)
+        if some and (left < 0 or len(some) == BATCH_SIZE):
+            yield some
+            some, left = [], BATCH_LENGTH_MAX - length(name)
+        some.append(name)
+    if some:
+        yield some
+
+
+def task(store: Store, now: Callable[[], datetime]) -> Task:
+    """Reconcile roles periodically: an update may have been interrupted, or a seat become free."""
+
+    async def step() -> None:
+        await apply_to_all(store, now())
+        while await store.transact(group_roles.purge_former_members, now()):
+            pass
+
+    return Task("group_roles", step, EVERY_S, leader_only=True)

@@ -1,0 +1,269 @@
+"""The hub as a file: written, applied, planned, and taken back."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import AsyncIterator
+from pathlib import Path
+
+import pytest
+
+from hexhub.formats import webhooks_signature
+from tests.hexhub.cli.commands import Node, operated
+from tests.hexhub.packages import package
+
+PEOPLE = ("mara", "tomas", "yes")
+WHOLE = """\
+organizations:
+  acme:
+    members:
+      mara: admin
+      'yes': write
+    seats: 20
+    quota:
+      bytes: 10737418240
+      packages: 100
+    rules:
+    - deny left_pad < 1.4.0
+    policies:
+      strict:
+        description: What may be used at Acme
+        repositories:
+        - repository: hexpm
+          cooldown: 7d
+          overrides:
+          - action: allow
+            package: acorn
+            requirement: ~> 1.0
+    publishers:
+      core:
+      - claims:
+          repository: acme/core
+        workflow: publish.yml
+        environment: release
+    publishing:
+      secret_scan: block
+      approvals: 1
+    retention:
+      keep: 5
+      keep_days: 90
+      only: all
+    hooks:
+      chat:
+        url:
+          env: CHAT_HOOK
+        events:
+        - release.*
+      ci:
+        url: https://ci.example.org/hex
+        secret:
+          file: ci.secret
+issuers:
+  gitlab:
+    url: https://gitlab.example.com
+    kind: gitlab
+groups:
+  developers:
+  - admin
+  - acme:write
+rules:
+- advisory high
+- allow jason ~> 1.0
+- cooldown 7d
+hooks:
+  operators:
+    url:
+      env: CHAT_HOOK
+    format: json
+    active: false
+reserved_names:
+- acme_*
+notice:
+  text: Maintenance on Sunday
+"""
+TYPED = (
+    "\ufefforganizations:\r\n\tacme:\r\n\t\tmembers: {mara: admin, yes: write}\r\n"
+    "\t\tquota: {bytes: 10G}\r\nrules: cooldown 7d\r\n"
+)
+
+
+CHAT = "https://hooks.slack.com/services/T0/B0/abcdef"
+KEY = webhooks_signature.encode_secret(bytes(range(24)))
+
+
+@pytest.fixture(autouse=True)
+def secret_file(tmp_path: Path) -> None:
+    (tmp_path / "ci.secret").write_text(f"{KEY}\n")
+
+
+@pytest.fixture
+async def node(tmp_path: Path) -> AsyncIterator[Node]:
+    async with operated(tmp_path / "node") as opened:
+        for name in PEOPLE:
+            await opened.hub.user(name)
+        yield opened
+
+
+def kept(folder: Path, text: str, name: str = "hub.yaml") -> str:
+    path = folder / name
+    path.parent.mkdir(exist_ok=True)
+    path.write_bytes(text.encode())
+    return str(path)
+
+
+async def exported(node: Node) -> str:
+    printed = await node("export")
+    assert printed.code == 0, printed.err
+    return printed.out
+
+
+async def test_a_file_makes_what_an_export_writes(node: Node, tmp_path: Path) -> None:
+    assert await exported(node) == "{}\n"
+    file = kept(tmp_path, WHOLE)
+    planned = await node("apply", "-f", file, "--dry-run", "--exit-code", CHAT_HOOK=CHAT)
+    assert (planned.code, await exported(node)) == (11, "{}\n"), planned.err
+    applied = await node("apply", "-f", file, CHAT_HOOK=CHAT)
+    assert (applied.code, applied.out) == (0, planned.out)
+    assert "+ member acme yes: write\n" in applied.out
+    assert await exported(node) == WHOLE
+
+    again = await node("apply", "-f", file, "--plan", "--exit-code", "--prune")
+    assert (again.code, again.out) == (0, "nothing to change\n")
+
+
+async def test_files_are_read_as_people_mean_them(node: Node, tmp_path: Path) -> None:
+    assert (await node("apply", "-f", kept(tmp_path, TYPED))).code == 0
+    found = json.loads((await node("export", "--json")).out)
+    assert found["organizations"]["acme"]["members"] == {"mara": "admin", "yes": "write"}
+    assert found["organizations"]["acme"]["quota"] == {"bytes": 10 << 30}
+    assert found["rules"] == ["cooldown 7d"]
+
+
+@pytest.mark.parametrize(
+    ("text", "code", "said"),
+    [
+        ("organizations:\n  acme:\n    memebers: {}\n", 2, "line 3: unknown key memebers (did"),
+        ("rules: [\n", 2, "line 2"),
+        ("organizations: {acme: {seats: many}}\n", 2, "'many' is not a whole number"),
+        ("rules: []\nrules: []\n", 2, "line 2: rules appears twice"),
+        ("issuers: {x: {url: 'https://x.example'}}\n", 2, "kind is missing"),
+        ("organizations: {acme: {members: {mara: write}}}\n", 5, "needs a member with the role"),
+        ("organizations: {acme: {members: {mara: admin, 'no body': read}}}\n", 5, "acme no body"),
+        ("rules: [forbid x]\n", 5, "line 1: rule 'forbid x': kind must be allow, deny"),
+        (f"hooks:\n  a:\n    url: {CHAT}\n", 5, "keep it out of the file"),
+        ("hooks:\n  a:\n    url: {value: x}\n", 2, "line 3: literal secrets are not allowed"),
+        ("hooks:\n  a: {url: 'https://x.example', secret: abc}\n", 2, "write {env: NAME}"),
+        ("hooks:\n  a: {url: 'https://x.example', active: maybe}\n", 2, "must be true or false"),
+    ],
+)
+async def test_a_mistake_is_named_and_nothing_is_done(
+    node: Node, tmp_path: Path, text: str, code: int, said: str
+) -> None:
+    refused = await node("apply", "-f", kept(tmp_path, text))
+    assert refused.code == code
+    assert said in refused.err
+    assert await exported(node) == "{}\n"
+
+
+async def test_only_what_a_file_named_is_pruned(node: Node, tmp_path: Path) -> None:
+    await node("org", "create", "acme", "--admin", "mara")
+    await node("rules", "deny", "by_hand")
+    members = "organizations: {acme: {members: {mara: admin, tomas: read}}}\n"
+    await node("apply", "-f", kept(tmp_path, members + "rules: [deny by_file]\n"))
+    await node("apply", "-f", kept(tmp_path, "reserved_names: [acme_*]\n"))
+    before = await exported(node)
+    assert "by_file" in before
+    pruned = await node("apply", "--prune", "-f", kept(tmp_path, "reserved_names: [acme_*]\n"))
+    assert set(pruned.out.splitlines()) == {
+        "- member acme tomas",
+        "~ member acme mara: admin -> admin (kept as the last administrator, and no longer managed)",
+        "- rule hexpm deny by_file",
+    }
+    assert "by_hand" in await exported(node)
+
+
+HOOKS = "organizations: {acme: {members: {mara: admin}, hooks: {chat: {%s}}}}"
+
+
+async def test_secrets_are_needed_only_where_they_change(node: Node, tmp_path: Path) -> None:
+    file = kept(tmp_path, HOOKS % "url: {env: CHAT_HOOK}, secret: {file: ci.secret}")
+    assert (await node("apply", "-f", file, CHAT_HOOK=CHAT)).code == 0
+    assert CHAT not in await exported(node) + (await node("audit", "export")).out
+
+    changed = await node("apply", "-f", file, CHAT_HOOK=CHAT + "2")
+    assert changed.out.count("\n") == 1
+    assert ("~ hook acme chat" in changed.out, CHAT in changed.out) == (True, False)
+    (tmp_path / "ci.secret").unlink()
+    assert (await node("apply", "-f", file)).out == "nothing to change\n"
+    elsewhere = kept(tmp_path, HOOKS % "url: {env: OTHER}")
+    refused = await node("apply", "-f", elsewhere)
+    assert (refused.code, "the variable OTHER is not set" in refused.err) == (5, True)
+
+
+async def test_a_hook_made_by_hand_is_in_the_file(node: Node, tmp_path: Path) -> None:
+    await node("org", "create", "acme", "--admin", "mara")
+    await node("hook", "add", CHAT, "--org", "acme")
+    text = await exported(node)
+    assert "env: HOOK_ACME_2" in text
+    assert (await node("apply", "-f", kept(tmp_path, text))).out == "nothing to change\n"
+
+
+async def test_a_folder_is_one_set_up(node: Node, tmp_path: Path) -> None:
+    kept(tmp_path / "hub", "organizations: {acme: {members: {mara: admin}}}\n", "acme.yaml")
+    kept(tmp_path / "hub", '{"organizations": {"acme": {"seats": 5}}}', "seats.json")
+    assert (await node("apply", "-f", str(tmp_path / "hub"))).code == 0
+    assert "seats: 5" in await exported(node)
+    kept(tmp_path / "hub", "organizations: {acme: {seats: 6}}\n", "other.yaml")
+    refused = await node("apply", "-f", str(tmp_path / "hub"))
+    assert (refused.code, "seats acme: is in two files" in refused.err) == (5, True)
+
+
+BY_HAND = (
+    "org create acme --admin mara",
+    "org member add acme tomas --role write",
+    "org publishing acme --approvals 1 --secret-scan off",
+    "retention set acme --keep 3 --only all",
+    "quota set acme --packages 7",
+    "rules deny oak --repository acme",
+    "rules licence deny AGPL-*",
+    "rules licence allow GPL-3.0 --package mongo_*",
+    "rules retired",
+    "rules cooldown 36h",
+    "rules advisory high",
+    "package reserve acme_*",
+    "policy put acme strict POLICY",
+    "issuer add gitlab https://gitlab.example.com --kind gitlab",
+    "publisher add acme/core --claim repository=acme/core --workflow ci.yml",
+    "publisher add hexpm/acorn --claim repository=acme/acorn --workflow ci.yml",
+    "hook add https://hooks.slack.com/services/T0/B0/abcdef --org acme --event release.*",
+    "publisher only hexpm/acorn",
+    "package publishing hexpm/acorn --approvals 1 --secret-scan-ignore test/**",
+    "retention keep-all hexpm/acorn",
+    "notice set Soon --level fatal",
+)
+
+
+async def test_an_export_makes_the_same_hub_again(node: Node, tmp_path: Path) -> None:
+    """Also a new one, where nobody has an account and no package is there."""
+    mara = await node.hub.key("mara", "api")
+    assert (await mara.publish(package("acorn"))).status == 201
+    policy = kept(tmp_path, '{"visibility": "public"}', "policy.json")
+    for line in BY_HAND:
+        done = await node(*line.replace("POLICY", policy).split())
+        assert done.code == 0, (line, done.err)
+    text = await exported(node)
+    assert json.loads((await node("export", "--json")).out)["packages"]["acorn"] == {
+        "trusted_only": True,
+        "approvals": 1,
+        "secret_scan_ignore": ["test/**"],
+        "retention": {"only": "none"},
+    }
+    variable = re.search(r"HOOK_ACME_\d+", text)
+    assert variable is not None
+    async with operated(tmp_path / "new") as new:
+        applied = await new("apply", "-f", kept(tmp_path, text), **{variable[0]: CHAT})
+        assert applied.code == 0, applied.err
+        assert await exported(new) == text
+        await (await new.hub.user("otto")).publish(package("acorn"))
+        assert await exported(new) == text

@@ -1,0 +1,59 @@
+"""`hexhub hook` and `hexhub org invitation`: made, tried and removed from the command line."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+from tests.hexhub.cli.commands import operated
+from tests.hexhub.tasks.test_webhooks_sender import sending
+from tests.support.receiver import receiver
+
+
+async def test_a_hook_is_added_tested_and_removed(tmp_path: Path) -> None:
+    async with operated(tmp_path) as node, receiver() as inbox, sending(node.hub):
+        made = await node("hook", "add", inbox.url, "--event", "release.*")
+        assert made.code == 0, made.err
+        assert made.out.startswith("whsec_")
+        assert made.out.count("\n") == 1
+        (row,) = json.loads((await node("hook", "list", "--json")).out)
+        tried = await node("hook", "test", row["id"])
+        assert (tried.code, "returned 200" in tried.out) == (0, True), tried
+        assert "hook.test" in (await node("hook", "log", row["id"])).out
+        sent = inbox.messages[0].id
+        assert (await node("hook", "resend", row["id"], sent)).code == 0
+        await inbox.until(2)
+
+        assert (await node("hook", "secret", row["id"])).out.startswith("whsec_")
+        assert (await node("hook", "switch", row["id"], "off")).code == 0
+        assert "disabled manually" in (await node("hook", "list")).out
+        assert (await node("hook", "remove", row["id"], "--yes")).code == 0
+        assert json.loads((await node("hook", "list", "--json")).out) == []
+        assert (await node("hook", "add", "ftp://x")).code != 0
+
+
+async def test_the_line_that_is_printed_tries_the_hook_of_an_organization(tmp_path: Path) -> None:
+    async with (
+        operated(tmp_path) as node,
+        receiver() as inbox,
+        sending(node.hub),
+    ):
+        await node.hub.organization("acme", await node.hub.user("mara"))
+        made = await node("hook", "add", inbox.url, "--org", "acme")
+        line = made.err.partition("To test it, run: hexhub ")[2].split()
+        assert line[-2:] == ["--org", "acme"]
+        for typed in (line, line[:-2]):
+            assert "the host is not public" in (await node(*typed)).err
+        unknown = await node("hook", "remove", line[2], "--yes")
+        assert (unknown.code, "use --org for an organization" in unknown.err) == (3, True)
+
+
+async def test_somebody_is_invited(tmp_path: Path) -> None:
+    async with operated(tmp_path) as node:
+        await node.hub.organization("acme", await node.hub.user("mara"))
+        sent = await node("org", "invitation", "send", "acme", "nia@example.org")
+        assert "/invitation?key=" in sent.out, sent.err
+        assert "nia@example.org" in (await node("org", "invitation", "list", "acme")).out
+        gone = await node("org", "invitation", "withdraw", "acme", "nia@example.org")
+        assert gone.code == 0
+        assert "nia@" not in (await node("org", "invitation", "list", "acme")).out

@@ -1,0 +1,121 @@
+"""Whom a file names before they have an account: who gets the role, and who cannot take it."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from hexhub.domain.accounts import emails, invitations, organizations, pending_members, users
+from hexhub.domain.core.audit import OPERATOR, Origin
+from hexhub.domain.sso import identities
+from hexhub.errors import Invalid
+from hexhub.formats import hub_config_file
+from hexhub.sites.shared.hub_config import apply
+from tests.hexhub.hubs import TestHub
+
+FILE = "organizations: {acme: {seats: 3, members: {joan: admin, sam@example.org: write}}}"
+SOMEBODY = Origin()
+
+
+@pytest.fixture
+async def expecting(hub: TestHub) -> TestHub:
+    """A hub with an organization whose members have no accounts yet."""
+    await apply(hub.hub, OPERATOR, [hub_config_file.read(FILE)], hub.hub.now())
+    assert members(hub) == {}
+    return hub
+
+
+def members(hub: TestHub) -> dict[str, str]:
+    with hub.hub.store.view() as view:
+        return organizations.members(view, "acme")
+
+
+async def make(hub: TestHub, name: str, address: str, **more: Any) -> None:
+    given = {"origin": SOMEBODY, "verified": True} | more
+    origin = given.pop("origin")
+    await hub.hub.store.transact(users.create, origin, name, address, None, hub.hub.now(), **given)
+
+
+async def test_the_provider_knows_who_somebody_is(expecting: TestHub) -> None:
+    store, now = expecting.hub.store, expecting.hub.now()
+    who = (
+        "https://login.example.org",
+        "1",
+        "Joan@example.org",
+        "joan",
+        "joan@example.org",
+        None,
+        now,
+    )
+    await store.transact(identities.create_account, SOMEBODY, *who, verified=True)
+    assert members(expecting) == {"joan": "admin"}
+
+
+async def test_an_operator_knows_it_too(expecting: TestHub) -> None:
+    await make(expecting, "samuel", "sam@example.org", origin=OPERATOR)
+    assert members(expecting) == {"samuel": "write"}
+    assert await plan(expecting, FILE) == []
+
+
+async def plan(hub: TestHub, text: str) -> list[str]:
+    changes, _ = await apply(
+        hub.hub, OPERATOR, [hub_config_file.read(text)], hub.hub.now(), plan=True
+    )
+    return [f"{each.sign} {' '.join(each.name)}" for each in changes]
+
+
+async def test_nobody_takes_the_name_or_address_of_another(expecting: TestHub) -> None:
+    with pytest.raises(Invalid, match="is reserved for a pending member"):
+        await make(expecting, "joan", "me@example.org")
+    with pytest.raises(Invalid, match="is reserved for a pending member"):
+        await make(expecting, "myself", "sam@example.org")
+    await make(expecting, "myself", "me@example.org")
+    store, now = expecting.hub.store, expecting.hub.now()
+    with pytest.raises(Invalid, match="is reserved for a pending member"):
+        await store.transact(emails.add, SOMEBODY, "myself", "sam@example.org", now, verified=True)
+    assert members(expecting) == {}
+
+
+async def test_a_mail_that_arrived_proves_the_address(expecting: TestHub) -> None:
+    store, now = expecting.hub.store, expecting.hub.now()
+    await make(expecting, "samuel", "sam@example.org", verified=False)
+    assert members(expecting) == {}
+    await store.transact(
+        emails.send_verification, SOMEBODY, "samuel", "sam@example.org", "a hash", "a link", now
+    )
+    await store.transact(emails.verify, SOMEBODY, "a hash", now)
+    assert members(expecting) == {"samuel": "write"}
+
+
+@pytest.mark.parametrize(("role", "joins"), [("admin", True), ("read", False)])
+async def test_an_invitation_gives_no_more_than_it_says(
+    expecting: TestHub, role: str, joins: bool
+) -> None:
+    store, now = expecting.hub.store, expecting.hub.now()
+    invited = ("acme", "any@example.org", role, "a hash", "a link", now)
+    await store.transact(invitations.invite, OPERATOR, *invited)
+    person = ("a hash", "joan", "any@example.org", "a password", now)
+    if joins:
+        await store.transact(invitations.join, SOMEBODY, *person)
+    else:
+        with pytest.raises(Invalid, match="is reserved for a pending member"):
+            await store.transact(invitations.join, SOMEBODY, *person)
+    assert members(expecting) == ({"joan": "admin"} if joins else {})
+
+
+async def test_without_a_seat_somebody_stays_expected(expecting: TestHub) -> None:
+    for name in ("ann", "bob", "cat"):
+        await make(expecting, name, f"{name}@example.org")
+        await expecting.hub.store.transact(
+            organizations.add_member, OPERATOR, "acme", name, "read", expecting.hub.now()
+        )
+    await make(expecting, "joan", "joan@example.org", origin=OPERATOR)
+    assert "joan" not in members(expecting)
+    with expecting.hub.store.view() as view:
+        assert [row.who for row in pending_members.all_of(view, "acme")] == [
+            "joan",
+            "sam@example.org",
+        ]
+    more = FILE.replace("seats: 3", "seats: 4")
+    assert await plan(expecting, more) == ["~ acme", "+ acme joan"]

@@ -1,0 +1,52 @@
+"""Each source of a suspension is added and lifted independently."""
+
+from __future__ import annotations
+
+from itertools import permutations, product
+
+from msgspec.structs import replace
+
+from hexhub.domain.accounts import suspension, users
+from hexhub.domain.core import suspension_state
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.core.suspension_state import ADMINISTRATOR, PROVIDER, SCIM
+from hexhub.domain.lifecycle import accounts
+from hexhub.domain.sso import identities, scim
+
+
+async def test_an_account_is_active_only_after_every_source_is_lifted(hub):
+    await hub.user("mara")
+
+    def check(tx, added, lifted):
+        for source in added:
+            assert suspension.add(tx, OPERATOR, "mara", source, hub.clock()).disabled
+        accounts.update_profile(tx, OPERATOR, "mara", "Mara", {}, hub.clock())
+        return [
+            suspension.lift(tx, OPERATOR, "mara", each, hub.clock()).disabled for each in lifted
+        ]
+
+    for added, lifted in product(permutations((ADMINISTRATOR, SCIM, PROVIDER)), repeat=2):
+        assert await hub.hub.store.transact(check, added, lifted) == [True, True, False]
+
+
+async def test_resume_does_not_readmit_a_user_who_was_deprovisioned_meanwhile(hub):
+    await hub.user("mara")
+    transact = hub.hub.store.transact
+    for stop, start in ((suspension.suspend, suspension.resume), (users.disable, users.enable)):
+        await transact(stop, OPERATOR, "mara", hub.clock())
+        await transact(suspension.add, OPERATOR, "mara", SCIM, hub.clock())
+        assert (await transact(start, OPERATOR, "mara", hub.clock())).suspended_by == (SCIM,)
+        assert not (await transact(suspension.resume, OPERATOR, "mara", hub.clock())).disabled
+
+
+async def test_sources_are_recovered_from_a_row_that_an_older_member_wrote(hub):
+    await hub.user("mara")
+
+    def check(tx):
+        identities.link(tx, OPERATOR, "mara", "issuer", "1", "", hub.clock())
+        scim.record_claim(tx, "issuer", "1", "mara", hub.clock())
+        for stored in ({SCIM}, {PROVIDER}, {SCIM, PROVIDER}, {ADMINISTRATOR, SCIM}, set()):
+            user = suspension_state.store(tx, users.find(tx, "mara"), stored, hub.clock())
+            assert suspension_state.sources(tx, replace(user, suspended_by=())) == stored
+
+    await hub.hub.store.transact(check)

@@ -1,0 +1,228 @@
+"""Every kind of event: documented, told in a sentence, and with a page that it leads to."""
+
+from __future__ import annotations
+
+import ast
+import json
+from pathlib import Path
+
+import pytest
+
+import hexhub
+from hexhub.domain.core import events
+from hexhub.formats import webhook_chat
+from hexhub.schema import AuditRecord
+from hexhub.tasks import webhooks_payloads
+from tests.hexhub.documented_events import PAGE, examples
+
+WORDS = {kind.partition(".")[0] for kind in events.KINDS}
+SOURCE = Path(hexhub.__file__).parent
+
+
+def literals() -> set[str]:
+    """Texts of the source that look like a kind of event."""
+    found = set()
+    for folder in ("domain", "sites", "tasks", "node"):
+        for path in (SOURCE / folder).rglob("*.py"):
+            for node in ast.walk(ast.parse(path.read_text("utf-8"))):
+                if isinstance(node, ast.Constant) and isinstance(node.value, str):
+                    word, dot, rest = node.value.partition(".")
+                    if dot and word in WORDS and rest.replace(".", "").replace("_", "").isalpha():
+                        found.add(node.value)
+    return {each for each in found if not each.endswith((".", ".html", ".txt", ".css", ".js"))}
+
+
+def test_every_kind_that_the_source_names_is_known() -> None:
+    assert literals() - events.KINDS.keys() == set()
+
+
+def test_every_kind_has_an_example_and_nothing_else_has() -> None:
+    assert examples().keys() == events.KINDS.keys()
+
+
+@pytest.mark.parametrize("kind", events.KINDS)
+def test_an_example_reads_as_a_chat_room_gets_it(kind: str) -> None:
+    sentence, data = examples()[kind]
+    assert events.summarize("mara", kind, data) == sentence
+    assert "something" not in sentence
+    for value in ("@example", "GHSA", "{"):
+        assert value not in sentence
+
+    record = AuditRecord(moment="", by="user:mara", n="", action=kind, params=data)
+    assert webhooks_payloads.path_of(record).startswith("/")
+
+
+def test_the_whole_message_of_the_page_is_one() -> None:
+    text = PAGE.read_text("utf-8").partition("```json\n")[2].partition("```")[0]
+    shown = json.loads(text)
+    record = AuditRecord(
+        moment=shown["timestamp"],
+        by="user:mara",
+        n="000000",
+        action=shown["type"],
+        params=shown["data"],
+        organization="acme",
+    )
+    link = shown["hub"] + webhooks_payloads.path_of(record)
+    delivery = events.Delivery(organization="acme", hook="", id=shown["id"], **_named(record))
+    assert webhooks_payloads.build_event(delivery, record, shown["hub"], link) == shown
+
+
+def _named(record: AuditRecord) -> dict[str, str]:
+    return {"event": record.action, "moment": record.moment, "by": record.by, "n": record.n}
+
+
+HOSTILE = "<!channel> [a](http://x) *b* @everyone `c` & d"
+
+
+def test_names_stay_text_in_chat_rooms() -> None:
+    slack = webhook_chat.build_payload("slack", HOSTILE, "https://hub.example/x")
+    defanged = HOSTILE.replace("://", "[:]//")
+    assert slack["text"] == defanged.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
+    assert "'type': 'plain_text'" in str(slack)
+
+    discord = webhook_chat.build_payload("discord", HOSTILE, "https://hub.example/x")
+    assert discord["allowed_mentions"] == {"parse": []}
+    assert r"\[a\]\(http" in str(discord["content"])
+
+    teams = json.dumps(webhook_chat.build_payload("teams", HOSTILE, "https://hub.example/x"))
+    assert r"\\[a\\]\\(http" in teams
+    assert '"url": "https://hub.example/x"' in teams
+
+
+def test_a_template_in_a_name_is_no_template() -> None:
+    params = {"name": "{package.__class__}\nsecond line"}
+    said = events.summarize("mara", "key.remove", params)
+    assert said == "mara revoked the key {package.__class__} second line"
+
+
+NOT_CHANGES = {
+    "batches.delete_staged": "old rows",
+    "batches.stage_part": "changes nothing yet",
+    "batches.activate": "follows with changes",
+    "applied_files.record_applied": "follows from changes",
+    "audit.seal": "gives records their places",
+    "authorization_codes.create": "a step of signing in",
+    "backups.record_outcome": "the outcome of a job",
+    "cached_files.record_uses": "a count",
+    "cached_files.write": "the mirror's own work",
+    "deliveries.delete_old": "old rows",
+    "device_codes.deny": "a step of signing in",
+    "device_codes.poll": "a step of signing in",
+    "device_codes.request": "a step of signing in",
+    "downloads.add": "a count",
+    "events.announce": "is for what nobody did",
+    "events.queue": "follows from a record",
+    "expiring_keys.notify_owners": "announces what nobody did",
+    "expiry.delete_expired": "old rows",
+    "jobs.save_progress": "the progress of a job",
+    "keys.record_uses": "a count",
+    "mail_queue.claim": "the queue",
+    "approvals_eligibility.cancel": "a part of a change",
+    "cascade.cascade_package": "a part of a change",
+    "cascade.clear_unowned_name": "a part of a change",
+    "cascade.delete": "a part of a change",
+    "mail_queue.delete_old": "old rows",
+    "mail_queue.queue": "follows from a change",
+    "mail_queue.queue_for_owner": "follows from a change",
+    "mail_queue.queue_for_users": "follows from a change",
+    "mail_queue.record_attempt": "the queue",
+    "memberships.set_group_role": "a part of a change",
+    "memberships.set_manual_role": "a part of a change",
+    "job_keys.delete_publisher": "a part of a change",
+    "project_alerts.record_and_notify": "what is known of a lock file",
+    "project_alerts.record_findings": "what is known of a lock file",
+    "project_alerts.send_digests": "the queue",
+    "project_alerts.add_to_digests": "the queue",
+    "projects.delete_leftover": "old rows",
+    "projects.delete_lock": "a part of a change",
+    "projects.delete_stale": "old rows",
+    "projects.put_part": "a part of a change",
+    "projects.touch_lock": "when a build last sent it",
+    "scim.delete_group": "what the directory says; what it gives has records",
+    "scim.put_group": "what the directory says; what it gives has records",
+    "publishers.delete_all": "a part of a change",
+    "publishers.move": "a part of a change",
+    "quotas.charge": "follows from a change",
+    "identities.begin_sign_up": "a step of signing in",
+    "rechecks.lapse": "sessions end as if they had expired",
+    "rechecks.reject_token": "sessions end as if they had expired",
+    "rechecks.confirm": "the state of a re-check",
+    "rechecks.record_failure": "the state of a re-check",
+    "rechecks.replace_token": "the state of a re-check",
+    "suspension_state.store": "a part of a change",
+    "secret_rotation.reencrypt": "the same secrets, encrypted again",
+    "secret_rotation.rewrap": "the same secrets, encrypted anew",
+    "sessions.confirm": "a step of signing in",
+    "sessions.terminate": "follows from a change, or a session expired",
+    "sessions.terminate_all": "follows from a change",
+    "sessions.record_uses": "a count",
+    "settings.put_once": "what a hub makes at its first start",
+    "short_urls.shorten": "an address by another name",
+    "tokens.exchange": "a step of signing in",
+    "tokens.issue": "a step of signing in",
+    "tokens.refresh": "a step of signing in",
+    "tokens.revoke": "follows from a change",
+    "tokens.revoke_presented": "a client signs out",
+    "two_factor.begin": "counts once it is confirmed",
+    "two_factor.use_time_step": "a step of signing in",
+    "two_factor.use_recovery_code": "a step of signing in",
+    "missing_admins.notify_administrators": "mails about a change",
+    "upstream_names.record_clash": "the mirror's own work",
+    "users.confirm_by_link": "a step of signing in",
+    "users.revoke_credentials": "follows from a change",
+    "users.use_link": "a step of signing in",
+    "retention.purge_expired": "old rows",
+    "retention.record_run": "the outcome of a job",
+    "publishing_rules.set_trusted_only": "a part of a change",
+    "releases.notify_owners": "follows from a change",
+    "secret_scans.save_results": "found by the hub",
+}
+"""Functions that write tables without a record, and why they need none."""
+
+Function = tuple[set[str], bool]
+"""What a function of the domain calls, and whether it writes a table itself."""
+
+
+def functions() -> dict[str, Function]:
+    """Those that take a transaction, as `module.name`."""
+    found = {}
+    for path in (SOURCE / "domain").rglob("*.py"):
+        for node in ast.parse(path.read_text("utf-8")).body:
+            if isinstance(node, ast.FunctionDef) and any(
+                argument.arg == "tx" for argument in node.args.args
+            ):
+                found[f"{path.stem}.{node.name}"] = _calls(node, path.stem)
+    return found
+
+
+def _calls(function: ast.FunctionDef, module: str) -> Function:
+    called, writes = set(), False
+    for node in ast.walk(function):
+        if isinstance(node, ast.Call) and isinstance(node.func, ast.Name):
+            called.add(f"{module}.{node.func.id}")
+        elif isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute):
+            of = node.func.value.id if isinstance(node.func.value, ast.Name) else ""
+            writes = writes or (of == "tx" and node.func.attr in ("put", "delete"))
+            called.add(f"{of}.{node.func.attr}")
+    return called, writes
+
+
+def test_whatever_changes_a_table_leaves_a_record() -> None:
+    known = functions()
+
+    def reached(name: str, seen: set[str]) -> set[str]:
+        if name in known and name not in seen and name != "audit.record":
+            seen.add(name)
+            for called in known[name][0]:
+                reached(called, seen)
+        return seen
+
+    silent = set()
+    for name in known:
+        within = reached(name, set())
+        records = any("audit.record" in known[each][0] for each in within)
+        if any(known[each][1] for each in within) and not records:
+            silent.add(name)
+    silent = {name for name in silent if not name.partition(".")[2].startswith("_")}
+    assert silent - {"audit.record"} == set(NOT_CHANGES)

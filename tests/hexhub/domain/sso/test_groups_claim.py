@@ -1,0 +1,50 @@
+"""Reading the groups claim, whatever a provider puts there."""
+
+from __future__ import annotations
+
+import pytest
+
+from hexhub.domain.sso.groups_claim import Groups, interpret_missing, read
+
+
+@pytest.mark.parametrize(
+    ("claims", "claim", "names"),
+    [
+        ({"groups": ["dev", " ops ", ""]}, "groups", ("dev", "ops")),
+        ({"groups": []}, "groups", ()),
+        ({"groups": "dev"}, "groups", ("dev",)),
+        ({"realm_access": {"roles": ["dev"]}}, "realm_access.roles", ("dev",)),
+        ({"https://acme.example/groups": ["dev"]}, "https://acme.example/groups", ("dev",)),
+        ({"groups": ["x"] * 2000}, "groups", ("x",) * 2000),
+    ],
+)
+def test_names_are_found(claims, claim, names):
+    assert read(claims, claim) == Groups(names)
+
+
+@pytest.mark.parametrize("claims", [{}, {"groups": None}, {"roles": ["dev"]}])
+def test_a_missing_claim_is_no_empty_list(claims):
+    assert read(claims, "groups") is None
+
+
+@pytest.mark.parametrize("value", [7, True, {"dev": 1}, ["dev", None], [["dev"]], ["x"] * 2001])
+def test_what_is_no_list_of_names_says_nothing(value):
+    found = read({"groups": value}, "groups")
+    assert found.names is None
+    assert "the claim groups" in found.why
+
+
+@pytest.mark.parametrize("mark", [{"hasgroups": True}, {"_claim_names": {"groups": "src1"}}])
+def test_too_many_groups_are_never_none(mark):
+    found = interpret_missing(mark, "groups", answered=True, means_none=True)
+    assert found.names is None
+    assert "too many groups" in found.why
+
+
+def test_only_a_provider_that_answered_may_mean_none():
+    assert interpret_missing({}, "groups", answered=True, means_none=True) == Groups(())
+    assert interpret_missing({}, "groups", answered=False, means_none=True).names is None
+    assert (
+        "HEXHUB_OIDC_GROUPS_CLAIM"
+        in interpret_missing({}, "groups", answered=True, means_none=False).why
+    )

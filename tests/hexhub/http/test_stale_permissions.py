@@ -1,0 +1,107 @@
+"""A node that reaches no leader: what is read by old rights, and what a revocation says of it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+
+from cluster import Node
+from hexhub.http import stale_permissions
+from hexhub.metrics.page import Metrics
+from hexhub.node import app
+from tests.hexhub.browser import Browser
+from tests.hexhub.hubs import Person, TestHub
+from tests.hexhub.packages import package
+
+PASSWORD = "a good password"
+GUARDED = {
+    "who is signed in",
+    "who is signed in and gave the password lately",
+    "the owner of the keys",
+    "a user or organization",
+    "who holds the link",
+}
+UNKNOWN = "0123456789abcdef" * 2
+
+
+def test_no_page_about_accounts_and_rights_goes_by_old_ones() -> None:
+    routes = [route for route in app.router(Metrics()).routes if route.method == "GET"]
+    read = {
+        route.pattern: route.allow.name
+        for route in routes
+        if stale_permissions.may_read(route.pattern)
+    }
+    overview = {"/admin", "/admin/live"}
+    assert {pattern for pattern, name in read.items() if name in GUARDED} == overview
+    assert {pattern for pattern in read if "admin" in pattern or "keys" in pattern} == overview
+    fetched = [r.pattern for r in routes if r.allow.name == "callers with repository access"]
+    assert len(fetched) > 10
+    assert set(fetched) <= set(read)
+
+
+@pytest.fixture
+async def mara(hub: TestHub) -> Person:
+    person = await hub.user("mara", password=PASSWORD)
+    await person.publish(package("decimal"))
+    return person
+
+
+@pytest.fixture
+def lost(monkeypatch: pytest.MonkeyPatch, mara: Person) -> Iterator[None]:
+    """No leader answers this node, which knew the rights a moment ago."""
+    with monkeypatch.context() as patch:
+        patch.setattr(Node, "lease_valid", lambda node: False)
+        patch.setattr(Node, "allows_stale_reads", lambda node: True)
+        patch.setattr(Node, "cut_off", True)
+        yield
+
+
+@pytest.mark.usefixtures("lost")
+async def test_a_credential_that_is_not_known_here_may_be_tried_again(
+    hub: TestHub, mara: Person
+) -> None:
+    for path in ("/api/packages/decimal", "/repos/acme/names"):
+        for secret in (UNKNOWN, f"Bearer {UNKNOWN}"):
+            answer = await hub.nobody.get(path, authorization=secret)
+            assert (answer.status, "Retry-After" in answer.headers) == (503, True), path
+    assert (await mara.get("/api/packages/decimal")).status == 200
+
+
+async def test_a_revoked_key_stays_revoked(
+    hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    key = await hub.key("mara", "api")
+    assert (await key.delete("/api/keys")).status == 200
+    monkeypatch.setattr(Node, "lease_valid", lambda node: False)
+    monkeypatch.setattr(Node, "allows_stale_reads", lambda node: True)
+    assert (await key.get("/api/packages/decimal")).status == 401
+
+
+async def test_administrators_see_the_state_of_the_nodes_without_a_quorum(
+    hub: TestHub, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await hub.user("root", password=PASSWORD, admin=True)
+    browser = Browser(hub)
+    await browser.sign_in("root", PASSWORD)
+    monkeypatch.setattr(Node, "lease_valid", lambda node: False)
+    monkeypatch.setattr(Node, "allows_stale_reads", lambda node: True)
+    monkeypatch.setattr(Node, "cut_off", True)
+    page = await browser.get("/admin")
+    assert (page.status, stale_permissions.READ_ONLY_NOTICE in page.text) == (200, True)
+
+
+async def test_a_browser_reads_on_the_next_page_who_could_not_be_told(
+    hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    browser = Browser(hub)
+    await browser.sign_in("mara", PASSWORD)
+    assert "may still apply" not in (await browser.get("/dashboard")).text
+    await Browser(hub).sign_in("mara", PASSWORD)
+    monkeypatch.setattr(
+        Node, "stale_members", lambda node, index: {"hub.2": 600.0, "hub-3": 1200.0}
+    )
+    await browser.send("/dashboard/sessions", "/dashboard/sessions/revoke")
+    shown = (await browser.get("/dashboard")).text
+    assert "these unreachable nodes may still apply the old permissions: hub.2 (until 20" in shown
+    assert "hub-3 (until 20" in shown

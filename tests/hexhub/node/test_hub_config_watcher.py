@@ -1,0 +1,122 @@
+"""HEXHUB_APPLY applies each observed change once, and never a stale file."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from pathlib import Path
+
+import pytest
+
+from hexhub.config import load
+from hexhub.domain.hub_config import config_items, hub_config
+from hexhub.formats.hub_config_file import HubFile
+from hexhub.node import hub_config_watcher
+from hexhub.node.reloading import apply
+from hexhub.task_runner import TaskRunner
+from tests.hexhub.hubs import TestHub
+
+OLD = "rules: [deny oak]\n"
+NEW = "rules: [deny elm]\n"
+
+
+@pytest.fixture
+async def file(
+    hub: TestHub, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> AsyncIterator[Path]:
+    """A file that the hub looks at."""
+    monkeypatch.setattr(hub_config_watcher, "POLL_INTERVAL_S", 0.02)
+    path = tmp_path / "hub.yaml"
+    path.write_text(OLD)
+    settings = {"HEXHUB_APPLY": str(path), "HEXHUB_APPLY_PRUNE": "true"}
+    apply(load(settings, checkout=tmp_path), hub.hub)
+    task = asyncio.create_task(TaskRunner().run(hub_config_watcher.task(hub.hub)))
+    yield path
+    task.cancel()
+    await asyncio.gather(task, return_exceptions=True)
+
+
+def write(file: Path, text: str | None) -> None:
+    if text is None:
+        file.unlink()
+    else:
+        file.write_text(text)
+
+
+def rules(hub: TestHub) -> object:
+    with hub.hub.store.view() as view:
+        return config_items.plain(hub_config.export_config(view)).get("rules")
+
+
+async def until(check: Callable[[], bool]) -> None:
+    async with asyncio.timeout(120):
+        while not check():  # noqa: ASYNC110 - nothing tells of it
+            await asyncio.sleep(0.01)
+
+
+async def test_each_change_is_applied_once(hub: TestHub, file: Path) -> None:
+    of = hub.hub.config_file
+    await until(lambda: of.level == "ok")
+    assert rules(hub) == ["deny oak"]
+
+    write(file, NEW)
+    await until(lambda: rules(hub) == ["deny elm"])
+    await until(lambda: of.level == "ok")
+    write(file, OLD)
+    await until(lambda: rules(hub) == ["deny oak"])
+
+
+async def test_what_is_wrong_is_said_and_changes_nothing(hub: TestHub, file: Path) -> None:
+    of = hub.hub.config_file
+    await until(lambda: of.level == "ok")
+    for text, said in (
+        ("", "is empty"),
+        ("rulez: []", "unknown key rulez"),
+        ("rules: [forbid x]", "must be allow"),
+        (None, "No such file"),
+    ):
+        write(file, text)
+        of.look.set()
+        await until(lambda said=said: said in of.state)
+        assert (rules(hub), of.level) == (["deny oak"], "bad")
+
+
+async def test_only_the_leader_applies_it(
+    hub: TestHub, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(type(hub.hub.node), "leading", property(lambda node: False))
+    await hub_config_watcher.apply_if_needed(hub.hub, [], "a digest")
+    assert hub.hub.config_file.state == "waiting for the leader, which needs the same file"
+
+
+async def test_a_node_with_a_stale_file_does_not_revert(hub: TestHub) -> None:
+    hub.hub.config_file.prune = True
+
+    async def settle(name, previous):
+        return await hub_config_watcher.apply_if_needed(
+            hub.hub, [HubFile(rules=[f"deny {name}"])], name, previous
+        )
+
+    first = await settle("oak", None)
+    latest = await settle("fir", await settle("elm", first))
+    for previous in (None, first):  # a restarted node, and one whose file lags behind
+        assert await settle("elm", previous) is None
+        assert "has been replaced" in hub.hub.config_file.state
+        assert rules(hub) == ["deny fir"]
+    await settle("elm", latest)
+    assert rules(hub) == ["deny elm"]
+
+
+async def test_earlier_content_at_startup_is_applied_only_from_a_shared_file(hub, tmp_path):
+    path = tmp_path / "hub.yaml"
+    hub.hub.config_file.reconfigure(path, prune=True)
+
+    async def start(text, **options):
+        write(path, text)
+        await TaskRunner().run_once(hub_config_watcher.task(hub.hub, **options))
+        return rules(hub), hub.hub.config_file.level
+
+    await start(OLD)
+    await start(NEW)
+    assert await start(OLD) == (["deny elm"], "bad")
+    assert await start(OLD, shared=True) == (["deny oak"], "ok")

@@ -1,0 +1,116 @@
+"""What the process says of packages is what reading them here says, whoever else is asking."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from pprint import pformat
+
+import pytest
+
+from hexhub.errors import Malformed
+from hexhub.formats.tarball import read, read_metadata
+from hexhub.sandbox import inspection
+from hexhub.sandbox.inspection import InspectionResult, TarballInspector
+from tests.hexhub.formats.golden import load, read as golden
+from tests.hexhub.packages import crafted, package
+
+CASES = [
+    f"{kind}/{case['file']}" for kind in ("good", "bad", "lenient") for case in load(f"{kind}.json")
+]
+
+
+@pytest.fixture
+async def inspecting() -> AsyncIterator[TarballInspector]:
+    running = TarballInspector()
+    yield running
+    await running.close()
+
+
+def here(data: bytes) -> tuple[object, str | None]:
+    """The same from a reading in this process: a tarball or its metadata, and why it is refused."""
+    try:
+        return read(data), None
+    except Malformed as error:
+        problem = str(error)
+    try:
+        return read_metadata(data), problem
+    except Malformed as error:
+        return None, str(error)
+
+
+async def test_every_golden_file_is_read_as_here(inspecting: TarballInspector) -> None:
+    files = [golden(case) for case in CASES]
+    answers = await asyncio.gather(*map(inspecting.read, files))
+    told = 0
+    for case, data, answer in zip(CASES, files, answers, strict=True):
+        if answer is None:  # left to a reading here
+            continue
+        told += 1
+        assert pformat((answer.tarball, answer.problem)) == pformat(here(data)), case
+        assert (answer.scanned is None) == (answer.problem is not None), case
+    assert told > len(files) * 0.9
+
+
+@pytest.mark.parametrize("extra", [b"1180591620717411303424", b"{1, 2, 3}"])
+async def test_what_cannot_be_told_unchanged_is_left_to_others(
+    inspecting: TarballInspector, extra: bytes
+) -> None:
+    data = crafted(b'{<<"name">>, <<"pine">>}.\n{<<"extra">>, [' + extra + b"]}.\n")
+    assert read(data).metadata["extra"]
+    assert await inspecting.read(data) is None
+
+
+async def test_one_that_takes_too_long_does_not_stop_the_next(
+    inspecting: TarballInspector, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert isinstance(await inspecting.read(package("pine")), InspectionResult)
+    monkeypatch.setattr(inspection, "TIME_S", 0.01)
+    slow = package("oak", text="\n" * 60_000_000)
+    assert await inspecting.read(slow) is None
+    monkeypatch.undo()
+    assert isinstance(await inspecting.read(package("pine")), InspectionResult)
+
+
+async def test_who_leaves_takes_nobody_along(inspecting: TarballInspector) -> None:
+    asking = [asyncio.create_task(inspecting.read(package(f"p{at}"))) for at in range(6)]
+    await asyncio.sleep(0)
+    for task in asking[::2]:
+        task.cancel()
+    done = await asyncio.gather(*asking, return_exceptions=True)
+    names = [
+        each.tarball.name if isinstance(each, InspectionResult) and each.tarball else None
+        for each in done
+    ]
+    assert names == [None, "p1", None, "p3", None, "p5"]
+
+
+async def test_a_process_that_ends_is_replaced(inspecting: TarballInspector) -> None:
+    assert await inspecting.read(package("pine"))
+    process = inspecting._worker._process
+    assert process is not None
+    process.kill()
+    await process.wait()
+    assert await inspecting.read(package("pine"))
+
+
+async def test_a_process_that_cannot_start_is_left_alone_for_a_while(
+    inspecting: TarballInspector, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    started = []
+
+    async def none(*_: object, **__: object) -> None:
+        started.append(1)
+        raise OSError("no more processes")
+
+    monkeypatch.setattr(asyncio, "create_subprocess_exec", none)
+    assert [await inspecting.read(package("pine")) for _ in range(3)] == [None] * 3
+    assert started == [1]
+
+
+async def test_the_end_leaves_nobody_waiting() -> None:
+    running = TarballInspector()
+    asking = asyncio.create_task(running.read(package("pine")))
+    await asyncio.sleep(0)
+    await running.close()
+    assert await asking is None

@@ -1,0 +1,206 @@
+"""READMEs of strangers as HTML."""
+
+from __future__ import annotations
+
+import signal
+from collections.abc import AsyncIterator
+
+import pytest
+
+from hexhub.sandbox.rendering import (
+    ACCOUNT_WAITING_MAX,
+    Renderer,
+    RenderLimitExceeded,
+    RenderPending,
+    brackets,
+    readme,
+)
+from hexhub.sandbox.worker import CpuStarvation, Worker
+
+
+def html(text: str, path: str = "README.md") -> str:
+    return readme.render(text, path, "/packages/a/1.0.0/files", "/packages/a/1.0.0/raw").html
+
+
+@pytest.mark.parametrize(
+    "evil",
+    [
+        "<script>alert(1)</script>",
+        "<img src=x onerror=alert(1)>",
+        "[a](javascript:alert(1))",
+        "<a href='java\tscript:alert(1)'>a</a>",
+        "<a href='data:text/html,<script>alert(1)</script>'>a</a>",
+        "<svg onload=alert(1)><script>alert(1)</script></svg>",
+        "<style>body { display: none }</style>",
+        "<p style='position: fixed; inset: 0'>a</p>",
+        "<iframe src='https://example.org'></iframe>",
+        "<form action='/logout' method=post><button>a</button></form>",
+        "<math><mtext><table><mglyph><style><img src=x onerror=alert(1)>",
+        "<base href='https://example.org'>",
+        "<meta http-equiv=refresh content='0; url=https://example.org'>",
+        '![a](x.png" onerror="alert(1))',
+        "<a href=\"#\" onclick='alert(1)'>a</a>",
+        "<details ontoggle=alert(1) open>a</details>",
+        '<noscript><p title="</noscript><img src=x onerror=alert(1)>">',
+    ],
+)
+def test_nothing_that_runs_or_reaches_out_is_left(evil: str) -> None:
+    made = html(f"before\n\n{evil}\n\nafter").lower()
+    for trace in ("<script", "<style", "<svg", "<iframe", "<form", "<button", "<base", "<meta"):
+        assert trace not in made
+    for trace in (" onerror=", " onload=", " onclick=", " ontoggle=", " style="):
+        assert trace not in made.replace("&quot;", '"') or f"<img{trace}" not in made
+    assert 'href="javascript' not in made
+    assert 'href="data' not in made
+    assert "before" in made
+
+
+def test_pictures_come_from_the_package_and_others_become_links() -> None:
+    made = html("![logo](assets/logo.png) ![badge](https://img.example.org/b.svg)")
+    assert 'src="/packages/a/1.0.0/raw/assets/logo.png"' in made
+    assert made.count("<img") == 1
+    assert 'href="https://img.example.org/b.svg"' in made
+
+
+def test_pictures_of_other_hosts_are_numbered_where_the_hub_fetches_them() -> None:
+    text = (
+        "![a](https://one.example.org/a.svg) ![b](logo.png) [![c](//two.example.org/c.png)](x)\n\n"
+        '<img src="HTTP://three.example.org/d.png" width=40 onerror=1> <img src="data:image/png,x">'
+    )
+    made = readme.render(text, "README.md", "/files", "/raw", "/picture")
+    assert made.pictures == [
+        "https://one.example.org/a.svg",
+        "https://two.example.org/c.png",
+        "HTTP://three.example.org/d.png",
+    ]
+    for number in range(3):
+        assert f'src="/picture/{number}"' in made.html
+    assert "example.org" not in made.html
+    assert made.html.count("<img") == 4
+    many = readme.render("![x](https://example.org/x.png)\n" * 150, "README.md", "/f", "/r", "/p")
+    assert len(many.pictures) == readme.PICTURES_MAX
+    assert many.html.count('<a href="https://example.org/x.png"') == 50
+
+
+@pytest.mark.parametrize(
+    "address", ["//example.org/x.png", "\\\\example.org\\x.png", "HTTPS://example.org/x.png"]
+)
+def test_no_spelling_of_another_host_loads_a_picture(address: str) -> None:
+    assert "<img" not in html(f'<img src="{address}" alt="x">')
+
+
+def test_relative_links_stay_inside_the_package() -> None:
+    made = html("[a](CHANGELOG.md#one) [b](../../../etc/passwd)", "docs/README.md")
+    assert 'href="/packages/a/1.0.0/files/docs/CHANGELOG.md#one"' in made
+    assert 'href="/packages/a/1.0.0/files/etc/passwd"' in made
+
+
+def test_ids_of_a_readme_cannot_be_those_of_the_page() -> None:
+    made = html("# Search\n\n<a id='search' name='hits'></a> [up](#search)")
+    assert 'id="search"' not in made
+    assert 'href="#readme-search"' in made
+
+
+def test_only_classes_of_highlighting_are_kept() -> None:
+    made = html("<span class='button danger k'>a</span>\n\n```elixir\ndef a, do: 1\n```")
+    assert "button" not in made
+    assert '<span class="kd">def</span>' in made
+
+
+def test_a_readme_that_is_no_markdown_is_shown_as_it_is() -> None:
+    assert "<pre" in html("# <b>a</b>", "README.txt")
+    assert "&lt;b&gt;" in html("# <b>a</b>", "README.txt")
+
+
+def test_brackets_without_an_end_are_text_and_so_are_all_behind_too_many() -> None:
+    link = "[a](b.md)"
+    some = html("[ ![ ^[ " * 20 + f"\n\n{link} ^[a note]")
+    assert "[ ![ ^[" in some
+    assert (some.count('b.md"'), "<sup>" in some) == (1, True)
+    many = html("[ " * (brackets.UNMATCHED_MAX + 1) + f"\n\n{link}")
+    assert link in many
+
+
+@pytest.fixture
+async def rendering() -> AsyncIterator[Renderer]:
+    made = Renderer()
+    yield made
+    await made.close()
+
+
+VALUES = {"path": "README.md", "files": "/f", "raw": "/r", "patience_s": 60.0}
+SLOW = "![" * 100_000
+EVIL = VALUES | {"patience_s": 0.0, "account": "evil", "text": SLOW}
+
+
+async def test_work_that_takes_too_long_is_given_up_and_the_next_is_done(
+    rendering: Renderer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("hexhub.sandbox.rendering.TIME_S", 0.5)
+    for _ in range(2):
+        with pytest.raises(RenderLimitExceeded, match="too long"):
+            await rendering.render(("evil",), "readme", text=SLOW, **VALUES)
+    drawn, _ = await rendering.render(("good",), "readme", text="*a*", **VALUES)
+    assert "<em>" in drawn
+
+
+async def test_slow_work_is_not_waited_for_and_never_comes_before_others(
+    rendering: Renderer,
+) -> None:
+    for number in range(7):
+        with pytest.raises(RenderPending):
+            await rendering.render((f"evil {number}",), "readme", **EVIL)
+    drawn, _ = await rendering.render(("good",), "readme", account="mara", text="*a*", **VALUES)
+    assert "<em>" in drawn
+    # Of the seven no more than two had a turn before: one was begun, and one may have followed.
+    assert len(rendering._pool._quick._waiting["evil"]) >= 4
+
+
+async def test_one_account_cannot_take_all_places(rendering: Renderer) -> None:
+    refused = 0
+    for number in range(ACCOUNT_WAITING_MAX + 3):
+        with pytest.raises(RenderPending) as raised:
+            await rendering.render((f"evil {number}",), "readme", **EVIL)
+        refused += "too many" in str(raised.value)
+    assert refused == 3
+
+
+@pytest.mark.parametrize("unit", ["<div>", "<!--", "<?", "<!x ", "<ul><li>", "<b><i>"])
+def test_deep_and_endless_markup_is_drawn_in_time_that_grows_with_it(unit: str) -> None:
+    """Elements beyond a depth are left out; what takes no end is not looked through again."""
+    made = html("before\n\n" + unit * 60_000)
+    assert "before" in made
+    assert made.count("<div>") <= readme.DEPTH_MAX
+
+
+def test_a_long_list_without_end_tags_is_whole() -> None:
+    made = html("<ul>" + "<li>a" * 300 + "</ul><p>one<p>two")
+    assert made.count("<li>") == 300
+    assert "two" in made
+
+
+async def test_differences_come_as_numbered_lines(rendering: Renderer) -> None:
+    (hunk,) = await rendering.render(("d",), "changes", patience_s=60, old="a\nb\n", new="a\nc\n")
+    assert hunk["lines"] == [[" ", 1, 1, "a"], ["-", 2, 0, "b"], ["+", 0, 2, "c"]]
+
+
+async def test_source_is_highlighted_line_by_line(rendering: Renderer) -> None:
+    lines = await rendering.render(("c",), "code", patience_s=60, text='x = "<b>\n"\n', name="a.ex")
+    assert len(lines) == 2
+    assert all(line.count("<span") == line.count("</span>") for line in lines)
+    assert "&lt;b&gt;" in lines[0]
+
+
+async def test_a_task_without_a_processor_is_not_taken_for_a_slow_one() -> None:
+    worker = Worker("hexhub.sandbox.rendering.process", keep_alive=True)
+    task = {"kind": "readme", "text": "*a*", "path": "README.md", "files": "/f", "raw": "/r"}
+    try:
+        await worker.run_task("mara", task, 4.0)
+        assert worker._process is not None
+        worker._process.send_signal(signal.SIGSTOP)
+        with pytest.raises(CpuStarvation):
+            await worker.run_task("mara", task, 0.1)
+        (drawn, _), _ = await worker.run_task("mara", task, 4.0)
+        assert "<em>" in drawn
+    finally:
+        await worker.close()

@@ -1,0 +1,122 @@
+"""What looks like a credential is found, in whichever file and at whichever place; what is none is not."""
+
+from __future__ import annotations
+
+import gzip
+import random
+from collections.abc import AsyncIterator
+
+import pytest
+
+from hexhub.sandbox.secret_scan import Finding, SecretScanner, process
+from hexhub.sandbox.secret_scan.rules import RULES, Rule
+from hexhub.sandbox.secret_scan.search import OVERLAP, WINDOW, FileScanner, Match
+from tests.hexhub.packages import crafted, metadata, package, plain_tar
+from tests.hexhub.sandbox.secret_scan.texts import matching
+from tests.support.packages import tarball
+
+TOKEN = next(rule for rule in RULES if rule.kind == "GitHub token")
+
+
+def found(**files: bytes) -> tuple[Match, ...]:
+    search = FileScanner()
+    for name, content in files.items():
+        search.scan_file(name, [content])
+    return search.finish()
+
+
+def token(seed: int = 1) -> bytes:
+    return matching(TOKEN.pattern, random.Random(seed)).strip().encode()
+
+
+def test_there_is_one_rule_of_each_kind() -> None:
+    assert len(RULES) >= 150
+    assert len({rule.kind for rule in RULES}) >= 145
+
+
+@pytest.mark.parametrize("rule", RULES, ids=lambda rule: rule.kind)
+def test_what_a_rule_describes_is_found(rule: Rule) -> None:
+    chance = random.Random(7)
+    text = "\n".join(f"config {matching(rule.pattern, chance)}\n" for _ in range(20))
+    assert rule.kind in {each.kind for each in found(file=text.encode())}
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        'password: System.get_env("DATABASE_PASSWORD")',
+        'url: "postgres://postgres:postgres@localhost/app_dev"',
+        'url: "ecto://USER:PASS@HOST/DATABASE"',
+        'config :app, secret_key_base: System.fetch_env!("SECRET_KEY_BASE")',
+        "export GITHUB_TOKEN=ghp_xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx",
+        "-----BEGIN PUBLIC KEY-----\nMIIBIjANBgkqhkiG9w0BAQEFAAOCAQ8AMIIBCgKCAQEAu1SU1LfVLPHCozMxH2Mo\n",
+        "commit 5f70bf18a086007016e948b04aed3b82103a36be",
+        '"integrity": "sha512-9JtQQz0LRJ3Zl0aWBCNUfJ6Z2Kx9uXfaLq4wLdM0qJqQzYjT3Y0cK3lKQ2V1aZ8Y"',
+        '{:jason, "~> 1.4", hex: :jason, repo: "hexpm"}',
+        '@doc "the password is sent as `Authorization: Basic dXNlcjpwYXNz`"',
+    ],
+)
+def test_ordinary_text_is_no_credential(text: str) -> None:
+    assert found(file=text.encode()) == ()
+
+
+def test_a_place_is_the_file_and_the_line() -> None:
+    text = b"one\ntwo\n  key = " + token() + b"\n"
+    assert found(a=b"nothing\n", b=text, c=b"") == (Match("b", 3, "GitHub token"),)
+
+
+@pytest.mark.parametrize("at", [WINDOW - 20, WINDOW, 2 * WINDOW - OVERLAP - 3, 3 * WINDOW + 5])
+def test_a_credential_across_two_windows_is_found_once(at: int) -> None:
+    filler = (b"x" * 99 + b"\n") * (at // 100) + b"x" * (at % 100) + b" "
+    said = found(file=filler + token() + b"\n" + b"y" * WINDOW)
+    assert said == (Match("file", at // 100 + 1, "GitHub token"),)
+
+
+def test_nothing_matches_from_one_file_into_the_next() -> None:
+    whole = token()
+    assert found(a=whole[:20], b=whole[20:]) == ()
+
+
+@pytest.mark.parametrize(
+    "name", ["config/prod.secret.exs", ".env", "priv/.env.production", "id_ed25519", "a/cert.p12"]
+)
+def test_some_files_are_told_by_their_name(name: str) -> None:
+    (each,) = found(**{name: b"import Config\n"})
+    assert (each.file, each.line) == (name, 0)
+
+
+def test_a_package_exempts_files_as_hex_writes_it() -> None:
+    files = {"test/fixtures/a/key.ex": token(1), "lib/a.ex": token(2)}
+    plain = process.scan(package("pine", "1.0.0"))
+    assert (plain["found"], plain["ignore"], plain["ignored"]) == ([], (), 0)
+    contents = gzip.compress(plain_tar(files), mtime=0)
+    said = metadata("pine", secret_scan={"ignore": ["test/fixtures/**"]})
+    scanned = process.scan(crafted(said, contents=contents))
+    assert scanned["found"] == [("lib/a.ex", 1, "GitHub token")]
+    assert (scanned["ignore"], scanned["ignored"]) == (("test/fixtures/**",), 1)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        b"a" * (8 << 20),
+        b"password=" * (1 << 20),
+        b"-----BEGIN PRIVATE KEY-----\n" * 200_000,
+        b"postgres://" * 500_000,
+        b"://a:b" * 1_000_000,
+    ],
+    ids=["letters", "passwords", "keys", "addresses", "colons"],
+)
+async def test_a_hostile_line_of_eight_megabytes_is_searched_to_its_end(text: bytes) -> None:
+    body = tarball("pine", "1.0.0", {"a": text, "b": token()})
+
+    async def pieces() -> AsyncIterator[bytes]:
+        yield body
+
+    search = SecretScanner()
+    try:
+        said = await search.scan(len(body), pieces, "mara")
+    finally:
+        await search.close()
+    assert said.why_not is None
+    assert Finding("b", 1, "GitHub token") in said.found

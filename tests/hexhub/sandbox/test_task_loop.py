@@ -1,0 +1,55 @@
+"""A task that ran out of time leaves the process as good as new for the next one."""
+
+from __future__ import annotations
+
+import sys
+from pathlib import Path
+
+import pytest
+
+from hexhub.sandbox.worker import TaskTimeout, Worker
+
+SLOW = """import sys, time
+if hasattr(sys, "begun"):
+    raise ImportError("libraries with extensions cannot be imported twice")
+sys.begun = True
+until = time.process_time() + 0.3
+while time.process_time() < until:
+    pass
+VALUE = "whole"
+"""
+PROCESS = """import sys
+from hexhub.sandbox.rendering import task_loop
+
+def work():
+    sys.path.insert(0, {folder!r})
+    import takes_long
+    total = 0
+    while total >= 0 and not work.done:
+        total += 1
+    return takes_long.VALUE
+
+work.done = False
+
+def stop():
+    work.done = True
+
+task_loop.run({{"work": work, "stop": stop}})
+"""
+
+
+async def test_an_import_is_never_left_half_way(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (tmp_path / "takes_long.py").write_text(SLOW)
+    (tmp_path / "loop_of_a_test.py").write_text(PROCESS.format(folder=str(tmp_path)))
+    monkeypatch.setattr("hexhub.sandbox.worker.ROOT", f"{Path.cwd()}:{tmp_path}")
+    worker = Worker("loop_of_a_test", keep_alive=True)
+    try:
+        with pytest.raises(TaskTimeout):
+            await worker.run_task("", {"kind": "work"}, 0.1)
+        await worker.run_task("", {"kind": "stop"}, 1)
+        assert (await worker.run_task("", {"kind": "work"}, 1))[0] == "whole"
+    finally:
+        await worker.close()
+    assert "takes_long" not in sys.modules

@@ -1,0 +1,281 @@
+"""Releases that wait for approval: nowhere to be had before it, everywhere after it."""
+
+from __future__ import annotations
+
+import asyncio
+import gzip
+from datetime import timedelta
+
+import msgspec
+import pytest
+
+from hexhub.domain.accounts import organizations
+from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.core.actors import Actor
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.publishing import approvals
+from hexhub.domain.trusted_publishing import issuers
+from hexhub.schema import (
+    Membership,
+    Release,
+    StagedRelease,
+    User,
+)
+from tests.hexhub.browser import Browser
+from tests.hexhub.grants import code, second_factor
+from tests.hexhub.hubs import AGENT, Answer, Person, TestHub
+from tests.hexhub.packages import Requirement, docs, package
+from tests.hexhub.sites.api.test_trusted_publishing import PUBLISHERS, Job, operate
+from tests.support.issuer import issuing
+from tests.support.packages import tarball
+
+PASSWORD = "a good password"
+CORE = "/api/repos/acme/packages/core/releases/1.1.0"
+
+
+class Approver:
+    """Somebody with a second factor."""
+
+    def __init__(self, hub: TestHub, person: Person, secret: str) -> None:
+        self.hub, self.person, self.secret = hub, person, secret
+
+    async def __call__(self, path: str, act: str = "approve", **given: object) -> Answer:
+        headers = {"x-hex-otp": code(self.hub, self.secret)}
+        return await self.person.post(f"{path}/{act}", given, headers=headers)
+
+
+async def approver(hub: TestHub, name: str, **more: object) -> Approver:
+    person = await hub.user(name, password=PASSWORD)
+    return Approver(hub, person, await second_factor(hub, name))
+
+
+async def ask(hub: TestHub, approvals: int, repository: str = "acme", name: str = "") -> None:
+    """Have releases approved by so many people."""
+    given = {"approvals": approvals}
+    await hub.hub.store.transact(
+        publishing_rules.change, OPERATOR, repository, name, given, hub.hub.now()
+    )
+
+
+@pytest.fixture
+async def olaf(hub: TestHub) -> Approver:
+    return await approver(hub, "olaf")
+
+
+@pytest.fixture
+async def mara(hub: TestHub, olaf: Approver) -> Person:
+    """She and olaf administer acme, where core 1.0.0 is published and each further release approved."""
+    mara = await hub.user("mara", password=PASSWORD)
+    await hub.organization("acme", mara, olaf="admin")
+    assert (await mara.publish(package("core", "1.0.0"), repository="acme")).status == 201
+    await ask(hub, 1)
+    return mara
+
+
+async def everywhere(hub: TestHub, reader: Person) -> str:
+    """What the hub says wherever releases are told of, as one text."""
+    paths = (
+        *("/repos/acme/names", "/repos/acme/versions", "/repos/acme/packages/core"),
+        *("/repo/repos/acme/versions", "/repo/repos/acme/packages/core"),
+        *("/api/repos/acme/packages", "/api/repos/acme/packages/core", "/api/packages?search=core"),
+        *("/repos/acme/docs/core/1.1.0/index.html", "/repos/acme/docs/core/"),
+    )
+    said = b""
+    for path in paths:
+        answer = await reader.get(path)
+        body = answer.body
+        if body[:2] == b"\x1f\x8b":
+            body = gzip.decompress(body)
+        said += body
+    return said.decode("latin-1")
+
+
+async def test_a_release_is_nowhere_until_somebody_approves_it(
+    hub: TestHub, mara: Person, olaf: Approver
+) -> None:
+    answer = await mara.publish(package("core", "1.1.0"), repository="acme")
+    assert answer.status == 201
+    assert answer.value["version"] == "1.1.0"
+    assert answer.value["html_url"].endswith("/staged/acme/core/1.1.0")
+    assert answer.headers["X-Hex-Message"] == '"core 1.1.0 is awaiting approval";level=warn'
+    assert (await mara.post(f"{CORE}/docs", data=docs("hidden words"))).status == 201
+    file = "/repos/acme/tarballs/core-1.1.0.tar"
+    for person in (mara, olaf.person):
+        assert (await person.get(CORE)).status == 404
+        assert (await person.get(file)).status == 404
+        assert (await person.get("/repos/acme/docs/core-1.1.0.tar.gz")).status == 404
+        said = await everywhere(hub, person)
+        assert "1.0.0" in said
+        assert "1.1.0" not in said
+        assert "hidden words" not in said
+    (waits,) = (await olaf.person.get("/api/repos/acme/staged")).value
+    assert (waits["version"], waits["approvals"], waits["needed"]) == ("1.1.0", [], 1)
+
+    hub.clock.ahead = timedelta(days=3)
+    approved = await olaf(CORE, checksum=waits["checksum"])
+    assert (approved.status, approved.value["has_docs"]) == (200, True)
+    assert (await mara.get(file)).status == 200
+    assert "1.1.0" in await everywhere(hub, mara)
+    with hub.hub.store.view() as view:
+        release = view.get(Release, "acme", "core", "1.1.0")
+    assert release is not None
+    assert hub.hub.now() - release.created_at < timedelta(minutes=5)
+    assert release.publisher == "mara"
+    again = await olaf(CORE)
+    assert again.status == 409
+
+
+async def test_old_clients_get_no_message_that_crashes_them(hub: TestHub, mara: Person) -> None:
+    for version, agent in (("2.0.0", "hex/2.1.0"), ("2.0.1", "hex/2.4.2"), ("2.0.2", AGENT)):
+        answer = await mara.post(
+            "/api/repos/acme/publish",
+            data=package("core", version),
+            headers={"User-Agent": agent},
+        )
+        assert answer.status == 201
+        assert ("X-Hex-Message" in answer.headers) is (agent == AGENT)
+
+
+async def test_who_published_it_does_not_approve_it(
+    hub: TestHub, mara: Person, olaf: Approver
+) -> None:
+    await olaf.person.publish(package("core", "1.1.0"), repository="acme")
+    refused = await olaf(CORE)
+    assert (refused.status, "another person" in refused.value["message"]) == (403, True)
+    key = await hub.key("acme", "api", "organization", organization=True)
+    assert (await key.post(f"{CORE}/approve", {})).status == 403
+    assert (await mara.post(f"{CORE}/approve", {})).status == 403  # she has no second factor
+    stranger, writer = await approver(hub, "stranger"), await approver(hub, "writer")
+    assert (await stranger(CORE)).status == 404
+    add = organizations.add_member
+    await hub.hub.store.transact(add, OPERATOR, "acme", "writer", "write", hub.hub.now())
+    for act in ("approve", "reject"):
+        refused = await writer(CORE, act, reason="no")
+        assert (refused.status, refused.value["message"]) == (403, approvals.BY_OWNERS)
+
+
+async def test_publisher_creator_and_run_starter_cannot_approve(
+    hub: TestHub, mara: Person, olaf: Approver
+) -> None:
+    async with issuing() as issuer:
+        await operate(hub, issuers.add, "ci", issuer.url, "github")
+        await mara.post(PUBLISHERS, {"issuer": "ci", "claims": {"repository": "Acme/core"}})
+        job = await Job(hub, issuer).key(actor="Olaf-K")
+    assert (await job.publish(package("core", "1.1.0"), repository="acme")).status == 201
+    with hub.hub.store.view() as view:
+        row = approvals.find(view, "acme", "core", "1.1.0")
+        assert row.closed_to == ("mara",)
+        user = view.get(User, "olaf")
+        assert user is not None
+        assert approvals.approval_problem(view, Actor(user=user), row) is None
+        handles = {"GitHub": "https://github.com/olaf-k"}
+        known = msgspec.structs.replace(user, handles=handles)
+        assert "another person" in str(approvals.approval_problem(view, Actor(user=known), row))
+
+
+@pytest.mark.parametrize("exchanged", [False, True])
+async def test_key_creator_cannot_approve(hub, mara, olaf, exchanged):
+    secret = (await olaf.person.post("/api/orgs/acme/keys", {"name": "ci"})).value["secret"]
+    if exchanged:
+        body = {"grant_type": "client_credentials", "client_secret": secret, "scope": "api"}
+        body["client_id"] = "78ea6566-89fd-481e-a1d6-7d9d78eacca8"
+        secret = "Bearer " + (await hub.nobody.post("/api/oauth/token", body)).value["access_token"]
+    answer = await Person(hub, None, secret).publish(package("core", "1.1.0"), repository="acme")
+    assert answer.status == 201
+    assert (await olaf(CORE)).status == 403
+
+
+async def test_two_people_approve_and_a_new_tarball_begins_anew(
+    hub: TestHub, mara: Person, olaf: Approver
+) -> None:
+    tomas = await approver(hub, "tomas")
+    await admin(hub, "tomas")
+    await ask(hub, 2)
+    first = await mara.publish(package("core", "1.1.0"), repository="acme")
+    assert (await olaf(CORE)).status == 202
+    assert (await olaf(CORE)).status == 409
+    second = await mara.publish(package("core", "1.1.0", "changed"), repository="acme")
+    assert (first.status, second.status) == (201, 200)
+    stale = await tomas(CORE, checksum=first.value["checksum"])
+    assert (stale.status, "published again" in stale.value["message"]) == (409, True)
+    answers = await asyncio.gather(olaf(CORE), tomas(CORE))
+    assert sorted(answer.status for answer in answers) == [200, 202]
+
+
+async def admin(hub: TestHub, name: str) -> None:
+    """Make somebody an administrator of acme."""
+    row = Membership(organization="acme", username=name, role="admin")
+    await hub.hub.store.transact(lambda tx: tx.put(row))
+
+
+async def test_a_release_is_withdrawn_rejected_or_forgotten(
+    hub: TestHub, mara: Person, olaf: Approver
+) -> None:
+    for end in ("revert", "reject", "age"):
+        assert (await mara.publish(package("core", "1.1.0"), repository="acme")).status == 201
+        if end == "revert":
+            assert (await mara.delete(CORE)).status == 204
+        elif end == "reject":
+            assert (await olaf(CORE, "reject")).status == 422
+            assert (await olaf(CORE, "reject", reason="no changelog")).status == 204
+        else:
+            later = hub.hub.now() + timedelta(days=31)
+            assert await hub.hub.store.transact(approvals.delete_expired, later) == 1
+        with hub.hub.store.view() as view:
+            assert view.count(StagedRelease) == 0
+        assert (await mara.get("/api/repos/acme/packages/core/releases/1.0.0")).status == 200
+
+
+async def test_a_dependency_that_waits_is_told_at_the_approval(
+    hub: TestHub, mara: Person, olaf: Approver
+) -> None:
+    needs = {"base": Requirement("~> 1.0", repository="acme")}
+    base = "/api/repos/acme/packages/base/releases/1.0.0"
+    assert (await mara.publish(package("base"), repository="acme")).status == 201
+    body = package("core", "1.1.0", requirements=needs)
+    assert (await mara.publish(body, repository="acme")).status == 201
+    early = await olaf(CORE)
+    assert (early.status, "approve it first" in early.errors["requirements"]["base"]) == (422, True)
+    assert (await olaf(base)).status == 200
+    assert (await olaf(CORE)).status == 200
+
+
+async def test_a_package_of_everybody_asks_for_approval_too(hub: TestHub, olaf: Approver) -> None:
+    anna = await hub.user("anna")
+    assert (await anna.publish(package("pine", "1.0.0"))).status == 201
+    assert (await anna.put("/api/packages/pine/owners/olaf", {"level": "full"})).status == 204
+    await ask(hub, 1, "hexpm", "pine")
+    await anna.publish(package("pine", "1.1.0"))
+    assert (await hub.nobody.get("/tarballs/pine-1.1.0.tar")).status == 404
+    log = await hub.nobody.get("/api/packages/pine/audit-logs")
+    assert "1.1.0" not in log.body.decode()
+    assert "1.1.0" not in (await hub.nobody.get("/feeds/packages/pine.xml")).body.decode()
+    assert (await olaf("/api/packages/pine/releases/1.1.0")).status == 200
+    assert (await hub.nobody.get("/tarballs/pine-1.1.0.tar")).status == 200
+
+
+async def test_a_page_shows_what_changed_and_takes_the_decision(
+    hub: TestHub, mara: Person, olaf: Approver
+) -> None:
+    files = {
+        "lib/a.ex": b"defmodule A do\n  def new, do: 1\nend\n",
+        "CHANGELOG.md": b"# Changelog\n\n## 1.1.0\n\n- better\n\n## 1.0.0\n\n- first\n",
+    }
+    needs = {"jason": Requirement("~> 1.4")}
+    await ask(hub, 0)
+    await mara.publish(package("jason", "1.4.0"))
+    await ask(hub, 1)
+    await mara.publish(tarball("core", "1.1.0", files, requirements=needs), repository="acme")
+    await hub.user("tomas", password=PASSWORD)
+    await admin(hub, "tomas")
+    browser = Browser(hub)
+    await browser.sign_in("tomas", PASSWORD)
+    assert "core 1.1.0" in (await browser.get("/staged")).text
+    page = await browser.get("/staged/acme/core/1.1.0")
+    told = page.text.partition("<h2>Changes since")[0]
+    assert "better" in told
+    assert "first" not in told
+    assert "jason" in told
+    assert "a.ex" in page.text
+    done = await browser.submit(page, "/staged/acme/core/1.1.0", act="approve")
+    assert (done.status, done.location) == (303, "/packages/acme/core/1.1.0")

@@ -1,0 +1,58 @@
+"""The map of the site, for a hub of any size."""
+
+from __future__ import annotations
+
+import gzip
+from collections.abc import Iterator
+from xml.etree import ElementTree
+
+import pytest
+
+from hexhub.sites.web.browse import sitemap
+from tests.hexhub.hubs import Answer, Person, TestHub
+from tests.hexhub.packages import docs, package
+
+
+def addresses(answer: Answer) -> list[str]:
+    assert answer.status == 200
+    place = "{http://www.sitemaps.org/schemas/sitemap/0.9}loc"
+    return [str(each.text) for each in ElementTree.fromstring(answer.body).iter(place)]
+
+
+async def test_it_is_made_once_until_a_package_changes(
+    hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    made = []
+
+    def counted(*given: object) -> Iterator[str]:
+        made.append(given)
+        return rows(*given)  # type: ignore[arg-type]
+
+    rows = sitemap._rows
+    monkeypatch.setattr(sitemap, "_rows", counted)
+    await mara.publish(package("acorn"))
+    first = await hub.nobody.get("/sitemap.xml")
+    assert addresses(first) == [f"{hub.hub.url}/packages/acorn"]
+    again = await hub.nobody.get("/sitemap.xml", If_None_Match=first.headers["ETag"])
+    assert (again.status, len(made)) == (304, 1)
+    await mara.publish(package("oak"))
+    await mara.post("/api/packages/oak/releases/1.0.0/docs", data=docs())
+    packed = await hub.nobody.get("/sitemap.xml", Accept_Encoding="gzip")
+    assert b"/docs/oak/</loc>" in gzip.decompress(packed.body)
+    assert len(made) == 2
+
+
+async def test_a_large_one_comes_in_parts_with_an_index(
+    hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sitemap, "PART_MAX", 2)
+    names = {"acorn", "birch", "cedar", "dogwood", "elm"}
+    for name in names:
+        await mara.publish(package(name))
+    index = addresses(await hub.nobody.get("/sitemap.xml"))
+    assert index == [f"{hub.hub.url}/sitemap.xml?part={number}" for number in (1, 2, 3)]
+    found: list[str] = []
+    for address in index:
+        found += addresses(await hub.nobody.get(address.removeprefix(hub.hub.url)))
+    assert sorted(found) == [f"{hub.hub.url}/packages/{name}" for name in sorted(names)]
+    assert (await hub.nobody.get("/sitemap.xml?part=4")).status == 404

@@ -1,0 +1,171 @@
+"""Addresses with a key: each reads the feed or the badge of one package, and nothing else."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from hexhub.domain.accounts import organizations
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.schema import Key
+from tests.hexhub import hubs
+from tests.hexhub.browser import Browser, Page
+from tests.hexhub.hubs import Person, TestHub
+from tests.hexhub.packages import crafted, metadata, package
+
+PASSWORD = "a good password"
+ADDRESS = re.compile(r"(/[a-z/.]+)\?key=([0-9a-f]{32})")
+
+
+@pytest.fixture
+async def browser(hub: TestHub) -> Browser:
+    """The browser of tomas, who reads the packages of `acme` and no more."""
+    mara = await hub.user("mara")
+    await hub.user("tomas", password=PASSWORD)
+    await hub.organization("acme", mara, tomas="read")
+    for name in ("core", "other"):
+        assert (await mara.publish(package(name, "1.2.0"), repository="acme")).status == 201
+    browser = Browser(hub)
+    await browser.sign_in("tomas", PASSWORD)
+    return browser
+
+
+async def made(browser: Browser, kind: str, page: str = "/packages/acme/core") -> tuple[str, str]:
+    """The path and the key of an address that the package's page made."""
+    form = page.replace("/packages/", "/follow/" if page.count("/") > 2 else "/follow/hexpm/")
+    answer = await browser.send(page, form, kind=kind)
+    assert answer.status == 200
+    found = ADDRESS.search(answer.text)
+    assert found is not None
+    return found[1], found[2]
+
+
+async def test_a_readme_shows_the_badge_of_a_private_package(
+    hub: TestHub, browser: Browser
+) -> None:
+    path, key = await made(browser, "badge")
+    assert path == "/packages/acme/core/badge.svg"
+    assert (await hub.nobody.get(path)).status == 404
+
+    answer = await hub.nobody.get(f"{path}?key={key}")
+
+    assert (answer.status, answer.headers["Content-Type"]) == (200, "image/svg+xml")
+    assert b"v1.2.0" in answer.body
+    assert answer.headers["Cache-Control"].startswith("private")
+    assert answer.headers["Referrer-Policy"] == "no-referrer"
+    other = await hub.nobody.get(f"{path}?show=license&key={key}")
+    assert b"license" in other.body
+
+
+async def test_a_feed_reader_follows_a_private_package(hub: TestHub, browser: Browser) -> None:
+    path, key = await made(browser, "feed")
+    assert path == "/feeds/packages/acme/core.xml"
+
+    answer = await hub.nobody.get(f"{path}?key={key}")
+
+    assert (answer.status, answer.headers["Referrer-Policy"]) == (200, "no-referrer")
+    assert answer.headers["Cache-Control"].startswith("private")
+    links = ElementTree.fromstring(answer.body).findall("{http://www.w3.org/2005/Atom}link")
+    assert [link.get("rel") for link in links] == ["alternate"]
+    assert key.encode() not in answer.body
+
+
+async def test_such_a_key_opens_nothing_else(hub: TestHub, browser: Browser) -> None:
+    _, badge = await made(browser, "badge")
+    _, feed = await made(browser, "feed")
+    for key, path in (
+        (badge, "/feeds/packages/acme/core.xml"),
+        (badge, "/packages/acme/other/badge.svg"),
+        (feed, "/packages/acme/core/badge.svg"),
+        (feed, "/feeds/packages/acme/other.xml"),
+        (feed, "/packages/acme/core"),
+        (feed, "/packages/acme/core/1.2.0/files"),
+    ):
+        answer = await hub.nobody.get(f"{path}?key={key}", Accept="text/html")
+        assert answer.status == 404, path
+        assert b"tomas" not in answer.body
+    assert b"core" not in (await hub.nobody.get(f"/feeds/releases.xml?key={feed}")).body
+    for key in (badge, feed):
+        for path in ("/api/users/me", "/api/packages", "/api/repos/acme/packages/core"):
+            assert (await hub.nobody.get(path, Authorization=key)).status == 401, path
+        assert (await hub.nobody.get("/repos/acme/names", Authorization=key)).status != 200
+
+
+async def test_a_key_for_the_api_does_not_work_in_an_address(
+    hub: TestHub, browser: Browser
+) -> None:
+    mara = await hub.user("vera")
+    await mara.publish(package("open"))
+    assert (
+        await hub.nobody.get(f"/packages/open/badge.svg?key={mara.authorization}")
+    ).status == 404
+
+
+async def test_it_is_among_the_keys_and_ends_there(hub: TestHub, browser: Browser) -> None:
+    path, key = await made(browser, "badge")
+    page = await browser.get("/dashboard/keys")
+    assert "badge-acme-core" in page.text
+    assert key not in page.text
+
+    await browser.submit(page, "/dashboard/keys/revoke")
+
+    assert (await hub.nobody.get(f"{path}?key={key}")).status == 404
+
+
+async def test_it_ends_with_the_membership(hub: TestHub, browser: Browser) -> None:
+    path, key = await made(browser, "feed")
+    await hub.hub.store.transact(
+        organizations.remove_member, OPERATOR, "acme", "tomas", hub.hub.now()
+    )
+    assert (await hub.nobody.get(f"{path}?key={key}")).status == 404
+    with hub.hub.store.view() as view:
+        keys = [row for row in view.scan(Key) if row.name.startswith("feed")]
+    assert [row.revoked(hub.hub.now()) for row in keys] == [True]
+
+
+async def test_no_log_has_the_key(
+    hub: TestHub, browser: Browser, capfd: pytest.CaptureFixture[str]
+) -> None:
+    path, key = await made(browser, "badge")
+    await hub.nobody.get(f"{path}?key={key}")
+    await hub.nobody.get(f"/feeds/packages/acme/core.xml?key={key}")
+    metrics = await hub.nobody.get("/metrics")
+    said = capfd.readouterr()
+    assert key not in said.out + said.err + metrics.body.decode()
+
+
+async def test_strangers_make_none(hub: TestHub, browser: Browser) -> None:
+    await hub.user("eve", password=PASSWORD)
+    eve = Browser(hub)
+    page: Page = await eve.sign_in("eve", PASSWORD)
+    page = await eve.open("/dashboard")
+    csrf = page.form("/dashboard/profile").fields["csrf"]
+    answer = await eve.post("/follow/acme/core", {"csrf": csrf, "kind": "feed"})
+    assert answer.status == 404
+
+
+async def test_where_only_members_read_a_key_opens_the_badge_of_a_public_package(
+    tmp_path: Path,
+) -> None:
+    async with hubs.running(tmp_path, anonymous_read="false") as hub:
+        mara: Person = await hub.user("mara", password=PASSWORD)
+        await mara.publish(package("ecto"))
+        browser = Browser(hub)
+        await browser.sign_in("mara", PASSWORD)
+        path, key = await made(browser, "badge", "/packages/ecto")
+        assert (await hub.nobody.get(path)).status == 303
+        assert (await hub.nobody.get(f"{path}?key={key}")).status == 200
+        assert (await hub.nobody.get(f"{path}?key={'0' * 32}")).status == 404
+
+
+async def test_characters_that_xml_forbids_reach_no_feed(hub: TestHub) -> None:
+    mara = await hub.user("mara")
+    archive = crafted(metadata("odd", description="a\x0b\x1b\ufffe\uffff b"))
+    assert (await mara.publish(archive)).status == 201
+    for path in ("/feeds/packages/odd.xml", "/feeds/releases.xml"):
+        body = (await hub.nobody.get(path)).body
+        ElementTree.fromstring(body)
+        assert "\u241b" in body.decode()

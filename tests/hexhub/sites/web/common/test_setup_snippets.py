@@ -1,0 +1,99 @@
+"""What pages and mails give people to paste; tests/end_to_end/test_shown_lines.py pastes it."""
+
+from __future__ import annotations
+
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+from hexhub.mail import text
+from hexhub.sites.web.common import setup_snippets
+from hexhub.snippets import Target
+from tests.hexhub import hubs
+from tests.hexhub.browser import Browser
+from tests.hexhub.hubs import Person, TestHub
+from tests.hexhub.mail.test_text import VALUES
+
+URL = "https://hub.example"
+
+
+def renovate(repository: str, *, closed: bool = False) -> dict[str, object]:
+    """The configuration on the page "Set up"."""
+    tools = setup_snippets.tools(Target(URL, repository, anonymous_read=not closed))
+    (step,) = tools["Renovate"]
+    found = json.loads(step.text)
+    assert isinstance(found, dict)
+    return found
+
+
+@pytest.mark.parametrize(
+    ("repository", "where"), [("hexpm", f"{URL}/repo"), ("acme", f"{URL}/repos/acme")]
+)
+def test_renovate_asks_where_this_hub_signs(repository: str, where: str) -> None:
+    """It checks every package against the key beside it, and knows no private name by itself."""
+    found = renovate(repository)
+    assert found["packageRules"][0]["registryUrls"] == [where]
+    assert ("hostRules" in found) is (repository != "hexpm")
+
+
+def test_renovate_has_a_key_for_a_closed_hub() -> None:
+    assert renovate("hexpm", closed=True)["hostRules"][0]["matchHost"] == URL
+
+
+async def page(hub: TestHub, path: str) -> str:
+    answer = await hub.nobody.get(path, Accept="text/html")
+    assert answer.status == 200
+    return re.sub("<[^>]+>", "", answer.body.decode())
+
+
+async def test_a_closed_hub_does_not_offer_a_mirror_that_finds_nothing(tmp_path: Path) -> None:
+    """Mix shows the address in HEX_MIRROR no key."""
+    async with hubs.running(tmp_path, anonymous_read="false") as hub:
+        for path in ("/help/mirror", "/help/start?repository=hexpm"):
+            shown = await page(hub, path)
+            assert "HEX_MIRROR=" not in shown
+            assert "--auth-key KEY --no-oauth-exchange" in shown
+
+
+async def test_an_open_hub_needs_no_key(hub: TestHub) -> None:
+    assert "--no-oauth-exchange" not in await page(hub, "/help/start?repository=hexpm")
+
+
+@pytest.mark.parametrize("template", text.template_names())
+def test_every_command_in_a_mail_names_the_hub(template: str) -> None:
+    for line in text.render_email(template, dict.fromkeys(VALUES, "acme"), URL).text.splitlines():
+        assert "mix hex." not in line or line.startswith(f"HEX_API_URL={URL}/api "), line
+
+
+async def signed_in(hub):
+    """A user who can read `able` and publish to `zeta`."""
+    user = await hub.user("mara", password="correct horse battery")
+    await hub.organization("able", await hub.user("owner"), mara="read")
+    await hub.organization("zeta", user)
+    browser = Browser(hub)
+    await browser.sign_in("mara", "correct horse battery")
+    return browser
+
+
+async def test_publish_commands_default_to_a_private_repository(hub):
+    paths = ("/", "/help/start", "/help/publishing", "/help/docs")
+    for browser, organization, pages in (
+        (Browser(hub), "ORGANIZATION", paths),
+        (await signed_in(hub), "zeta", (*paths, "/setup", "/orgs/zeta")),
+    ):
+        for path in pages:
+            blocks = re.findall(r"<pre.*?</pre>", (await browser.get(path)).text, re.DOTALL)
+            commands = re.findall(r"hex\.publish.*", re.sub("<[^>]+>", "", "\n".join(blocks)))
+            assert commands, path
+            assert all(f"--organization {organization}" in each for each in commands), path
+    assert (await Browser(hub).get("/help/publishing?repository=zeta")).status == 404
+
+
+async def test_the_generated_key_reads_only_the_selected_organization(hub):
+    shown = await (await signed_in(hub)).send("/setup", "/setup/key")
+    (key,) = re.findall(r"--auth-key ([0-9a-f]{32})", re.sub("<[^>]+>", "", shown.text))
+    reader = Person(hub, "mara", key)
+    assert (await reader.get("/repos/zeta/names")).status == 200
+    assert (await reader.get("/repos/able/names")).status in (403, 404)

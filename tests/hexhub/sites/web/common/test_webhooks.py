@@ -1,0 +1,91 @@
+"""Webhooks on pages: a chat room is connected, tested, looked at and sent to again."""
+
+from __future__ import annotations
+
+import pytest
+
+from hexhub.schema import Delivery, Hook
+from tests.hexhub.browser import Browser
+from tests.hexhub.hubs import TestHub
+from tests.hexhub.tasks.test_webhooks_sender import sending
+from tests.support.receiver import receiver
+
+PASSWORD = "correct horse battery"
+SLACK = "https://hooks.slack.com/services/T000/B000/abcdefghx7Qf"
+
+
+@pytest.fixture
+async def hub_with_people(hub: TestHub) -> TestHub:
+    await hub.user("root", password=PASSWORD, admin=True)
+    mara = await hub.user("mara", password=PASSWORD)
+    await hub.user("tomas", password=PASSWORD)
+    await hub.organization("acme", mara, tomas="write")
+    return hub
+
+
+@pytest.mark.parametrize(("who", "base"), [("mara", "/orgs/acme/hooks"), ("root", "/admin/hooks")])
+async def test_a_room_is_connected(hub_with_people: TestHub, who: str, base: str) -> None:
+    hub = hub_with_people
+    browser = Browser(hub)
+    await browser.sign_in(who, PASSWORD)
+    added = await browser.send(base, base, url=SLACK, which="some")
+    assert added.status == 200, added.text
+    assert "hooks.slack.com/…x7Qf added" in added.text
+    assert "abcdefgh" not in added.text
+
+    with hub.hub.store.view() as view:
+        (row,) = view.scan(Hook)
+    assert (row.format, row.events) == ("slack", ("release.*", "docs.*", "package.*"))
+    one = f"{base}/{row.id}"
+    assert row.address in (await browser.get(base)).text
+    assert (await browser.send(one, one, act="test")).location == one
+    assert "hook.test" in (await browser.get(one)).text
+    await browser.send(one, one, act="off")
+    assert "disabled manually" in (await browser.get(one)).text
+    await browser.send(one, one, act="on")
+    assert (await browser.send(one, one, act="remove")).location == base
+    assert (await browser.get(one)).status == 404
+
+    typed = {"url": "ftp://x", "format": "teams", "which": "some", "event:key.*": "on"}
+    wrong = await browser.send(base, base, "event:docs.*", **typed)
+    assert wrong.status == 422
+    for kept in ('value="ftp://x"', '"teams" selected', 'name="event:key.*" checked'):
+        assert kept in wrong.text
+    assert 'name="event:docs.*" checked' not in wrong.text
+
+
+async def test_the_answer_is_shown_as_text_and_an_event_sent_again(
+    hub_with_people: TestHub,
+) -> None:
+    hub, base = hub_with_people, "/admin/hooks"
+    browser = Browser(hub)
+    await browser.sign_in("root", PASSWORD)
+    async with receiver() as inbox, sending(hub):
+        inbox.says = "<script>alert(1)</script>"
+        made = await browser.send(base, base, url=inbox.url, which="some")
+        assert "whsec_" in made.text
+        with hub.hub.store.view() as view:
+            (row,) = view.scan(Hook)
+        one = f"{base}/{row.id}"
+        await browser.send(one, one, act="test")
+
+        def tried() -> Delivery | None:
+            with hub.hub.store.view() as view:
+                return next((each for each in view.scan(Delivery) if each.attempts), None)
+
+        await hub.settled(lambda: tried() is not None)
+        page = (await browser.get(one)).text
+        assert "&lt;script&gt;alert(1)" in page
+        assert "<script>alert" not in page
+        sent = tried()
+        assert sent is not None
+        assert (await browser.send(one, one, act="again", delivery=sent.id)).status == 303
+        first, second = await inbox.until(2)
+        assert first.id == second.id
+
+
+async def test_other_members_see_nothing(hub_with_people: TestHub) -> None:
+    browser = Browser(hub_with_people)
+    await browser.sign_in("tomas", PASSWORD)
+    assert (await browser.get("/orgs/acme/hooks")).status == 403
+    assert (await browser.get("/admin/hooks")).status == 404

@@ -1,0 +1,136 @@
+"""Invitations on pages: taken up once, by a new account or one that there is, or withdrawn."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+
+from hexhub.domain.accounts import invitations, organizations
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.schema import Invitation, Mail, User
+from tests.hexhub.browser import Browser
+from tests.hexhub.hubs import Person, TestHub
+
+PASSWORD = "correct horse battery"
+NEW = {"username": "nia", "email": "nia@example.org", "password": PASSWORD}
+
+
+@pytest.fixture
+async def mara(hub: TestHub) -> Person:
+    mara = await hub.user("mara", password=PASSWORD)
+    await hub.user("tomas", password=PASSWORD)
+    await hub.organization("acme", mara)
+    return mara
+
+
+async def link_for(hub: TestHub, role: str = "write", link: str | None = None) -> str:
+    """The path of a new invitation; with `link` it counts as mailed."""
+    of, token = hub.hub, hub.hub.new_token()
+    await of.store.transact(
+        invitations.invite,
+        OPERATOR,
+        "acme",
+        "Nia@example.org",
+        role,
+        of.secret_hash(token),
+        link,
+        of.now(),
+    )
+    return f"/invitation?key={token}"
+
+
+def pending(hub: TestHub) -> list[Invitation]:
+    with hub.hub.store.view() as view:
+        return invitations.pending(view, "acme", hub.hub.now())
+
+
+def role(hub: TestHub, who: str) -> str | None:
+    with hub.hub.store.view() as view:
+        return organizations.role_of(view, "acme", who)
+
+
+async def test_a_stranger_makes_an_account_and_is_a_member(hub: TestHub, mara: Person) -> None:
+    link = await link_for(hub)
+    browser = Browser(hub)
+    joined = await browser.submit(await browser.open(link), "/invitation", **NEW)
+    assert joined.status == 303, joined.text
+    assert role(hub, "nia") == "write"
+    assert (await browser.get("/orgs/acme")).status == 200
+    with hub.hub.store.view() as view:
+        user = view.get(User, "nia")
+    assert user is not None
+    assert user.verified  # a hub without SMTP accepts the address, as it does at sign-up
+    assert (await Browser(hub).get(link)).status == 404
+    assert pending(hub) == []
+
+
+async def test_who_has_an_account_joins_with_it(hub: TestHub, mara: Person) -> None:
+    link = await link_for(hub)
+    browser = Browser(hub)
+    await browser.sign_in("tomas", PASSWORD)
+    assert (await browser.send(link, "/invitation")).location == "/orgs/acme"
+    assert role(hub, "tomas") == "write"
+
+
+async def test_a_member_who_opens_the_link_leaves_it_to_whom_it_is_for(
+    hub: TestHub, mara: Person
+) -> None:
+    link = await link_for(hub)
+    browser = Browser(hub)
+    await browser.sign_in("mara", PASSWORD)
+    page = await browser.get(link)
+    assert "You are already a member" in page.text
+    assert "/invitation" not in [form.action for form in page.forms()]
+    assert (len(pending(hub)), role(hub, "mara")) == (1, "admin")
+
+
+async def test_a_member_gets_the_higher_role_of_an_invitation(hub: TestHub, mara: Person) -> None:
+    browser = Browser(hub)
+    await browser.sign_in("tomas", PASSWORD)
+    for invited in ("read", "write"):
+        sent = await browser.send(await link_for(hub, role=invited), "/invitation")
+        assert sent.location == "/orgs/acme"
+        assert role(hub, "tomas") == invited
+
+
+async def test_an_invitation_ends(hub: TestHub, mara: Person) -> None:
+    first = await link_for(hub)
+    second = await link_for(hub, role="read")
+    assert (await Browser(hub).get(first)).status == 404
+    assert [row.role for row in pending(hub)] == ["read"]
+    withdraw, of = invitations.withdraw, hub.hub
+    await of.store.transact(withdraw, OPERATOR, "acme", "nia@example.org", of.now())
+    assert (await Browser(hub).get(second)).status == 404
+
+    third = await link_for(hub)
+    hub.clock.ahead += timedelta(days=8)
+    assert (await Browser(hub).get(third)).status == 404
+
+
+async def test_a_taken_name_leaves_the_invitation_as_it_was(hub: TestHub, mara: Person) -> None:
+    browser = Browser(hub)
+    page = await browser.open(await link_for(hub))
+    again = await browser.submit(page, "/invitation", **NEW | {"username": "mara"})
+    assert (again.status, role(hub, "nia"), len(pending(hub))) == (422, None, 1)
+
+
+async def test_a_mailed_link_proves_the_address(hub: TestHub, mara: Person) -> None:
+    browser = Browser(hub)
+    page = await browser.open(await link_for(hub, link="https://hub.example/invitation"))
+    await browser.submit(page, "/invitation", **NEW)
+    with hub.hub.store.view() as view:
+        user = view.get(User, "nia")
+        mails = [mail.to for mail in view.scan(Mail) if mail.template == "invitation"]
+    assert user is not None
+    assert (user.verified, mails) == (True, ["nia@example.org"])
+
+
+async def test_administrators_invite_on_a_page(hub: TestHub, mara: Person) -> None:
+    browser, page = Browser(hub), "/orgs/acme/invitations"
+    await browser.sign_in("mara", PASSWORD)
+    sent = await browser.send(page, page, email="nia@example.org", role="read")
+    assert "/invitation?key=" in sent.text
+    assert "nia@example.org" in (await browser.get(page)).text
+    assert (await browser.send(page, page, act="withdraw")).location == page
+    assert "No pending invitations" in (await browser.get(page)).text

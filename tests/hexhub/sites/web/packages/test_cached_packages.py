@@ -1,0 +1,34 @@
+"""A hub that mirrors shows what it cached, instead of calling itself empty."""
+
+from __future__ import annotations
+
+import asyncio
+
+import pytest
+
+from hexhub.sites.web.packages import cached_packages
+from tests.hexhub.browser import Browser
+from tests.hexhub.mirrors import Pair
+
+
+async def test_home_and_lists_show_what_the_upstream_has(
+    pair: Pair, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(cached_packages, "TTL_S", 0.0)
+    for name in ("pine", "pinecone", "oak"):
+        await pair.publish(name, "1.0.0")
+    assert (await pair.hub.nobody.get("/tarballs/pine-1.0.0.tar")).status == 200
+    assert pair.hub.hub.mirror is not None
+    async with asyncio.timeout(120):
+        while not any(row.path.startswith("tarballs/") for row in pair.hub.hub.mirror.copies.all()):  # noqa: ASYNC110 - nothing tells of it
+            await asyncio.sleep(0.02)
+    await pair.hub.hub.mirror.copies.flush()
+    reader = Browser(pair.hub)
+    for address in ("/", "/packages"):
+        page = (await reader.get(address)).text
+        assert 'href="/packages/pine"' in page, address
+        assert page.count(">A package of the end-to-end tests</p>") == 1, address
+        assert 'href="/packages/oak"' not in page, address
+    found = (await reader.get("/packages?search=pine")).text
+    assert found.index('href="/packages/pine"') < found.index('href="/packages/pinecone"')
+    assert 'href="/packages/oak"' not in found

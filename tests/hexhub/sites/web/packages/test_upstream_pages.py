@@ -1,0 +1,83 @@
+"""Packages of the upstream on pages of ours."""
+
+from __future__ import annotations
+
+import re
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from hexhub.domain.catalog import advisories
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.formats import osv
+from tests.hexhub.browser import Browser
+from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.mirrors import Pair, mirroring
+from tests.support.packages import Requirement, tarball
+
+PASSWORD = "a good password"
+
+
+@pytest.fixture
+async def pine(pair: Pair) -> Pair:
+    """An upstream with a package, and a hub that mirrors it."""
+    for version in ("1.0.0", "1.1.0"):
+        await pair.publish("pine", version)
+    return pair
+
+
+async def test_an_upstream_package_has_a_page_with_it_there_or_not(pine: Pair) -> None:
+    browser = Browser(pine.hub)
+    page = await browser.get("/packages/pine")
+    assert page.status == 200
+    assert ">from 127.0.0.1<" in page.text
+    assert "1.1.0" in page.text
+    assert "/packages/pine/1.0.0" in (await browser.get("/packages/pine?show=versions")).text
+    pine.between.fault = "reset"
+    pine.hub.clock.ahead = timedelta(days=9)
+    assert "1.1.0" in (await browser.get("/packages/pine")).text
+
+
+async def test_a_dependency_leads_to_its_page_here(
+    tmp_path: Path, upstream_keys: tuple[Path, Path]
+) -> None:
+    async with mirroring(tmp_path, upstream_keys, dependency_check="upstream") as pair:
+        await pair.publish("pine", "1.0.0")
+        olaf = await pair.hub.user("olaf")
+        needs = {"pine": Requirement("~> 1.0")}
+        made = await olaf.publish(tarball("cone", "1.0.0", {"a": b"a"}, requirements=needs))
+        assert made.status == 201, made.body
+        page = await Browser(pair.hub).get("/packages/cone?show=dependencies")
+        assert 'href="/packages/pine"' in page.text
+
+
+async def test_a_passer_by_sees_what_is_kept_and_makes_nothing_be_fetched(pine: Pair) -> None:
+    passer_by, reader = Browser(pine.hub), Browser(pine.hub)
+    await pine.hub.user("reader", password=PASSWORD)
+    await reader.sign_in("reader", PASSWORD)
+    files = "/packages/pine/1.0.0/files"
+    assert (await passer_by.get(files)).status == 404
+    page = await reader.get(files)
+    assert page.status == 200, page.text[-1800:]
+    assert "README.md" in (await passer_by.get(files)).text
+    await reader.get("/packages/pine/1.1.0/files")
+    assert (await passer_by.get("/diff/pine/1.0.0..1.1.0")).status == 200
+
+
+async def test_a_name_that_nobody_has_is_no_page(pine: Pair) -> None:
+    browser = Browser(pine.hub)
+    for path in ("/packages/nothing", "/packages/pine/9.9.9", "/packages/pine?show=audit"):
+        assert (await browser.get(path)).status == 404, path
+
+
+async def test_what_the_upstream_signed_about_its_package_has_the_tab(pair: Pair) -> None:
+    for version in ("1.0.0", "1.1.0", "1.2.0"):
+        await pair.publish("acorn", version)
+    entry, upstream = osv.read(advisory(summary="Tags <leak>")), pair.upstream.hub
+    await upstream.store.transact(advisories.put, OPERATOR, [entry], upstream.now())
+    page = (await Browser(pair.hub).get("/packages/acorn/1.0.0?show=advisories")).text
+    text = " ".join(re.sub("<[^>]*>", " ", page).split())
+    assert (
+        "high 7.5 Tags &lt;leak&gt; Affected 1.0.0 to 1.1.0 includes 1.0.0 Fixed in 1.2.0" in text
+    )

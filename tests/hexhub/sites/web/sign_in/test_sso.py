@@ -1,0 +1,344 @@
+"""Signing in with the company's account, at a provider on loopback."""
+
+from __future__ import annotations
+
+import re
+from datetime import timedelta
+
+import pytest
+import structlog
+from joserfc import jwt
+from joserfc.jwk import RSAKey
+
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import accounts
+from hexhub.schema import Identity, User
+from tests.hexhub import hubs
+from tests.hexhub.browser import Browser
+from tests.hexhub.grants import code, second_factor
+from tests.support import provider as providers
+
+PASSWORD = "a good password"
+
+
+@pytest.fixture
+async def acme():
+    async with providers.providing() as provider:
+        yield provider
+
+
+@pytest.fixture
+async def hub(tmp_path, acme):
+    async with hubs.running(tmp_path, **providers.settings(acme)) as running:
+        acme.now = running.clock
+        yield running
+        assert not running.faults, running.faults[0]
+
+
+@pytest.fixture
+def browser(hub):
+    return Browser(hub)
+
+
+async def visit(browser, acme, address="/login/sso"):
+    """Follow the button to the provider and come back."""
+    page = await browser.get(address)
+    assert page.status == 303, page.text
+    assert page.location.startswith(f"{acme.url}/authorize?tenant=acme&")
+    return await browser.get(back(browser.hub, acme, page))
+
+
+def back(hub, acme, page):
+    """Where the provider sends a browser that was sent there. The hub calls itself by its setting."""
+    return acme.visit(page.location).removeprefix(hub.hub.url)
+
+
+def rows(hub, record):
+    with hub.hub.store.view() as view:
+        return list(view.scan(record))
+
+
+async def test_the_first_sign_in_makes_an_account_and_the_next_finds_it(hub, acme, browser):
+    page = await browser.get("/login?return=/orgs")
+    assert "Sign in with Acme" in page.text
+    page = await visit(browser, acme, "/login/sso?return=/orgs")
+    assert (page.status, page.location) == (303, "/orgs")
+    assert "mara" in (await browser.get("/dashboard")).text
+    assert acme.asked_for["code_challenge_method"] == "S256"
+    assert "prompt" not in acme.asked_for
+    (user,) = rows(hub, User)
+    assert (user.username, user.password_hash) == ("mara", None)
+    assert user.primary.address == "mara@acme.example"
+    # The name is others' to give: the subject decides.
+    acme.person |= {"preferred_username": "mara.lee", "email": "new@acme.example"}
+    other = Browser(hub)
+    await visit(other, acme)
+    assert "mara" in (await other.get("/dashboard")).text
+    assert [row.username for row in rows(hub, User)] == ["mara"]
+    assert [row.name for row in rows(hub, Identity)] == ["mara.lee"]
+
+
+async def test_what_only_userinfo_tells_counts(hub, acme, browser):
+    acme.in_userinfo = ("preferred_username", "email")
+    assert (await visit(browser, acme)).location == "/setup"
+    assert [row.username for row in rows(hub, User)] == ["mara"]
+
+
+async def test_a_name_that_exists_is_linked_by_its_owner_alone(hub, acme, browser):
+    await hub.user("mara", password=PASSWORD, address="mara@acme.example")
+    page = await visit(browser, acme, "/login/sso?return=/orgs")
+    assert page.location == "/login/sso/account"
+    assert (await browser.get("/dashboard")).status == 303
+    page = await browser.submit(
+        await browser.get("/login?return=/login/sso/link"),
+        "/login",
+        username="mara",
+        password=PASSWORD,
+    )
+    assert page.location == "/login/sso/link"
+    assert not rows(hub, Identity)
+    page = await browser.send("/login/sso/link", "/login/sso/link")
+    assert (page.status, page.location) == (303, "/orgs")
+    again = Browser(hub)
+    assert (await visit(again, acme)).location == "/dashboard"
+    assert "mara" in (await again.get("/dashboard")).text
+    # Somebody else with the same name and address at the provider gets nothing of it.
+    acme.person |= {"sub": "2"}
+    assert (await visit(Browser(hub), acme)).location == "/login/sso/account"
+
+
+async def test_who_has_another_name_here_chooses_one(hub, acme, browser):
+    acme.person |= {"preferred_username": "Q"}
+    assert (await visit(browser, acme)).location == "/login/sso/account"
+    page = await browser.send("/login/sso/account", "/login/sso/account", username="x")
+    assert page.status == 422
+    assert "at least 3 characters" in page.text
+    page = await browser.submit(page, "/login/sso/account", username="quinn")
+    assert (page.status, page.location) == (303, "/setup")
+    assert [row.username for row in rows(hub, Identity)] == ["quinn"]
+
+
+async def test_a_second_factor_is_asked_for_too(hub, acme, browser):
+    await visit(browser, acme)
+    secret = await second_factor(hub, "mara")
+    other = Browser(hub)
+    page = await visit(other, acme, "/login/sso?return=/orgs")
+    assert (await other.get("/dashboard")).status == 303
+    page = await other.submit(page, "/login/code", code=code(hub, secret))
+    assert (page.status, page.location) == (303, "/orgs")
+
+
+async def test_what_matters_asks_the_provider_again(hub, acme, browser):
+    await visit(browser, acme)
+    assert (await browser.get("/dashboard/delete")).status == 200
+    hub.clock.ahead += timedelta(hours=2)
+    page = await browser.open("/dashboard/delete")
+    assert "Sign in with Acme again" in page.text
+    assert "Password for mara" not in page.text
+    again = "/login/sso?again&return=/dashboard/delete"
+    # One that does not ask proves nothing, nor does somebody else.
+    acme.override = {"auth_time": int(hub.clock().timestamp()) - 3600}
+    page = await visit(browser, acme, again)
+    assert page.status == 401
+    assert "did not ask you to reauthenticate" in page.text
+    assert (acme.asked_for["prompt"], acme.asked_for["max_age"]) == ("login", "0")
+    acme.override = {"sub": "2"}
+    assert (await visit(browser, acme, again)).status == 401
+    assert (await browser.get("/dashboard/delete")).status == 303
+    acme.override = {}
+    assert (await visit(browser, acme, again)).location == "/dashboard/delete"
+    assert (await browser.get("/dashboard/delete")).status == 200
+
+
+async def test_a_provider_that_never_says_when_leaves_the_second_factor(hub, acme, browser):
+    acme.asks_again = False
+    await visit(browser, acme)
+    assert (await browser.get("/dashboard/delete")).status == 303
+    assert (await browser.get("/dashboard")).status == 200
+    secret = await second_factor(hub, "mara")
+    page = await browser.open("/dashboard/delete")
+    wrong = await browser.submit(page, "/login/confirm/code", code="000000")
+    assert wrong.status == 401
+    page = await browser.submit(page, "/login/confirm/code", code=code(hub, secret))
+    assert page.status == 303
+    assert (await browser.get("/dashboard/delete")).status == 200
+
+
+async def test_an_account_is_linked_and_unlinked_from_its_own_page(hub, acme, browser):
+    await hub.user("lena", password=PASSWORD)
+    await browser.sign_in("lena", PASSWORD)
+    assert "Link account" in (await browser.get("/dashboard/sso")).text
+    page = await visit(browser, acme, "/login/sso?return=/dashboard/sso")
+    assert page.location == "/login/sso/link"
+    await browser.send("/login/sso/link", "/login/sso/link")
+    page = await browser.get("/dashboard/sso")
+    assert "<strong>mara</strong>" in page.text
+    # The same person cannot open a second account.
+    await hub.user("otto", password=PASSWORD)
+    otto = Browser(hub)
+    await otto.sign_in("otto", PASSWORD)
+    refused = await visit(otto, acme, "/login/sso?return=/dashboard/sso")
+    assert refused.status == 409
+    assert "is linked to lena." in refused.text
+    await browser.submit(page, "/dashboard/sso/unlink")
+    assert not rows(hub, Identity)
+    assert (await browser.get("/dashboard")).status == 303
+
+
+async def test_who_has_no_password_cannot_lock_themselves_out(hub, acme, browser):
+    await visit(browser, acme)
+    page = await browser.send("/dashboard/sso", "/dashboard/sso/unlink")
+    assert page.status == 422
+    assert "Set a password first" in page.text
+    assert rows(hub, Identity)
+
+
+async def test_a_disabled_account_stays_so(hub, acme, browser):
+    await visit(browser, acme)
+    await hub.disable("mara")
+    page = await visit(browser, acme)
+    assert page.status == 403
+    assert "account on this hub is disabled" in page.text
+
+
+async def test_an_answer_to_another_browser_counts_nothing(hub, acme, browser):
+    page = await browser.get("/login/sso")
+    address = back(hub, acme, page)
+    page = await Browser(hub).get(address)
+    assert page.status == 400
+    assert "started in another browser" in page.text
+    page = await browser.get(address.replace("state=", "state=x"))
+    assert page.status == 400
+    assert not rows(hub, User)
+
+
+async def test_a_code_counts_once(hub, acme, browser):
+    page = await browser.get("/login/sso")
+    address, kept = back(hub, acme, page), dict(browser.cookies)
+    assert (await browser.get(address)).status == 303
+    thief = Browser(hub)
+    thief.cookies = kept
+    page = await thief.get(address)
+    assert page.status == 401
+    assert "already used" in page.text
+
+
+async def test_made_up_codes_are_refused_after_a_while_without_asking(hub, acme, browser):
+    for status in (*[401] * 10, 429):
+        page = await browser.get("/login/sso")
+        state = acme.visit(page.location).partition("state=")[2].partition("&")[0]
+        page = await browser.get(f"/login/sso/callback?code=%ED%A0%80&state={state}")
+        assert page.status == status
+
+
+async def test_hostile_answers_are_no_fault(hub, acme, browser):
+    for query in ("", "?state=%00", "?state=%ED%A0%80&code=x", "?error=%0a<b>", "?state=&state="):
+        await browser.get("/login/sso")
+        assert (await browser.get(f"/login/sso/callback{query}")).status in (400, 404)
+    browser.cookies["hexhub-sso"] = "AAAA"
+    assert (await browser.get("/login/sso/callback?state=x")).status == 400
+
+
+OTHER = RSAKey.generate_key(2048, {"kid": "first"})
+
+
+def forged(alg):
+    def make(acme):
+        said = {"iss": acme.url, "aud": "hub", "sub": "1", "exp": 9999999999, "nonce": "x"}
+        return jwt.encode({"alg": alg, "kid": "first"}, said, OTHER, algorithms=[alg])
+
+    return make
+
+
+@pytest.mark.parametrize(
+    ("override", "said"),
+    [
+        ({"nonce": "another"}, "belongs to another sign-in"),
+        ({"aud": "another"}, "is not for hub"),
+        ({"iss": "https://other.example"}, "from another issuer"),
+        ({"exp": 1000}, "clocks of Acme and this hub differ"),
+        ({"iat": 9999999999}, "clocks of Acme and this hub differ"),
+        ({"azp": "another"}, "issued to another client"),
+        ({"sub": None}, "no valid subject"),
+        ({"sub": ["1"]}, "no valid subject"),
+    ],
+)
+async def test_a_token_that_is_wrong_lets_nobody_in(hub, acme, browser, override, said):
+    acme.override = override
+    page = await visit(browser, acme)
+    assert page.status == 401
+    assert said in page.text
+    assert (await browser.get("/dashboard")).status == 303
+    assert not rows(hub, User)
+
+
+async def test_a_token_of_another_key_or_of_none_lets_nobody_in(hub, acme, browser):
+    acme.token = forged("RS256")(acme)
+    assert "not signed by a key of this issuer" in (await visit(browser, acme)).text
+    acme.token = "eyJhbGciOiJub25lIn0.eyJzdWIiOiIxIn0."
+    assert (await visit(browser, acme)).status == 401
+    assert not rows(hub, User)
+
+
+async def test_troubles_are_said_in_a_sentence_and_logged_without_secrets(hub, acme, browser):
+    with structlog.testing.capture_logs() as lines:
+        acme.secret = "rotated"
+        page = await visit(browser, acme)
+        assert page.status == 401
+        assert "Acme rejected this hub&#39;s client credentials" in page.text
+        assert "HEXHUB_OIDC_CLIENT_SECRET" in lines[-1]["cause"]
+        acme.error = "access_denied"
+        page = await visit(browser, acme)
+        assert "Acme denied the sign-in" in page.text
+        assert "access_denied" in lines[-1]["cause"]
+        acme.error, acme.away = None, True
+        page = await visit(browser, acme)
+        assert page.status == 503
+        assert "use your password" in page.text
+    assert providers.SECRET not in str(lines)
+    assert "mara" not in str(lines)
+
+
+async def test_clocks_that_differ_are_named(hub, acme, browser):
+    """The provider's answers tell its time: here that of this machine, which the hub has left behind."""
+    acme.now = lambda: hub.clock() - hub.clock.ahead
+    for minutes, sides in ((10, "behind"), (-10, "ahead of")):
+        hub.clock.ahead = timedelta(minutes=minutes)
+        with structlog.testing.capture_logs() as lines:
+            page = await visit(browser, acme)
+        assert page.status == 401
+        assert "clocks of Acme and this hub differ" in page.text
+        assert re.fullmatch(
+            rf"the provider's clock is (599|600|601) s {sides} this node's",
+            lines[-1]["cause"],
+        ), lines
+
+
+async def test_passwords_go_on_while_the_provider_is_away(hub, acme, browser):
+    acme.away = True
+    await hub.user("lena", password=PASSWORD)
+    assert (await browser.get("/login/sso")).status == 503
+    assert (await browser.sign_in("lena", PASSWORD)).status == 303
+
+
+async def test_a_device_is_let_in_by_the_provider(hub, acme, browser):
+    """What `mix hex.user auth` opens."""
+    page = await browser.get("/oauth/device?user_code=ABCD-EFGH")
+    assert page.status == 303
+    wanted = page.location.partition("return=")[2]
+    page = await visit(browser, acme, f"/login/sso?return={wanted}")
+    assert page.location.startswith("/oauth/device?user_code=")
+
+
+async def test_a_deleted_account_takes_its_link_along(hub, acme, browser):
+    await visit(browser, acme)
+    await hub.hub.store.revoke(accounts.delete, OPERATOR, "mara", hub.hub.now())
+    assert not rows(hub, Identity)
+
+
+async def test_without_a_provider_nothing_is_there(tmp_path):
+    async with hubs.running(tmp_path) as hub:
+        browser = Browser(hub)
+        assert "Sign in with" not in (await browser.get("/login")).text
+        for path in ("/login/sso", "/login/sso/callback", "/login/sso/account"):
+            assert (await browser.get(path)).status == 404

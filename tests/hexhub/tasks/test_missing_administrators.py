@@ -1,0 +1,80 @@
+"""The operators hear of what nobody administers who can sign in: by mail, page and doctor."""
+
+from __future__ import annotations
+
+from hexhub.cli.doctor import check_administrators
+from hexhub.domain.accounts import suspension
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.schema import Mail, User
+from hexhub.tasks import missing_administrators
+from tests.hexhub.browser import Browser
+from tests.hexhub.hubs import TestHub
+
+PASSWORD = "a good password"
+
+
+async def leaves(hub: TestHub, name: str) -> None:
+    """Somebody is suspended as by the company, which wins over the last administrator."""
+
+    def switch_off(tx):
+        suspension.add(tx, OPERATOR, name, "scim", hub.hub.now())
+
+    await hub.hub.store.revoke(switch_off)
+
+
+async def look(hub: TestHub) -> list[tuple[str, str]]:
+    """What the leader does every few minutes; all mails so far."""
+    await missing_administrators.notify_operators(
+        hub.hub.store, "operator@example.org", hub.hub.now()
+    )
+    with hub.hub.store.view() as view:
+        rows = [row for row in view.scan(Mail) if row.template == "without_administrator"]
+    return [(row.to, row.values["name"]) for row in rows]
+
+
+async def test_an_organization_that_lost_its_last_administrator_is_told_once(hub: TestHub) -> None:
+    await hub.user("boss", admin=True, password=PASSWORD)
+    mara, _ = await hub.user("mara"), await hub.user("lena")
+    await hub.organization("acme", mara, lena="write")
+    assert await look(hub) == []
+    browser = Browser(hub)
+    await browser.sign_in("boss", PASSWORD)
+    assert "No active administrator" not in (await browser.get("/admin")).text
+    await leaves(hub, "mara")
+    told = [("boss@example.org", "acme")]
+    assert await look(hub) == told
+    assert await look(hub) == told
+    assert "No active administrator for acme" in (await browser.get("/admin")).text
+    await hub.hub.store.transact(suspension.resume, OPERATOR, "mara", hub.hub.now())
+    assert await look(hub) == told
+    await leaves(hub, "mara")
+    assert await look(hub) == told * 2
+
+
+async def test_a_hub_without_an_administrator_tells_who_runs_it(hub: TestHub) -> None:
+    assert await look(hub) == []  # nobody is there yet
+    await hub.user("boss", admin=True)
+    await leaves(hub, "boss")
+    assert await look(hub) == [("operator@example.org", "this hub")]
+    with hub.hub.store.view() as view:
+        assert view.get(User, "boss").admin
+
+
+class Node:
+    """What a node answers to the doctor."""
+
+    def __init__(self, found: list[dict[str, object]]) -> None:
+        self.found = found
+
+    def request(self, method: str, path: str) -> list[dict[str, object]]:
+        assert (method, path) == ("GET", "/unattended")
+        return self.found
+
+
+def test_the_doctor_says_what_to_do() -> None:
+    assert not list(check_administrators(Node([])))
+    rows = [{"name": "this hub", "hub": True}, {"name": "acme", "hub": False}]
+    hub, acme = check_administrators(Node(rows))
+    assert (hub.level, acme.level) == ("bad", "bad")
+    assert hub.fix == "hexhub user resume NAME, or hexhub user admin NAME"
+    assert acme.fix.endswith("hexhub org member add acme NAME --role admin")

@@ -1,0 +1,163 @@
+"""News about locked releases: one mail a person and day, however often it is imported."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+
+from hexhub.domain.catalog import advisories
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.projects import projects
+from hexhub.domain.rules import release_rules
+from hexhub.formats import osv
+from hexhub.mail import text
+from hexhub.schema import Mail, ProjectFile, ProjectFindings, ProjectRelease
+from hexhub.task_runner import BatchFailed
+from hexhub.tasks.projects_checks import ProjectChecks
+from tests.hexhub.formats.test_osv import advisory
+from tests.hexhub.hubs import Person, TestHub
+from tests.support.locks import mix_lock
+from tests.support.packages import tarball
+
+PATH = "/api/orgs/acme/projects/{}/lock"
+DAY = timedelta(days=1, minutes=1)
+
+
+@pytest.fixture
+async def mara(hub: TestHub) -> Person:
+    """Her `shop` uses acorn 1.0.0, her `blog` 1.2.0."""
+    mara = await hub.user("mara")
+    await hub.organization("acme", mara)
+    for version in ("1.0.0", "1.2.0"):
+        await mara.publish(tarball("acorn", version, {"src/a.erl": b"-module(a).\n"}))
+    await mara.put(PATH.format("shop"), data=mix_lock({"acorn": "1.0.0"}))
+    await mara.put(PATH.format("blog"), data=mix_lock({"acorn": "1.2.0"}))
+    return mara
+
+
+@pytest.fixture
+async def checks(hub: TestHub, mara: Person) -> ProjectChecks:
+    checks = ProjectChecks(hub.hub.node, lambda: hub.hub.lock_check, hub.hub.now)
+    hub.hub.store.subscribe(checks.changed)
+    return checks
+
+
+async def learn(hub: TestHub, **changed: object) -> None:
+    entry = osv.read(advisory(**changed))
+    await hub.hub.store.transact(advisories.put, OPERATOR, [entry], hub.hub.now())
+
+
+def mails(hub: TestHub) -> list[Mail]:
+    with hub.hub.store.view() as view:
+        return [mail for mail in view.scan(Mail) if mail.template == "project_affected"]
+
+
+async def test_an_advisory_is_one_mail_and_once(hub: TestHub, checks: ProjectChecks) -> None:
+    await learn(hub)
+    await checks.check_changed()
+    (mail,) = mails(hub)
+    written = text.render_email(mail.template, mail.values, "https://hub.example").text
+    assert "- acme/shop (main): acorn 1.0.0: EEF-CVE-2026-0001, " in written
+    assert "; 1.2.0 is clean" in written
+    assert "blog" not in written
+
+    await learn(hub)
+    await learn(hub, summary="The same, in other words")
+    await checks.check_changed()
+    assert len(mails(hub)) == 1
+
+
+async def test_what_comes_later_waits_for_the_next_day(
+    hub: TestHub, mara: Person, checks: ProjectChecks
+) -> None:
+    await learn(hub)
+    await checks.check_changed()
+    retired = {"reason": "security", "message": "do not use"}
+    answer = await mara.post("/api/packages/acorn/releases/1.2.0/retire", retired)
+    assert answer.status == 204
+    await checks.check_changed()
+    assert len(mails(hub)) == 1
+    hub.clock.ahead += DAY
+    await checks.check_old()
+    assert "acme/blog (main): acorn 1.2.0: do not use (high)" in mails(hub)[1].values["line00"]
+    with hub.hub.store.view() as view:
+        row = view.get(ProjectFindings, "acme", "blog", "main")
+    assert [day.high for day in row.days] == [1, 1]
+
+
+async def test_who_sent_a_bad_lock_knows_already(
+    hub: TestHub, mara: Person, checks: ProjectChecks
+) -> None:
+    await learn(hub)
+    await mara.put(PATH.format("new"), data=mix_lock({"acorn": "1.0.0"}))
+    await checks.check_changed()
+    assert [mail.values.get("line01") for mail in mails(hub)] == [None]
+
+
+async def test_a_rule_of_the_organization_counts(
+    hub: TestHub, mara: Person, checks: ProjectChecks
+) -> None:
+    core = tarball("core", "1.0.0", {"src/a.erl": b"-module(a).\n"})
+    await mara.publish(core, repository="acme")
+    await mara.put(PATH.format("shop"), data=mix_lock({"acme/core": "1.0.0"}))
+    rule = release_rules.build_rule("deny", "core", None, None, hub.hub.now(), repository="acme")
+    await hub.hub.store.transact(release_rules.add, OPERATOR, rule)
+    await checks.check_changed()
+    assert "acme/core 1.0.0" in mails(hub)[0].values["line00"]
+
+
+async def test_branches_are_forgotten_but_never_the_main_one(
+    hub: TestHub, mara: Person, checks: ProjectChecks
+) -> None:
+    await mara.put(PATH.format("shop") + "?ref=next", data=mix_lock({"acorn": "1.2.0"}))
+    hub.clock.ahead += timedelta(days=91)
+    await checks.delete_stale()
+    with hub.hub.store.view() as view:
+        found = projects.of_organization(view, "acme")
+    assert {name: [lock.ref for lock in locks] for name, locks in found.items()} == {
+        "blog": ["main"],
+        "shop": ["main"],
+    }
+    hub.clock.ahead += timedelta(hours=1)
+    await checks.delete_stale()
+    with hub.hub.store.view() as view:
+        assert view.count(ProjectRelease, "acme") == view.count(ProjectFile, "acme") == 2
+
+
+async def test_an_accepted_advisory_is_reported_once_the_acceptance_expires(hub, mara, checks):
+    terms = {"reason": "Unused", "expires_on": str((hub.hub.now() + DAY).date())}
+    await mara.put("/api/orgs/acme/accepted-advisories/CVE-2026-0001", terms)
+    assert len(checks.affected_branches()) == 2
+    await learn(hub, id="GHSA-aaaa")
+    await checks.check_changed()
+    assert mails(hub) == []
+    hub.clock.ahead += 2 * DAY
+    await checks.check_old()
+    assert len(mails(hub)) == 1
+
+    hub.clock.ahead += DAY
+    await learn(hub)  # an alias is no new finding
+    await checks.check_changed()
+    assert len(mails(hub)) == 1
+
+
+async def test_a_failing_project_is_retried_and_does_not_block_the_others(
+    hub, mara, checks, monkeypatch
+):
+    await mara.put(PATH.format("broken"), data=mix_lock({"acorn": "1.0.0"}))
+    check_branch, checked = checks._check_branch, []
+
+    async def fail_first(check, key):
+        checked.append(key[1])
+        if len(checked) == 1:
+            raise OSError("unreadable")
+        await check_branch(check, key)
+
+    monkeypatch.setattr(checks, "_check_branch", fail_first)
+    await learn(hub)
+    with pytest.raises(BatchFailed, match="acme/broken/main"):
+        await checks.check_changed()
+    assert len(mails(hub)) == 1
+    await checks.check_changed()
+    assert checked == ["broken", "shop", "broken"]

@@ -1,0 +1,312 @@
+"""Events reach webhooks: signed, in order, again after a failure, and nobody where they may not go."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from datetime import timedelta
+
+import pytest
+from aiohttp.web import Response
+from standardwebhooks.webhooks import Webhook, WebhookVerificationError
+
+from hexhub.domain.core import events
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.webhooks import deliveries, webhooks
+from hexhub.formats import sealed
+from hexhub.schema import Delivery, Hook, Mail
+from hexhub.task_runner import TaskRunner
+from hexhub.tasks import webhooks_sender
+from hexhub.tasks.webhooks_sender import WebhookSender
+from tests.hexhub.hubs import Person, TestHub
+from tests.support.packages import tarball
+from tests.support.receiver import Receiver, receiver
+
+SECRET, OTHER = b"first secret of 24 bytes", b"other secret of 24 bytes"
+
+
+@asynccontextmanager
+async def sending(hub: TestHub, *hosts: str, offline: bool = False) -> AsyncIterator[WebhookSender]:
+    """The leader at work; `hosts` are allowed although they are not public."""
+    of = hub.hub
+    sender = WebhookSender(
+        of.node, of.url, of.sealing_key, of.now, "HexHub test", hosts=hosts, offline=offline
+    )
+    task = asyncio.create_task(TaskRunner().run(sender.task()))
+    try:
+        yield sender
+    finally:
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+
+
+@pytest.fixture
+async def inbox() -> AsyncIterator[Receiver]:
+    async with receiver() as found:
+        yield found
+
+
+@pytest.fixture
+async def mara(hub: TestHub) -> Person:
+    mara = await hub.user("mara")
+    await hub.organization("acme", mara)
+    return mara
+
+
+async def added(
+    hub: TestHub, inbox: Receiver, organization: str = "acme", secret: bytes = SECRET
+) -> Hook:
+    """A hook that is told of releases."""
+    of = hub.hub
+
+    def wrap(value: bytes) -> bytes:
+        return sealed.wrap(of.sealing_key, webhooks.PURPOSE, value, os.urandom(sealed.NONCE_SIZE))
+
+    kept = (wrap(inbox.url.encode()), wrap(secret))
+    return await of.store.transact(
+        webhooks.add, OPERATOR, organization, inbox.url, "json", ["release.*"], kept, of.now()
+    )
+
+
+def hook_of(hub: TestHub) -> Hook:
+    with hub.hub.store.view() as view:
+        (row,) = view.scan(Hook)
+    return row
+
+
+async def publish(mara: Person, version: str) -> None:
+    archive = tarball("core", version, {"src/core.erl": b"-module(core).\n"})
+    assert (await mara.publish(archive, repository="acme")).status == 201
+
+
+def rows(hub: TestHub) -> list[Delivery]:
+    with hub.hub.store.view() as view:
+        return list(view.scan(Delivery))
+
+
+async def settled(hub: TestHub, attempts: int) -> Delivery:
+    """The only delivery, once it was tried so often."""
+    await hub.settled(lambda: rows(hub)[0].attempts >= attempts)
+    return rows(hub)[0]
+
+
+async def test_a_publish_arrives_signed(hub: TestHub, mara: Person, inbox: Receiver) -> None:
+    await added(hub, inbox)
+    async with sending(hub, "127.0.0.1"):
+        await publish(mara, "1.0.0")
+        (message,) = await inbox.until(1)
+        row = await settled(hub, 1)
+
+    Webhook(SECRET).verify(message.body, dict(message.headers))
+    with pytest.raises(WebhookVerificationError):
+        Webhook(SECRET).verify(message.body + b" ", dict(message.headers))
+    assert message.headers["X-HexHub-Event"] == "release.publish"
+    value = message.value
+    assert value["actor"] == {"type": "user", "name": "mara"}
+    assert value["organization"] == "acme"
+    assert value["subject"] == {
+        "name": "acme/core 1.0.0",
+        "html_url": f"{hub.hub.url}/packages/acme/core/1.0.0",
+    }
+    assert value["text"] == "mara published acme/core 1.0.0"
+    assert value["data"]["release"]["version"] == "1.0.0"
+    assert (row.status, row.due, row.attempts) == (200, None, 1)
+
+
+async def test_two_secrets_sign_while_one_replaces_the_other(
+    hub: TestHub, mara: Person, inbox: Receiver
+) -> None:
+    made = await added(hub, inbox)
+    of, nonce = hub.hub, os.urandom(sealed.NONCE_SIZE)
+    kept = sealed.wrap(of.sealing_key, webhooks.PURPOSE, OTHER, nonce)
+    await of.store.transact(webhooks.change, OPERATOR, "acme", made.id, of.now(), secret=kept)
+    async with sending(hub, "127.0.0.1"):
+        await publish(mara, "1.0.0")
+        (message,) = await inbox.until(1)
+        for secret in (SECRET, OTHER):
+            Webhook(secret).verify(message.body, dict(message.headers))
+
+    row = hook_of(hub)
+    assert len(list(webhooks.signing_secrets(row, hub.hub.now()))) == 2
+    assert len(list(webhooks.signing_secrets(row, hub.hub.now() + timedelta(days=2)))) == 1
+
+
+async def test_eleven_failures_are_survived_and_twelve_end_the_hook(
+    hub: TestHub, mara: Person, inbox: Receiver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(webhooks_sender, "BACKOFF_S", 0.0)
+    monkeypatch.setattr(webhooks_sender, "POLL_INTERVAL_S", 0.02)
+    await added(hub, inbox)
+    inbox.answers = [Response(status=500, text="x" * 5000) for _ in range(11)]
+    async with sending(hub, "127.0.0.1"):
+        await publish(mara, "1.0.0")
+        for attempt in range(1, 12):
+            row = await settled(hub, attempt)
+            assert (row.status, row.answer) == (500, "x" * 1024)
+            assert row.due is not None
+            hub.clock.ahead += timedelta(days=1.2)
+        assert (await settled(hub, 12)).status == 200
+        assert len({message.id for message in inbox.messages}) == 1
+
+        inbox.answers = [Response(status=500) for _ in range(12)]
+        (one,) = rows(hub)
+        of = hub.hub
+        await of.store.transact(webhooks.redeliver, OPERATOR, "acme", one.hook, one.id, of.now())
+        for attempt in range(1, 13):
+            await settled(hub, attempt)
+            hub.clock.ahead += timedelta(days=1.2)
+
+    assert "12 attempts failed" in (hook_of(hub).off or "")
+    with hub.hub.store.view() as view:
+        assert [mail.to for mail in view.scan(Mail) if mail.template == "hook_off"] == [
+            "mara@example.org"
+        ]
+
+
+async def test_gone_ends_a_hook_and_retry_after_is_obeyed(
+    hub: TestHub, mara: Person, inbox: Receiver
+) -> None:
+    await added(hub, inbox)
+    inbox.answers = [Response(status=429, headers={"Retry-After": "7200"})]
+    async with sending(hub, "127.0.0.1"):
+        await publish(mara, "1.0.0")
+        row = await settled(hub, 1)
+    now = hub.hub.now()
+    assert events.format_timestamp(now + timedelta(hours=1.9)) < (row.due or "")
+    assert (row.due or "") < events.format_timestamp(now + timedelta(hours=2.1))
+
+    inbox.answers = [Response(status=410)]
+    hub.clock.ahead += timedelta(hours=3)
+    async with sending(hub, "127.0.0.1"):
+        await settled(hub, 2)
+    assert "410" in (hook_of(hub).off or "")
+
+
+async def test_a_redirect_is_not_followed(hub: TestHub, mara: Person, inbox: Receiver) -> None:
+    async with receiver() as inside:
+        await added(hub, inbox)
+        inbox.answers = [Response(status=307, headers={"Location": inside.url})]
+        async with sending(hub, "127.0.0.1"):
+            await publish(mara, "1.0.0")
+            row = await settled(hub, 1)
+    assert (row.status, inside.messages) == (307, [])
+    assert row.due is not None
+
+
+async def test_members_reach_public_addresses_only(
+    hub: TestHub, mara: Person, inbox: Receiver
+) -> None:
+    await added(hub, inbox)
+    async with sending(hub):
+        await publish(mara, "1.0.0")
+        row = await settled(hub, 1)
+    assert inbox.messages == []
+    assert "HEXHUB_HOOK_HOSTS" in (row.error or "")
+
+
+async def test_a_receiver_that_hangs_keeps_nobody_waiting(
+    hub: TestHub, mara: Person, inbox: Receiver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(webhooks_sender, "TIME_S", 1.0)
+    async with receiver() as other:
+        inbox.hangs = True
+        await added(hub, inbox)
+        await added(hub, other)
+        async with sending(hub, "127.0.0.1"):
+            for number in range(3):
+                await publish(mara, f"1.{number}.0")
+            await other.until(3)
+            assert len(inbox.messages) == 1
+            await hub.settled(
+                lambda: any(row.error == "no response within 1 s" for row in rows(hub))
+            )
+
+
+async def test_who_leads_next_sends_what_was_not_sent_with_the_same_id(
+    hub: TestHub, mara: Person, inbox: Receiver
+) -> None:
+    await added(hub, inbox)
+    await publish(mara, "1.0.0")  # nobody sends yet: the leader has ended
+    (row,) = rows(hub)
+    inbox.hangs = True
+    async with sending(hub, "127.0.0.1"):
+        await inbox.until(1)  # the next one ends between the try and its note
+    inbox.hangs = False
+    async with sending(hub, "127.0.0.1"):
+        await inbox.until(2)
+    assert [message.id for message in inbox.messages] == [row.id] * 2
+
+
+def test_the_pauses_grow_from_half_a_minute_to_a_day() -> None:
+    outcome = deliveries.Outcome(at=None, took_ms=0, status=500)  # type: ignore[arg-type]
+    pauses = [deliveries.retry_delay(count, outcome) for count in range(1, deliveries.ATTEMPTS_MAX)]
+    assert pauses[0] == timedelta(seconds=30)
+    assert abs(pauses[-1] - timedelta(days=1)) < timedelta(seconds=1)
+    assert pauses == sorted(pauses)
+
+
+async def test_a_test_does_not_wait_until_a_receiver_has_rested(
+    hub: TestHub, mara: Person, inbox: Receiver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(webhooks_sender, "BACKOFF_S", 3600.0)
+    monkeypatch.setattr(webhooks_sender, "BACKOFF_MAX_S", 3600.0)
+    made = await added(hub, inbox)
+    inbox.answers = [Response(status=500)]
+    async with sending(hub, "127.0.0.1"):
+        await publish(mara, "1.0.0")
+        await settled(hub, 1)
+        await publish(mara, "1.1.0")
+        await asyncio.sleep(0.3)
+        assert len(inbox.messages) == 1
+        await hub.hub.store.transact(webhooks.test, OPERATOR, "acme", made.id, hub.hub.now())
+        kinds = [message.headers["X-HexHub-Event"] for message in await inbox.until(3)]
+    assert kinds == ["release.publish", "release.publish", "hook.test"]
+
+
+async def test_nor_does_an_event_that_somebody_sends_again(
+    hub: TestHub, mara: Person, inbox: Receiver, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(webhooks_sender, "BACKOFF_S", 3600.0)
+    monkeypatch.setattr(webhooks_sender, "BACKOFF_MAX_S", 3600.0)
+    made = await added(hub, inbox)
+    inbox.answers = [Response(status=500)]
+    async with sending(hub, "127.0.0.1"):
+        await publish(mara, "1.0.0")
+        failed = await settled(hub, 1)
+        again = (OPERATOR, "acme", made.id, failed.id, hub.hub.now())
+        await hub.hub.store.transact(webhooks.redeliver, *again)
+        ids = [message.headers["webhook-id"] for message in await inbox.until(2)]
+    assert ids == [failed.id] * 2
+
+
+async def test_an_offline_hub_tells_the_hosts_that_its_operator_listed(
+    hub: TestHub, mara: Person, inbox: Receiver
+) -> None:
+    await added(hub, inbox, organization="")  # the hub's own, which may go anywhere otherwise
+    async with sending(hub, offline=True):
+        await publish(mara, "1.0.0")
+        row = await settled(hub, 1)
+    assert "this hub is offline: HEXHUB_HOOK_HOSTS" in (row.error or "")
+    hub.clock.ahead += timedelta(hours=1)
+    async with sending(hub, "127.0.0.1", offline=True):
+        assert (await inbox.until(1))[0].value["type"] == "release.publish"
+
+
+async def test_an_exception_while_building_an_event_counts_as_an_attempt(
+    hub, mara, inbox, monkeypatch
+):
+    def attempted():
+        with hub.hub.store.view() as view:
+            return any(row.attempts for row in view.scan(Delivery))
+
+    def broken(*_):
+        raise KeyError("field")
+
+    monkeypatch.setattr(webhooks_sender.hook_messages, "build_body", broken)
+    await added(hub, inbox, organization="")
+    await mara.publish(tarball("acorn", "1.0.0", {"README.md": b"text"}))
+    async with sending(hub):
+        await hub.settled(attempted)
+    assert attempted()
