@@ -175,7 +175,7 @@ async def test_redirects_are_followed_but_not_in_circles(tmp_path: Path) -> None
 
     async with serving(answer) as url, asking(url, tmp_path) as upstream:
         assert await upstream.fetch("repo", "here", _bytes, size_max=100) == b"there"
-        with pytest.raises(BadUpstreamResponse, match="circles"):
+        with pytest.raises(BadUpstreamResponse, match="too many redirects"):
             await upstream.fetch("repo", "round", _bytes, size_max=100)
 
 
