@@ -8,7 +8,7 @@ import msgspec
 
 from hexhub.domain.core import events
 from hexhub.domain.webhooks import webhooks
-from hexhub.formats import webhook_chat
+from hexhub.formats import webhooks_chat
 from hexhub.formats.control_characters import without_controls
 from hexhub.schema import PUBLIC, AuditRecord, Delivery, Hook
 
@@ -25,7 +25,7 @@ def build_body(hook: Hook, delivery: Delivery, record: AuditRecord, url: str) ->
     link = url + path_of(record)
     if hook.format == webhooks.JSON:
         return msgspec.json.encode(build_event(delivery, record, url, link))
-    return msgspec.json.encode(webhook_chat.build_payload(hook.format, summarize(record), link))
+    return msgspec.json.encode(webhooks_chat.build_payload(hook.format, summarize(record), link))
 
 
 def build_event(delivery: Delivery, record: AuditRecord, url: str, link: str) -> dict[str, object]:

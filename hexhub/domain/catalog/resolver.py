@@ -17,7 +17,6 @@ from hexhub.domain.catalog import registry
 from hexhub.domain.rules import release_rules
 from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import Malformed
-from hexhub.formats.registry_values import RegistryPackage
 from hexhub.formats.version import Condition, Requirement, SortKey, Version
 from hexhub.schema import PUBLIC
 
@@ -128,19 +127,6 @@ def for_package(view: View, repository: str, name: str, now: datetime) -> Resolv
             yield Candidate(release.version, retired, blocked, bool(release.advisory_indexes))
 
     return Resolver(candidates())
-
-
-def for_registry_entry(package: RegistryPackage, is_blocked: Callable[[str], bool]) -> Resolver:
-    """Build the resolver of a registry entry, such as an upstream package."""
-    return Resolver(
-        Candidate(
-            release.version,
-            retired=release.retired is not None,
-            blocked=is_blocked(release.version),
-            vulnerable=bool(release.advisory_indexes),
-        )
-        for release in package.releases
-    )
 
 
 def _parse(candidates: Iterable[Candidate]) -> Iterator[_Entry]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from hexhub.formats.version import Version
-from hexhub.schema import PUBLIC
+from hexhub.schema import PUBLIC, Release
 
 PLAIN_ATOM = re.compile(r"[a-z][A-Za-z0-9_]*")
 
@@ -18,6 +18,27 @@ def configs(repository: str, name: str, app: str, version: str) -> dict[str, obj
         "rebar.config": rebar(name, app, version),
         "erlang.mk": erlang_mk(name, version),
     }
+
+
+def dependency_snippets(release: Release, *, local: bool) -> list[tuple[str, str]]:
+    """The dependency line for each build tool; the package's own tools come first."""
+    name, app, version = release.package, release.app, release.version
+    lines = [
+        ("mix.exs", mix(release.repository, name, app, version)),
+        ("rebar.config", rebar(name, app, version)),
+    ]
+    # Gleam accepts only hex.pm's signature, and the erlang.mk line cannot name an organization.
+    if not local:
+        lines.append(("gleam.toml", gleam(name, version)))
+    elif "gleam" in release.build_tools:
+        lines.append(("gleam.toml", gleam_path(name)))
+    if release.repository == PUBLIC:
+        lines.append(("erlang.mk", erlang_mk(name, version)))
+    first = {"rebar3": "rebar.config", "gleam": "gleam.toml", "make": "erlang.mk"}
+    wanted = "mix.exs"
+    if "mix" not in release.build_tools:
+        wanted = next((first[tool] for tool in release.build_tools if tool in first), wanted)
+    return sorted(lines, key=lambda line: line[0] != wanted)
 
 
 def mix(repository: str, name: str, app: str, version: str) -> str:

@@ -20,7 +20,7 @@ from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import hub_config
 from hexhub.domain.hub_config.config_items import KINDS, Parts
 from hexhub.domain.hub_config.hub_config import Change
-from hexhub.domain.hub_config.webhook_items import Box
+from hexhub.domain.hub_config.webhooks_items import Box
 from hexhub.errors import StateConflict
 from hexhub.schema import SetUpChange, SetUpPart, User
 

@@ -16,7 +16,7 @@ from hexhub.domain.accounts import memberships, organizations, pending_members, 
 from hexhub.domain.catalog import publishing_rules, quotas
 from hexhub.domain.core import audit, audit_params, cluster_version, validation
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.hub_config import webhook_items
+from hexhub.domain.hub_config import webhooks_items
 from hexhub.domain.lifecycle import retention
 from hexhub.domain.operations import notices
 from hexhub.domain.projects import accepted_advisories
@@ -512,10 +512,10 @@ KINDS = (
     _retention(),
     Kind(ACCEPTED_ADVISORY, _acceptances, _accept, _revoke_acceptance),
     Kind(
-        webhook_items.HOOK,
-        webhook_items.list_current,
+        webhooks_items.HOOK,
+        webhooks_items.list_current,
         lambda tx, origin, name, value, now: None,
-        webhook_items.remove,
+        webhooks_items.remove,
     ),
     Kind(
         "notice", _notice, _put_notice, lambda tx, origin, name, now: notices.clear(tx, origin, now)

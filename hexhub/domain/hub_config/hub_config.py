@@ -20,9 +20,9 @@ import msgspec
 from cluster import KeyInvalid, Transaction, View
 from hexhub.domain.core import validation
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.hub_config import config_items, webhook_items
+from hexhub.domain.hub_config import config_items, webhooks_items
 from hexhub.domain.hub_config.config_items import KINDS, Kind, Name, Parts
-from hexhub.domain.hub_config.webhook_items import HOOK, Box
+from hexhub.domain.hub_config.webhooks_items import HOOK, Box
 from hexhub.domain.rules import release_rules
 from hexhub.domain.trusted_publishing.ci_claims import GITHUB
 from hexhub.domain.webhooks import webhooks
@@ -240,7 +240,7 @@ def apply_lazily(
 ) -> Iterator[Change]:
     """Make the changes lazily: the caller may stop after any of them and resume later."""
     count = 0
-    hooks_ = webhook_items.resolve_all(tx, wanted[HOOK], box, now)
+    hooks_ = webhooks_items.resolve_all(tx, wanted[HOOK], box, now)
     wanted = wanted | {"member": config_items.resolve_members(tx, wanted["member"])}
     wanted = wanted | {HOOK: {name: value for name, (value, _) in hooks_.items()}}
     with_admin = {name[0] for name, role in wanted["member"].items() if role == "admin"}

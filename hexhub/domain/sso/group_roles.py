@@ -52,12 +52,6 @@ def in_use(view: View) -> bool:
     return next(view.scan(GroupMapping), None) is not None
 
 
-def relevant_groups(view: View, groups: Iterable[str], required: str | None) -> tuple[str, ...]:
-    """Filter `groups` to those that have a mapping or are required for sign-in."""
-    given_by = mappings_by_group(view)
-    return tuple(name for name in _names(groups) if name in given_by or name == required)
-
-
 def parse(text: object) -> tuple[str, str]:
     """Parse `acme:write`, or `admin` for the hub, into organization and role. Raises Invalid."""
     typed = text.strip().lower() if isinstance(text, str) else ""

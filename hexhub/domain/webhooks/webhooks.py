@@ -18,11 +18,11 @@ from hexhub.domain.accounts import organizations, permissions
 from hexhub.domain.core import audit, cluster_version, events
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Errors, Invalid, NotFound
-from hexhub.formats import webhook_chat
+from hexhub.formats import webhooks_chat
 from hexhub.schema import AuditRecord, Delivery, Hook
 
 JSON = "json"
-FORMATS = (JSON, *webhook_chat.FORMATS)
+FORMATS = (JSON, *webhooks_chat.FORMATS)
 PURPOSE = "webhook"
 """The encryption purpose of webhook URLs and secrets."""
 HOOKS_MAX = 20

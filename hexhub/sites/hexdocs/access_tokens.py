@@ -10,7 +10,6 @@ from __future__ import annotations
 import base64
 import hmac
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
 from datetime import timedelta
 from typing import TypeAlias
 
@@ -22,6 +21,7 @@ from hexhub.http import auth
 from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.schema import PUBLIC, Membership, Session
+from hexhub.sites.shared.docs_urls import DocsTarget
 
 SessionLoader: TypeAlias = Callable[[Call], Awaitable[None]]
 """Finds the session of a browser and sets the actor of the call."""
@@ -30,15 +30,6 @@ LIFETIME = timedelta(minutes=15)
 STEP_S = 300
 """Tokens issued within this many seconds are identical, so that browser caching works."""
 MARK = "~"
-
-
-@dataclass(frozen=True, slots=True)
-class DocsTarget:
-    """Identifies a package's documentation. A `version` of None means the latest."""
-
-    repository: str
-    name: str
-    version: str | None
 
 
 def is_open(call: Call, repository: str) -> bool:

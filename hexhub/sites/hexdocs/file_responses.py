@@ -14,8 +14,9 @@ from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.http.response_cache.request_matcher import theme
 from hexhub.schema import Release
-from hexhub.sites.hexdocs import access_tokens, package_links, storage_shim, urls
-from hexhub.sites.hexdocs.access_tokens import DocsTarget
+from hexhub.sites.hexdocs import access_tokens, storage_shim
+from hexhub.sites.shared import docs_urls, package_links
+from hexhub.sites.shared.docs_urls import DocsTarget
 from hexhub.storage.unpacked import Pack, PackedFile
 
 TYPES = {
@@ -74,8 +75,8 @@ def isolation_headers(call: Call, place: DocsTarget) -> dict[str, str]:
         "Vary": "Accept-Encoding",
         "Referrer-Policy": "same-origin",
     }
-    if urls.is_hub(call):
-        forms = urls.origin(call) + urls.base_path(call, place.repository, place.name)
+    if docs_urls.is_hub(call):
+        forms = docs_urls.origin(call) + docs_urls.base_path(call, place.repository, place.name)
         headers["Content-Security-Policy"] = SANDBOX.format(forms=forms)
     if not access_tokens.is_open(call, place.repository):
         headers["X-Robots-Tag"] = "noindex, nofollow"
@@ -111,7 +112,7 @@ async def serve_file(
     }
     if is_page and place.version and access_tokens.is_open(call, place.repository):
         newest = DocsTarget(place.repository, place.name, None)
-        canonical = urls.page_url(call, newest, None, entry.path).partition("?")[0]
+        canonical = docs_urls.page_url(call, newest, None, entry.path).partition("?")[0]
         headers["Link"] = f'<{canonical.removesuffix("index.html")}>; rel="canonical"'
     if script and "Cookie" not in headers["Vary"]:
         headers["Vary"] += ", Cookie"
@@ -137,9 +138,9 @@ def serve_markdown(call: Call, place: DocsTarget, text: str) -> Response:
 
 def _storage_shim(call: Call, place: DocsTarget) -> bytes:
     """Return the script that replaces the browser's storage in a sandboxed page."""
-    if not urls.is_hub(call):
+    if not docs_urls.is_hub(call):
         return b""
-    base = urls.base_path(call, place.repository, place.name)
+    base = docs_urls.base_path(call, place.repository, place.name)
     return storage_shim.script(base, theme(call.request.headers.get("Cookie", "")))
 
 

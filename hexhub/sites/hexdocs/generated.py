@@ -14,8 +14,9 @@ from hexhub.domain.catalog import packages
 from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.schema import Release
-from hexhub.sites.hexdocs import access_tokens, file_responses, urls
-from hexhub.sites.hexdocs.access_tokens import DocsTarget
+from hexhub.sites.hexdocs import access_tokens, file_responses
+from hexhub.sites.shared import docs_urls
+from hexhub.sites.shared.docs_urls import DocsTarget
 
 LEFT_OUT = ("404.html", "search.html")
 
@@ -29,10 +30,10 @@ def docs_config(
     current page with `fetch`, which sends no cookie.
     """
     newest = packages.latest(releases)
-    base = urls.base_path(call, place.repository, place.name)
+    base = docs_urls.base_path(call, place.repository, place.name)
     nodes = []
     for release in releases:
-        where = base + quote(release.version, safe=urls.SAFE)
+        where = base + quote(release.version, safe=docs_urls.SAFE)
         passed = access_tokens.derive_token(call, place, token, release.version) if token else ""
         node: dict[str, object] = {
             "version": f"v{release.version}",
@@ -52,7 +53,7 @@ async def sitemap(call: Call, place: DocsTarget, release: Release) -> StreamResp
     """The sitemap: every page of the newest documentation."""
     assert release.docs_checksum is not None
     pack = await call.hub.files.unpacked.get("docs", release.docs_checksum)
-    base = urls.origin(call) + urls.base_path(call, place.repository, place.name)
+    base = docs_urls.origin(call) + docs_urls.base_path(call, place.repository, place.name)
     changed = release.updated_at.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
     row = Markup(
         "<url><loc>{}</loc><lastmod>{}</lastmod><changefreq>daily</changefreq>"

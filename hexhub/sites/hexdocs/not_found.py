@@ -12,8 +12,9 @@ from markupsafe import Markup
 from hexhub.domain.publishing import docs
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Package
-from hexhub.sites.hexdocs import access_tokens, package_links, urls
-from hexhub.sites.hexdocs.access_tokens import DocsTarget
+from hexhub.sites.hexdocs import access_tokens
+from hexhub.sites.shared import docs_urls, package_links
+from hexhub.sites.shared.docs_urls import DocsTarget
 
 OFFERED = 30
 STYLE = Markup(
@@ -54,10 +55,10 @@ def page(call: Call, message: str) -> Response:
         address = package_links.package(call, DocsTarget(repository, name, None))
         package = Markup('<a href="{}">{}</a> · ').format(address, name)
     if versions:
-        base = urls.base_path(call, repository, name)
+        base = docs_urls.base_path(call, repository, name)
         item = Markup('<li><a href="{}">{}</a></li>')
         rows = [item.format(base, "latest")] + [
-            item.format(f"{base}{quote(version, safe=urls.SAFE)}/", version)
+            item.format(f"{base}{quote(version, safe=docs_urls.SAFE)}/", version)
             for version in versions[:OFFERED]
         ]
         offer = Markup("<ul>{}</ul>").format(Markup("").join(rows))

@@ -16,18 +16,11 @@ from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.hexdocs import (
-    access_tokens,
-    file_responses,
-    generated,
-    not_found,
-    package_links,
-    upstream,
-    urls,
-)
-from hexhub.sites.hexdocs.access_tokens import DocsTarget, SessionLoader
+from hexhub.sites.hexdocs import access_tokens, file_responses, generated, not_found
+from hexhub.sites.hexdocs.access_tokens import SessionLoader
 from hexhub.sites.repo_mirror import SHORT_TTL_S
-from hexhub.sites.shared import docs_markdown
+from hexhub.sites.shared import docs_markdown, docs_urls, package_links, upstream_docs
+from hexhub.sites.shared.docs_urls import DocsTarget
 
 ALLOW = Access("callers with documentation access")
 
@@ -78,9 +71,9 @@ async def show(call: Call) -> StreamResponse:
     place = DocsTarget(repository, name, version)
     token = rest.pop(0) if rest and rest[0].startswith(access_tokens.MARK) else None
     path = "/".join(rest)
-    if not urls.is_right_host(call) and access_tokens.is_open(call, repository):
+    if not docs_urls.is_right_host(call) and access_tokens.is_open(call, repository):
         return file_responses.redirect(
-            urls.page_url(call, place, None, _with_trailing_slash(call, path))
+            docs_urls.page_url(call, place, None, _with_trailing_slash(call, path))
         )
     call.cache_terms = CacheTerms(stamp=call.hub.topics.stamp((repository, name)))
     if access_tokens.is_open(call, repository):
@@ -95,7 +88,7 @@ async def show(call: Call) -> StreamResponse:
         if (terms := call.cache_terms) is not None:  # no counter tracks the upstream's releases
             soon = call.now.timestamp() + SHORT_TTL_S
             call.cache_terms = msgspec.structs.replace(terms, until=min(soon, terms.until or soon))
-        release, releases = await upstream.find(call, place)
+        release, releases = await upstream_docs.find(call, place)
     if path == "docs_config.js":
         return generated.docs_config(call, place, releases, token)
     if path == "sitemap.xml" and version is None and access_tokens.is_open(call, repository):
@@ -111,23 +104,23 @@ async def _admit(
     if token is not None:
         await auth.sync_permissions(call)  # the session may have been revoked on another node
         actor = access_tokens.token_actor(call, place, token)
-        if access_tokens.may_read(call, actor, place.repository) and urls.is_right_host(call):
+        if access_tokens.may_read(call, actor, place.repository) and docs_urls.is_right_host(call):
             call.cache_terms = access_tokens.cache_terms(call, place, token)
             return None
-        return file_responses.redirect(urls.page_url(call, place, None, path, here=True))
+        return file_responses.redirect(docs_urls.page_url(call, place, None, path, here=True))
     by_header = await access_tokens.header_actor(call)
     if access_tokens.may_read(call, by_header, place.repository):
         call.cache_grant = auth.cache_grant(call, by_header, "docs", place.repository)
         return None
-    if not urls.is_hub(call):
-        return file_responses.redirect(urls.page_url(call, place, None, path, here=True))
+    if not docs_urls.is_hub(call):
+        return file_responses.redirect(docs_urls.page_url(call, place, None, path, here=True))
     if call.actor.anonymous:
-        back = urls.page_url(call, place, None, path, here=True).removeprefix(call.hub.url)
+        back = docs_urls.page_url(call, place, None, path, here=True).removeprefix(call.hub.url)
         return file_responses.redirect(f"{call.hub.url}/login?return={quote(back)}")
     if call.session is None or not access_tokens.may_read(call, call.actor, place.repository):
         raise NotFound
     made = access_tokens.issue_token(call, place, call.session)
-    return file_responses.redirect(urls.page_url(call, place, made, path))
+    return file_responses.redirect(docs_urls.page_url(call, place, made, path))
 
 
 def _with_trailing_slash(call: Call, path: str) -> str:

@@ -10,13 +10,10 @@ from hexhub.domain.publishing import docs
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.hexdocs import package_links, upstream
-from hexhub.sites.hexdocs.access_tokens import DocsTarget
 from hexhub.sites.mcp import docs_references, results
 from hexhub.sites.mcp.packages import require_files, split
-from hexhub.sites.shared import docs_markdown
-from hexhub.sites.web.browse.package_list import docs_result_path
-from hexhub.sites.web.common import visibility
+from hexhub.sites.shared import docs_markdown, package_links, upstream_docs, visibility
+from hexhub.sites.shared.docs_urls import DocsTarget
 
 FOUND_MAX = 15
 EDOC_MODULES = "modules-frame"
@@ -41,7 +38,7 @@ async def search(call: Call, given: Mapping[str, str]) -> str:
         lines += [
             f"- {hit.title} ({name} {hit.version}, page `{hit.ref}`)",
             f"  {' '.join(''.join(hit.excerpt).split())}",
-            f"  {call.hub.url}{docs_result_path(hit)}",
+            f"  {call.hub.url}{visibility.docs_result_path(hit)}",
         ]
     return "\n".join(lines)
 
@@ -88,7 +85,7 @@ async def _release(call: Call, repository: str, name: str, version: str | None) 
     if wanted is not None:
         return wanted
     try:
-        return (await upstream.find(call, DocsTarget(repository, name, version)))[0]
+        return (await upstream_docs.find(call, DocsTarget(repository, name, version)))[0]
     except NotFound:
         versions = ", ".join(each.version for each in found[:10])
         hint = f"; available versions: {versions}" if versions else ""

@@ -7,15 +7,21 @@ from collections.abc import Mapping
 
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import advisories, owners, packages
+from hexhub.domain.catalog.snippets import dependency_snippets
 from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import BadRequest, NotFound, TooLarge
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Advisory, Release
 from hexhub.search import Query
-from hexhub.sites.shared import docs_markdown, lock_reports, projects_locks, rule_verdicts
-from hexhub.sites.web.common import visibility
-from hexhub.sites.web.packages import changelogs, file_diff
-from hexhub.sites.web.packages.package import dependency_snippets
+from hexhub.sites.shared import (
+    changelogs,
+    docs_markdown,
+    file_diff,
+    lock_reports,
+    projects_locks,
+    rule_verdicts,
+    visibility,
+)
 
 FOUND_MAX = 20
 VERSIONS_MAX = 30

@@ -10,7 +10,8 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.search import Query
-from hexhub.sites.web.common import pages, visibility
+from hexhub.sites.shared import visibility
+from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import cached_descriptions, cached_packages
 
 routes = Routes(pages.web)

@@ -16,8 +16,9 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.search import PublishedRelease
+from hexhub.sites.shared import visibility
 from hexhub.sites.web.browse import subscription_urls
-from hexhub.sites.web.common import pages, visibility
+from hexhub.sites.web.common import pages
 
 SHORT_NAME_MAX = 16
 """The maximum length of an OpenSearch `ShortName`."""

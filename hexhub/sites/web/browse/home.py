@@ -10,7 +10,8 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Key, Membership
 from hexhub.search import PublishedRelease, Query
-from hexhub.sites.web.common import pages, pending_approvals, visibility
+from hexhub.sites.shared import visibility
+from hexhub.sites.web.common import pages, pending_approvals
 from hexhub.sites.web.guides import setup
 from hexhub.sites.web.packages import cached_descriptions, cached_packages
 

@@ -13,9 +13,10 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC
-from hexhub.search import Hit, PackageSummary, Query, spelling
+from hexhub.search import PackageSummary, Query, spelling
 from hexhub.search.query import FILTERS
-from hexhub.sites.web.common import pages, visibility
+from hexhub.sites.shared import visibility
+from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import cached_descriptions, cached_packages
 
 routes = Routes(pages.web)
@@ -91,7 +92,7 @@ async def index(call: Call) -> StreamResponse:
         sort=sort,
         sorts=[(name, label) for name, label in SORTS if name in known],
         operators=OPERATORS,
-        docs=[(hit, docs_result_path(hit)) for hit in docs],
+        docs=[(hit, visibility.docs_result_path(hit)) for hit in docs],
         link="/packages?" + urlencode({"search": text, "sort": sort}),
         public=PUBLIC,
     )
@@ -147,7 +148,7 @@ async def suggest(call: Call) -> StreamResponse:
             "kind": f"{hit.package} {hit.version}",
             "title": hit.title,
             "text": "".join(hit.excerpt),
-            "url": docs_result_path(hit),
+            "url": visibility.docs_result_path(hit),
         }
         for hit in docs
     ]
@@ -177,11 +178,6 @@ def _upstream_hit(hub: Hub, name: str, text: str = "") -> dict[str, str]:
     return {"kind": kind, "title": name, "text": text, "url": f"/packages/{name}"}
 
 
-def docs_result_path(hit: Hit) -> str:
-    """Return the path of a docs search result."""
-    return visibility.docs_path(hit.repository, hit.package, hit.version) + hit.ref
-
-
 @routes.get("/search", allow=pages.READER)
 async def docs(call: Call) -> StreamResponse:
     """Search the full text of all documentation that the caller may read."""
@@ -197,7 +193,7 @@ async def docs(call: Call) -> StreamResponse:
         "browse/docs_search.html",
         text=text,
         package=package,
-        hits=[(hit, docs_result_path(hit)) for hit in hits[:20]],
+        hits=[(hit, visibility.docs_result_path(hit)) for hit in hits[:20]],
         page_number=page,
         more=len(hits) > 20,
         link="/search?" + urlencode({"q": text} | ({"package": package} if package else {})),

@@ -14,7 +14,8 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Owner, User
-from hexhub.sites.web.common import pages, visibility
+from hexhub.sites.shared import visibility
+from hexhub.sites.web.common import pages
 from hexhub.sites.web.common.paging import paginate
 
 if TYPE_CHECKING:

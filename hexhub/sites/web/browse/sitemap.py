@@ -22,7 +22,8 @@ from hexhub.http.conditional import is_fresh
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.search import PackageSummary, Query
-from hexhub.sites.web.common import pages, visibility
+from hexhub.sites.shared import visibility
+from hexhub.sites.web.common import pages
 
 routes = Routes(pages.web)
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import hashlib
 import re
 from datetime import UTC, datetime
-from urllib.parse import quote
 
 from markupsafe import Markup
 
 from hexhub.formats.control_characters import for_source
+from hexhub.sites.shared.url_quoting import quote_path, quote_segment
 
 STEPS = (
     (60, 1, "second"),
@@ -89,16 +89,6 @@ def short(number: int) -> str:
     return f"{number / 1_000_000_000:.1f}".removesuffix(".0") + "G"
 
 
-def segment(text: str) -> str:
-    """Percent-encode a URL path segment."""
-    return quote(text, safe="@:+!$&'()*,;=-._~")
-
-
-def path(text: str) -> str:
-    """Percent-encode a relative path, preserving slashes."""
-    return quote(text, safe="/@:+!$&'()*,;=-._~")
-
-
 def prevent_hyphen_breaks(text: object) -> Markup:
     """Mark up a command so that lines wrap between words but not after hyphens."""
     parts = re.split(r"(\s+)", str(text))
@@ -162,7 +152,7 @@ FILTERS = {
     "size": size,
     "bound": format_limit,
     "short": short,
-    "segment": segment,
-    "pathquote": path,
+    "segment": quote_segment,
+    "pathquote": quote_path,
     "source": for_source,
 }

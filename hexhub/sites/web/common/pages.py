@@ -26,6 +26,7 @@ from hexhub.http.call import Call
 from hexhub.http.link_previews import is_preview_bot
 from hexhub.http.routes import Access, Handler
 from hexhub.hub import Branding, Hub
+from hexhub.sites.shared import visibility
 from hexhub.sites.web.common import (
     audit_values,
     browser_sessions,
@@ -35,7 +36,6 @@ from hexhub.sites.web.common import (
     formatting,
     setup_snippets,
     static_files,
-    visibility,
 )
 
 ANYONE = browser_sessions.ANYONE

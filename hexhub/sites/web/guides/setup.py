@@ -13,7 +13,8 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Membership
-from hexhub.sites.web.common import api_key_forms, pages, setup_snippets, visibility
+from hexhub.sites.shared import visibility
+from hexhub.sites.web.common import api_key_forms, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     form_pipeline,

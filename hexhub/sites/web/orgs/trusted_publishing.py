@@ -11,7 +11,8 @@ from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Organization, Package
-from hexhub.sites.web.common import form_errors, pages, trusted_publishing_form, visibility
+from hexhub.sites.shared import visibility
+from hexhub.sites.web.common import form_errors, pages, trusted_publishing_form
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,

@@ -14,7 +14,8 @@ from hexhub.formats.version import Version
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Package, Release, StagedRelease
-from hexhub.sites.web.common import form_errors, pages, pending_approvals, visibility
+from hexhub.sites.shared import visibility
+from hexhub.sites.web.common import form_errors, pages, pending_approvals
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
     SIGNED_IN,

@@ -12,8 +12,8 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.web.common import pages, visibility
-from hexhub.sites.web.packages import changelogs, file_diff
+from hexhub.sites.shared import changelogs, file_diff, visibility
+from hexhub.sites.web.common import pages
 from hexhub.storage.unpacked import Pack
 
 routes = Routes(pages.web)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import re
 from pathlib import PurePosixPath
 from typing import Any
 
@@ -16,13 +17,16 @@ from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.sandbox.rendering import RenderLimitExceeded, RenderPending
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.web.common import pages, visibility
+from hexhub.sites.shared import readmes, visibility
+from hexhub.sites.web.common import pages
 from hexhub.sites.web.packages import file_tree
 from hexhub.storage.unpacked import Pack
 
 SHOWN_MAX = 500_000
 SNIFF_SIZE = 100_000
 """The number of leading bytes used to detect whether a file is text."""
+RENDER_TIMEOUT_S = 15.0
+"""How long an image request waits for its README to render."""
 IMAGE_TYPES = {
     "png": "image/png",
     "jpg": "image/jpeg",
@@ -44,24 +48,6 @@ MISSING_IMAGE = (
     b'<text x="66" y="14" font-size="11" font-family="sans-serif" text-anchor="middle" '
     b'fill="#777">image not found</text></svg>'
 )
-READMES = (
-    "readme.md",
-    "readme.markdown",
-    "readme.livemd",
-    "readme.txt",
-    "readme",
-    "readme.rst",
-    "readme.adoc",
-    "readme.asciidoc",
-    "readme.org",
-)
-"""README names in order of preference. Formats other than Markdown are shown as plain text."""
-
-
-def readme(pack: Pack) -> str | None:
-    """Return the path of the README in the package's root directory, if any."""
-    by_name = {path.lower(): path for path in pack.top if pack.find(path) is not None}
-    return next((by_name[name] for name in READMES if name in by_name), None)
 
 
 async def _pack(call: Call, repository: str, name: str, version: str) -> tuple[Release, Pack]:
@@ -166,3 +152,28 @@ async def raw(call: Call, repository: str, name: str, version: str, path: str) -
     kind = f"text/plain; charset={text.charset}" if text else "application/octet-stream"
     headers["Content-Type"] = IMAGE_TYPES.get(suffix) or kind
     return Response(body=body, headers=headers)
+
+
+async def proxy_readme_image(
+    call: Call, repository: str, name: str, version: str, number: str
+) -> StreamResponse:
+    """Proxy a README image by its index, so that only URLs in a README can be fetched."""
+    found = await visibility.find(call, repository, name)
+    release = found.release(version)
+    shown = await readmes.render(call, found, release, patience_s=RENDER_TIMEOUT_S)
+    addresses = shown.pictures if shown else []
+    if not re.fullmatch("[0-9]{1,3}", number) or int(number) >= len(addresses):
+        raise NotFound
+    age = "public" if repository == PUBLIC and call.hub.anonymous_read == "true" else "private"
+    try:
+        fetched = await call.hub.pictures.get(addresses[int(number)])
+    except NotFound:
+        return missing_image()
+    headers = SANDBOX_HEADERS | {
+        "Cache-Control": f"{age}, max-age=3600",
+        "ETag": fetched.etag,
+        "Content-Type": fetched.content_type,
+    }
+    if is_fresh(call.request, fetched.etag):
+        return Response(status=304, headers=headers)
+    return Response(body=fetched.body, headers=headers)

@@ -12,7 +12,8 @@ from hexhub.formats import resource_path
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
-from hexhub.sites.web.common import pages, visibility
+from hexhub.sites.shared import visibility
+from hexhub.sites.web.common import pages
 
 routes = Routes(pages.web)
 

@@ -15,6 +15,7 @@ from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.schema import Organization
+from hexhub.sites.shared import visibility
 from hexhub.sites.web.common import (
     form_errors,
     lockouts,
@@ -22,7 +23,6 @@ from hexhub.sites.web.common import (
     pending_approvals,
     retention_form,
     trusted_publishing_form,
-    visibility,
 )
 from hexhub.sites.web.common.form_pipelines import RECENTLY_AUTHENTICATED, form_pipeline, form_text
 from hexhub.sites.web.packages import package

@@ -8,20 +8,15 @@ from typing import TYPE_CHECKING, Any
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.accounts import permissions
-from hexhub.domain.catalog import packages, snippets
+from hexhub.domain.catalog import packages
+from hexhub.domain.catalog.snippets import dependency_snippets
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.shared import attestations
-from hexhub.sites.web.common import pages, pending_approvals, visibility
-from hexhub.sites.web.packages import (
-    files,
-    hexpm_redirects,
-    package_advisories,
-    package_dependents,
-    readmes,
-)
+from hexhub.sites.shared import attestations, visibility
+from hexhub.sites.web.common import pages, pending_approvals
+from hexhub.sites.web.packages import files, hexpm_redirects, package_advisories, package_dependents
 from hexhub.sites.web.packages.package_tabs import TABS
 
 if TYPE_CHECKING:
@@ -79,7 +74,7 @@ async def _release(call: Call, repository: str, name: str, rest: list[str]) -> S
         case [version, "raw", *path] if path:
             return await files.raw(call, repository, name, version, "/".join(path))
         case [version, "picture", number]:
-            return await readmes.proxy_image(call, repository, name, version, number)
+            return await files.proxy_readme_image(call, repository, name, version, number)
     raise NotFound
 
 
@@ -149,24 +144,3 @@ def _shared_context(
         "public": PUBLIC,
         "url": call.hub.url,
     }
-
-
-def dependency_snippets(release: Release, *, local: bool) -> list[tuple[str, str]]:
-    """The dependency line for each build tool; the package's own tools come first."""
-    name, app, version = release.package, release.app, release.version
-    lines = [
-        ("mix.exs", snippets.mix(release.repository, name, app, version)),
-        ("rebar.config", snippets.rebar(name, app, version)),
-    ]
-    # Gleam accepts only hex.pm's signature, and the erlang.mk line cannot name an organization.
-    if not local:
-        lines.append(("gleam.toml", snippets.gleam(name, version)))
-    elif "gleam" in release.build_tools:
-        lines.append(("gleam.toml", snippets.gleam_path(name)))
-    if release.repository == PUBLIC:
-        lines.append(("erlang.mk", snippets.erlang_mk(name, version)))
-    first = {"rebar3": "rebar.config", "gleam": "gleam.toml", "make": "erlang.mk"}
-    wanted = "mix.exs"
-    if "mix" not in release.build_tools:
-        wanted = next((first[tool] for tool in release.build_tools if tool in first), wanted)
-    return sorted(lines, key=lambda line: line[0] != wanted)

@@ -11,8 +11,7 @@ from hexhub.domain.accounts import organizations
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release, Requirement
 from hexhub.search import PackageSummary, Query
-from hexhub.sites.shared import projects_json
-from hexhub.sites.web.common import visibility
+from hexhub.sites.shared import projects_json, visibility
 
 if TYPE_CHECKING:
     from cluster import View

@@ -16,23 +16,10 @@ from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, AuditRecord, Downloads, Owner, Package, Release, Requirement, User
-from hexhub.sites.web.common import (
-    chart,
-    history,
-    paging,
-    retention_form,
-    trusted_publishing_form,
-    visibility,
-)
+from hexhub.sites.shared import changelogs, readmes, visibility
+from hexhub.sites.web.common import chart, history, paging, retention_form, trusted_publishing_form
 from hexhub.sites.web.orgs.organization_publishing import APPROVALS
-from hexhub.sites.web.packages import (
-    cached_packages,
-    changelogs,
-    files,
-    package_activity,
-    package_dependents,
-    readmes,
-)
+from hexhub.sites.web.packages import cached_packages, files, package_activity, package_dependents
 
 if TYPE_CHECKING:
     from cluster import View

@@ -68,7 +68,7 @@ def form(call: Call, back: str, wrong: str | None = None, status: int = 200) -> 
     provider = call.hub.auth.sso.settings
     template = "sign_in/login_sso.html" if provider else "sign_in/login.html"
     return pages.page(
-        template if call.hub.password_sign_in else "sign_in/login_provider.html",
+        template if call.hub.password_sign_in else "sign_in/login_sso_only.html",
         status=status,
         provider=provider,
         back=back,

@@ -10,7 +10,7 @@ import pytest
 
 import hexhub
 from hexhub.domain.core import events
-from hexhub.formats import webhook_chat
+from hexhub.formats import webhooks_chat
 from hexhub.schema import AuditRecord
 from hexhub.tasks import webhooks_payloads
 from tests.hexhub.documented_events import PAGE, examples
@@ -76,16 +76,16 @@ HOSTILE = "<!channel> [a](http://x) *b* @everyone `c` & d"
 
 
 def test_names_stay_text_in_chat_rooms() -> None:
-    slack = webhook_chat.build_payload("slack", HOSTILE, "https://hub.example/x")
+    slack = webhooks_chat.build_payload("slack", HOSTILE, "https://hub.example/x")
     defanged = HOSTILE.replace("://", "[:]//")
     assert slack["text"] == defanged.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
     assert "'type': 'plain_text'" in str(slack)
 
-    discord = webhook_chat.build_payload("discord", HOSTILE, "https://hub.example/x")
+    discord = webhooks_chat.build_payload("discord", HOSTILE, "https://hub.example/x")
     assert discord["allowed_mentions"] == {"parse": []}
     assert r"\[a\]\(http" in str(discord["content"])
 
-    teams = json.dumps(webhook_chat.build_payload("teams", HOSTILE, "https://hub.example/x"))
+    teams = json.dumps(webhooks_chat.build_payload("teams", HOSTILE, "https://hub.example/x"))
     assert r"\\[a\\]\\(http" in teams
     assert '"url": "https://hub.example/x"' in teams
 

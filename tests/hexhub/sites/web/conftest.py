@@ -9,4 +9,4 @@ import pytest
 def patient(monkeypatch: pytest.MonkeyPatch) -> None:
     """Wait for differences, however busy this machine is."""
     for name in ("TIME_S", "COLOURS_S"):
-        monkeypatch.setattr(f"hexhub.sites.web.packages.file_diff.{name}", 60.0)
+        monkeypatch.setattr(f"hexhub.sites.shared.file_diff.{name}", 60.0)

@@ -12,8 +12,9 @@ from hexhub.formats import registry as wire
 from hexhub.formats.version import Version
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Package, Release
-from hexhub.sites.web.common import upstream
-from hexhub.sites.web.common.formatting import segment
+from hexhub.search import Hit
+from hexhub.sites.shared import upstream_packages
+from hexhub.sites.shared.url_quoting import quote_segment
 from hexhub.storage.unpacked import PATIENCE_S, Pack
 
 if TYPE_CHECKING:
@@ -74,7 +75,7 @@ async def find(call: Call, repository: str, name: str) -> VisiblePackage:
         closed = call.hub.anonymous_read == "false" and call.actor.anonymous
         if repository != PUBLIC or closed:
             raise
-    return VisiblePackage(*await upstream.find(call, name))
+    return VisiblePackage(*await upstream_packages.find(call, name))
 
 
 async def contents(
@@ -83,7 +84,7 @@ async def contents(
     """Return a release's files. Raises NotFound, or Unavailable while unpacking."""
     checksum = release.outer_checksum
     if not shown.ours:
-        checksum = await upstream.cache_tarball(call, release)
+        checksum = await upstream_packages.cache_tarball(call, release)
     return await call.hub.files.unpacked.get("package", checksum, patience_s=patience_s)
 
 
@@ -108,19 +109,24 @@ def package_path(repository: str, name: str) -> str:
 
 def release_path(repository: str, name: str, version: str) -> str:
     """The path of a release's page."""
-    return f"{package_path(repository, name)}/{segment(version)}"
+    return f"{package_path(repository, name)}/{quote_segment(version)}"
 
 
 def docs_path(repository: str, name: str, version: str | None = None) -> str:
     """The path of documentation."""
     base = f"/docs/{name}/" if repository == PUBLIC else f"/repos/{repository}/docs/{name}/"
-    return f"{base}{segment(version)}/" if version else base
+    return f"{base}{quote_segment(version)}/" if version else base
+
+
+def docs_result_path(hit: Hit) -> str:
+    """Return the path of a docs search result."""
+    return docs_path(hit.repository, hit.package, hit.version) + hit.ref
 
 
 def diff_path(repository: str, name: str, old: str, new: str) -> str:
     """The path of the comparison of two versions."""
     base = f"/diff/{name}" if repository == PUBLIC else f"/diff/{repository}/{name}"
-    return f"{base}/{segment(old)}..{segment(new)}"
+    return f"{base}/{quote_segment(old)}..{quote_segment(new)}"
 
 
 def package_address(each: object) -> str:

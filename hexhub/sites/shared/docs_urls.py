@@ -2,13 +2,22 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from urllib.parse import quote, urlsplit
 
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC
-from hexhub.sites.hexdocs.access_tokens import DocsTarget
 
 SAFE = "/@:+!$&'()*,;=-._~"
+
+
+@dataclass(frozen=True, slots=True)
+class DocsTarget:
+    """Identifies a package's documentation. A `version` of None means the latest."""
+
+    repository: str
+    name: str
+    version: str | None
 
 
 def is_hub(call: Call) -> bool:

@@ -21,8 +21,8 @@ import msgspec
 from hexhub.derived import change_counters
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Package, Release
-from hexhub.sites.hexdocs import urls
-from hexhub.sites.hexdocs.access_tokens import DocsTarget
+from hexhub.sites.shared import docs_urls
+from hexhub.sites.shared.docs_urls import DocsTarget
 
 T = TypeVar("T")
 
@@ -51,7 +51,7 @@ class _Target:
 def package(call: Call, place: DocsTarget) -> str:
     """Return the URL of the package's page."""
     path = place.name if place.repository == PUBLIC else f"{place.repository}/{place.name}"
-    return f"{call.hub.url}/packages/{quote(path, safe=urls.SAFE)}"
+    return f"{call.hub.url}/packages/{quote(path, safe=docs_urls.SAFE)}"
 
 
 async def offload(call: Call, size: int, work: Callable[[], T]) -> T:
@@ -147,7 +147,7 @@ async def _resolve(call: Call, release: Release, names: list[str]) -> dict[str, 
     for count, name in enumerate(names, start=1):
         if (place := locate(name)) is not None:
             # Always the hub's host: it has the session, and redirects to DOCS_HOST.
-            path = urls.base_path(call, place.repository, place.name, here=True)
+            path = docs_urls.base_path(call, place.repository, place.name, here=True)
             targets[name] = _Target(package(call, place), call.hub.url + path)
         if count % LOOKUP_BATCH == 0:
             await asyncio.sleep(0)

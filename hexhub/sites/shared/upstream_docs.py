@@ -8,7 +8,7 @@ from hexhub.http.call import Call
 from hexhub.repositories import upstream_rows
 from hexhub.repositories.mirror import Mirror
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.hexdocs.access_tokens import DocsTarget
+from hexhub.sites.shared.docs_urls import DocsTarget
 
 TRIED_MAX = 5
 """How many releases, newest first, are searched for documentation."""

@@ -11,9 +11,8 @@ from hexhub.errors import HubError
 from hexhub.http.call import Call
 from hexhub.sandbox.rendering import RenderLimitExceeded, RenderPending
 from hexhub.schema import Release
-from hexhub.sites.web.common import visibility
-from hexhub.sites.web.common.formatting import path as quoted
-from hexhub.sites.web.packages import readmes
+from hexhub.sites.shared import readmes, visibility
+from hexhub.sites.shared.url_quoting import quote_path
 from hexhub.storage.unpacked import Pack
 
 SIZE_MAX = 2_000_000
@@ -69,7 +68,7 @@ async def _render(
         return None
     entry, text = read
     base = visibility.release_path(release.repository, release.package, release.version)
-    address = f"{base}/files/{quoted(name)}"
+    address = f"{base}/files/{quote_path(name)}"
     try:
         html, whole = await call.hub.sandbox.rendering.render(
             ("changelog", release.outer_checksum.hex(), base, since),

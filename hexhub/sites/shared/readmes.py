@@ -1,30 +1,36 @@
-"""Renders READMEs and proxies their external images."""
+"""Finds and renders a release's README."""
 
 from __future__ import annotations
 
-import re
 from typing import NamedTuple
 
-from aiohttp.web import Response, StreamResponse
 from markupsafe import Markup
 
-from hexhub.errors import HubError, NotFound, Unavailable
+from hexhub.errors import HubError, Unavailable
 from hexhub.formats import source_text
 from hexhub.formats.control_characters import for_markup
 from hexhub.http.call import Call
-from hexhub.http.conditional import is_fresh
 from hexhub.sandbox.rendering import RenderLimitExceeded, RenderPending
-from hexhub.schema import PUBLIC, Release
-from hexhub.sites.web.common import visibility
-from hexhub.sites.web.packages import files
+from hexhub.schema import Release
+from hexhub.sites.shared import visibility
 from hexhub.storage.unpacked import Pack, PackedFile
 
+READMES = (
+    "readme.md",
+    "readme.markdown",
+    "readme.livemd",
+    "readme.txt",
+    "readme",
+    "readme.rst",
+    "readme.adoc",
+    "readme.asciidoc",
+    "readme.org",
+)
+"""README names in order of preference. Formats other than Markdown are shown as plain text."""
 README_MAX = 500_000
 SHOWN_MAX = 20_000
 """The maximum number of characters shown of an unrendered README."""
 UNPACKING_S = 1.0
-RENDER_TIMEOUT_S = 15.0
-"""How long an image request waits for its README to render."""
 _PLAIN = Markup('<p class="soft">{}</p><pre tabindex="0">{}</pre>')
 _FOLLOWS = Markup('<div data-follows="article.prose">{}</div>').format(_PLAIN)
 
@@ -34,6 +40,12 @@ class Readme(NamedTuple):
 
     html: Markup
     pictures: list[str]
+
+
+def find_path(pack: Pack) -> str | None:
+    """Return the path of the README in the package's root directory, if any."""
+    by_name = {path.lower(): path for path in pack.top if pack.find(path) is not None}
+    return next((by_name[name] for name in READMES if name in by_name), None)
 
 
 async def render(
@@ -53,7 +65,7 @@ async def render(
         return Readme(_FOLLOWS.format(str(error), ""), [])
     except (HubError, TimeoutError):
         return None
-    read = read_text(pack, files.readme(pack), README_MAX)
+    read = read_text(pack, find_path(pack), README_MAX)
     if read is None:
         return None
     entry, text = read
@@ -90,28 +102,3 @@ def read_text(pack: Pack, path: str | None, size_max: int) -> tuple[PackedFile, 
     entry = pack.find(path) if path else None
     read = source_text.read(pack.read(entry)) if entry and entry.size <= size_max else None
     return (entry, for_markup(read.lines)) if entry and read else None
-
-
-async def proxy_image(
-    call: Call, repository: str, name: str, version: str, number: str
-) -> StreamResponse:
-    """Proxy a README image by its index, so that only URLs in a README can be fetched."""
-    found = await visibility.find(call, repository, name)
-    release = found.release(version)
-    shown = await render(call, found, release, patience_s=RENDER_TIMEOUT_S)
-    addresses = shown.pictures if shown else []
-    if not re.fullmatch("[0-9]{1,3}", number) or int(number) >= len(addresses):
-        raise NotFound
-    age = "public" if repository == PUBLIC and call.hub.anonymous_read == "true" else "private"
-    try:
-        fetched = await call.hub.pictures.get(addresses[int(number)])
-    except NotFound:
-        return files.missing_image()
-    headers = files.SANDBOX_HEADERS | {
-        "Cache-Control": f"{age}, max-age=3600",
-        "ETag": fetched.etag,
-        "Content-Type": fetched.content_type,
-    }
-    if is_fresh(call.request, fetched.etag):
-        return Response(status=304, headers=headers)
-    return Response(body=fetched.body, headers=headers)
