@@ -1,7 +1,7 @@
 """`installs/`: builds of Hex and rebar3 for `mix local.hex` and `mix local.rebar`.
 
 A list of builds and its signature are fetched together. A build is verified by its SHA-512 in the
-list. Mix, which has the key, verifies the signature.
+list. Older Mix versions verify the signature; Elixir 1.19 does not request it.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ import hashlib
 import re
 from datetime import timedelta
 
-from hexhub.errors import BadUpstreamResponse, NotFound
+from hexhub.errors import BadUpstreamResponse, NotFound, Unavailable
 from hexhub.repositories.file_cache import CachePolicy, CacheResult
 from hexhub.repositories.upstream import Fetched, Site
 from hexhub.repositories.verified_files import VerifiedFiles
@@ -75,11 +75,16 @@ async def _list(files: VerifiedFiles, name: str, wanted: str) -> CacheResult:
     if wanted == name and listed.row.size == 0:
         return listed  # an empty list has no signature
     # The signature must be at least as new as the list, or Mix would reject the pair.
-    signed = await files.cache.get(
-        f"installs/{name}.signed",
-        signature,
-        newer_than=listed.row.fetched_at - timedelta(microseconds=1),
-    )
+    try:
+        signed = await files.cache.get(
+            f"installs/{name}.signed",
+            signature,
+            newer_than=listed.row.fetched_at - timedelta(microseconds=1),
+        )
+    except (NotFound, Unavailable):
+        if wanted in NEW_LISTS:
+            return listed  # A client that needs the signature fails when it requests that file.
+        raise
     return listed if wanted == name else signed
 
 

@@ -84,11 +84,16 @@ class Machine:
         assert output.code == 0, f"{script}\n{output.code}\n{output.text}"
         return output.text
 
+    def verifies_build_lists(self) -> bool:
+        """Whether this mix checks the signature of a build list. Elixir 1.19 does not."""
+        return "mix local.public_keys" in self.run("mix help --search local")
+
     def trusts(self, builds_key: bytes, upstream_key: str) -> None:
-        """Have mix believe another builder of Hex and rebar3, and another hex.pm."""
+        """Trust the test's keys for builds and for the upstream registry."""
         for name, pem in (("builds.pem", builds_key), ("upstream.pem", upstream_key.encode())):
             (self.home / name).write_bytes(pem)
-        self.run('mix local.public_keys --force "$HOME/builds.pem"')
+        if self.verifies_build_lists():
+            self.run('mix local.public_keys --force "$HOME/builds.pem"')
         # With the Hex that is installed on this machine: here there is none yet.
         installed = f"MIX_HOME={mix_home()}"
         self.run(f'{installed} mix hex.repo set hexpm --public-key "$HOME/upstream.pem"')
@@ -102,18 +107,22 @@ class Builds:
         self.public_key = signing_key.public_key_pem(self._key)
         rebar3 = shutil.which("rebar3")
         assert rebar3 is not None
-        builds = {
-            "hex-9.9.9.ez": _hex_archive("hex-9.9.9"),
-            "rebar3-9.9.9": Path(rebar3).read_bytes(),
-        }
+        script = Path(rebar3).read_bytes()
+        # Newer Elixir versions read unsigned lists that also name the oldest OTP release.
+        builds = (
+            ("hex-1.x.csv", "", "hex-9.9.9.ez", _hex_archive("hex-9.9.9")),
+            ("rebar3-1.x.csv", "", "rebar3-9.9.9", script),
+            ("hex.csv", ",25", "hex-9.9.9-otp-25.ez", _hex_archive("hex-9.9.9-otp-25")),
+            ("rebar.csv", ",25", "rebar3-9.9.9-otp-25", script),
+        )
         self.files: dict[str, bytes] = {}
-        for name, body in builds.items():
-            program = name.partition("-")[0]
-            rows = f"9.9.9,{hashlib.sha512(body).hexdigest()},{elixir}\n".encode()
-            signature = base64.encodebytes(self._key.sign(rows, PKCS1v15(), SHA512()))
+        for listing, otp, name, body in builds:
+            rows = f"9.9.9,{hashlib.sha512(body).hexdigest()},{elixir}{otp}\n".encode()
             self.files[f"/installs/{elixir}/{name}"] = body
-            self.files[f"/installs/{program}-1.x.csv"] = rows
-            self.files[f"/installs/{program}-1.x.csv.signed"] = signature
+            self.files[f"/installs/{listing}"] = rows
+            if not otp:
+                signature = base64.encodebytes(self._key.sign(rows, PKCS1v15(), SHA512()))
+                self.files[f"/installs/{listing}.signed"] = signature
 
 
 def _hex_archive(name: str) -> bytes:

@@ -134,7 +134,7 @@ def hub(lab: Lab) -> Iterator[Hub]:
 def _fetched(machine: Machine, directory: Path | None = None) -> None:
     """Everything was fetched, by a Hex and a rebar3 that came through the hub."""
     assert ((directory or machine.directory) / "deps" / "elm" / "mix.exs").exists()
-    assert (machine.home / ".mix" / "archives" / "hex-9.9.9").is_dir()
+    assert list((machine.home / ".mix" / "archives").glob("hex-9.9.9*/*/ebin"))
     assert list((machine.home / ".mix").rglob("rebar3"))
 
 
@@ -220,6 +220,8 @@ def test_over_an_air_gap(lab: Lab, hub: Hub) -> None:
 
 def test_builds_of_somebody_who_is_not_trusted_are_refused_by_mix(lab: Lab, hub: Hub) -> None:
     stranger = Machine(lab.folder / "stranger", lab.folder, {})
+    if not stranger.verifies_build_lists():
+        pytest.skip("this Elixir version does not verify the signature of build lists")
     mirror = "HEX_MIRROR=http://127.0.0.1:4000"
     for command in ("mix local.hex --force", "mix local.rebar --force"):
         output = stranger.try_run(f"{mirror} {command}")
