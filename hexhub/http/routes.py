@@ -31,7 +31,8 @@ ABSOLUTE = re.compile(r"\Ahttps?://[^/]*", re.IGNORECASE)
 class Access:
     """The authorization requirements of a route.
 
-    `name` is printed by `hexhub routes`. With `credentials`, anonymous callers get a 401.
+    `name` is an enumerated value in `hexhub routes --json`: do not reword it.
+    With `credentials`, anonymous callers get a 401.
     `permission` is the API permission that a key needs, `read` or `write`. Flags also admit a key
     for this `package`, for organization `administration`, from trusted `publishing` of this
     package, or for the `project` in the path.

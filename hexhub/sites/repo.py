@@ -24,9 +24,9 @@ from hexhub.sites import repo_mirror
 from hexhub.sites.repo_mirror import OCTETS, REVALIDATE
 from hexhub.sites.shared import archives
 
-READER = Access("callers with repository access")
+READER = Access("who may fetch from the repository")
 ANYONE = Access("anyone")
-POLICY_READER = Access("callers with access to the policy")
+POLICY_READER = Access("who may read the policy")
 
 PRINTED_DOCS_ROUTES = ("/docs/{file}", "/repos/{repository}/docs/{file}")
 """The archive URLs that mix prints after publishing documentation."""

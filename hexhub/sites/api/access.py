@@ -10,8 +10,8 @@ from hexhub.http.routes import Access
 OPEN = Access("anyone", verified=False)
 """For routes that create or test a credential. Open regardless of ANONYMOUS_READ."""
 VISITOR = Access("anyone, where anonymous reads are on", verified=False)
-READER = Access("callers with read access", permission="read")
-ACCOUNT = Access("a user or organization", credentials=True, permission="read")
+READER = Access("who may see it", permission="read")
+ACCOUNT = Access("a person or organization", credentials=True, permission="read")
 KEY_CREATOR = Access(
     "the owner of the keys",
     credentials=True,
@@ -46,7 +46,7 @@ PROJECT_WRITER = Access(
     project=True,
 )
 PROJECT_REMOVER = replace(PROJECT_WRITER, project=False)
-HUB_CONFIG = Access("hub administrators with a configuration key", credentials=True)
+HUB_CONFIG = Access("administrators of the hub, with a key for its set-up", credentials=True)
 
 JOB_READS = re.compile(
     r"(/api)?(/users/me|/check|/repos/\{repository}/staged|(/repos/\{repository})?/packages"

@@ -22,7 +22,7 @@ from hexhub.sites.repo_mirror import SHORT_TTL_S
 from hexhub.sites.shared import docs_markdown, docs_urls, package_links, upstream_docs
 from hexhub.sites.shared.docs_urls import DocsTarget
 
-ALLOW = Access("callers with documentation access")
+ALLOW = Access("who may read the documentation")
 
 
 def routes(recognise: SessionLoader) -> Routes:

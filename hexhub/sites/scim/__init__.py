@@ -24,7 +24,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.sites.scim.worker_request import WorkerRequest, WorkerResponse
 
-DIRECTORY = Access("the holder of the SCIM token", credentials=True)
+DIRECTORY = Access("who has the token of hexhub sso scim-token", credentials=True)
 MEDIA_TYPE = "application/scim+json"
 ERROR = "urn:ietf:params:scim:api:messages:2.0:Error"
 

@@ -35,7 +35,7 @@ def test_no_page_about_accounts_and_rights_goes_by_old_ones() -> None:
     overview = {"/admin", "/admin/live"}
     assert {pattern for pattern, name in read.items() if name in GUARDED} == overview
     assert {pattern for pattern in read if "admin" in pattern or "keys" in pattern} == overview
-    fetched = [r.pattern for r in routes if r.allow.name == "callers with repository access"]
+    fetched = [r.pattern for r in routes if r.allow.name == "who may fetch from the repository"]
     assert len(fetched) > 10
     assert set(fetched) <= set(read)
 
