@@ -140,7 +140,7 @@ def static(
             and said.retired
         ):
             reason = retirement_reason_name(said.retired.reason)
-            message = said.retired.message or "retired where it came from"
+            message = said.retired.message or "retired in the source registry"
             importer.import_record(
                 "retirement",
                 path.name,
@@ -242,7 +242,7 @@ def _from_phoenix(archive: tarfile.TarFile, importer: Importer, options: Options
                 "package": row.get("package_name"),
                 "version": row.get("version"),
                 "reason": retired["reason"],
-                "message": retired.get("message") or "retired where it came from",
+                "message": retired.get("message") or "retired in the source registry",
             }
             importer.import_record("retirement", f"retirement of {said['package']}", said)
     docs = sorted((n for n in names if n.startswith("docs/")), key=_order)

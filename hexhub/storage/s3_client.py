@@ -30,8 +30,8 @@ PERMANENT_ERRORS = {
 }
 """Error codes that a retry cannot fix, with their explanations."""
 NEEDS_EXTRA = (
-    "S3 needs the extra s3, which is not installed: install hexhub[s3] instead of hexhub, "
-    "or aiobotocore beside it"
+    "S3 requires the s3 extra, which is not installed: install hexhub[s3] instead of hexhub, "
+    "or add aiobotocore to the environment"
 )
 
 

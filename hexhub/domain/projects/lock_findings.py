@@ -58,7 +58,7 @@ class Finding:
 class CheckedRelease:
     """A locked release with its findings, the worst first.
 
-    `clean` is the least later version without findings that fits the rest of the lock; where there
+    `clean` is the lowest fixed version that is compatible with the rest of the lock; if there
     is none, `held_by` names what in the lock keeps a clean version out, as `ecto 3.5.0 (~> 1.6)`.
     `not_checked` is the reason why registry data was missing. `stale` is true when a cached
     registry entry was used because the upstream is unavailable.

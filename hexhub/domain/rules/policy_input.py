@@ -47,7 +47,7 @@ OVERRIDE_KEYS = (
 )
 LICENSES = ("licenses", "licences", "license", "licence")
 LICENSES_UNSUPPORTED = (
-    "is not supported in a Hex policy: use `hexhub rules licence` to block licenses for all users"
+    "is not supported in a Hex policy: use `hexhub rules license` to block licenses for all users"
 )
 SCOPES = {"advisory": "advisory_id", "retirement": "retirement_reason"}
 """The field that each action requires. Hex silently ignores an override without it."""

@@ -153,7 +153,9 @@ async def test_a_node_with_a_bucket_names_the_extra_that_it_lacks(
     with patch("hexhub.storage.s3_client.find_spec", return_value=None):
         output = run(*command.split(), environ=bucket)
     assert output.code == 1
-    assert output.err.startswith("hexhub: S3 needs the extra s3, which is not installed: install")
+    assert output.err.startswith(
+        "hexhub: S3 requires the s3 extra, which is not installed: install"
+    )
     assert len(output.err.splitlines()) == 1
 
 

@@ -55,6 +55,8 @@ async def show_topic(call: Call) -> StreamResponse:
 async def show(call: Call) -> StreamResponse:
     """Render a guide with this hub's URL and the selected repository."""
     guide = call.path["guide"]
+    if guide == "ci":  # The `buildType` URL of signed provenance statements.
+        return pages.redirect("/help/manual/trusted-publishing", status=302)
     if guide not in GUIDES:
         raise NotFound
     hub = call.hub

@@ -44,7 +44,7 @@ async def test_what_does_not_fit_is_refused_in_words_and_leaves_nothing(
     assert (await mara.publish(body, repository="acme")).status == 201
     before = hub.traces()
     said = refused(await mara.publish(package("ecto"), repository="acme"))
-    assert said.startswith(f"acme may hold {len(body) + 10} bytes and holds {len(body)}: ")
+    assert said.startswith(f"acme uses {len(body)} of {len(body) + 10} bytes: ")
     assert "ask an administrator" in said
     assert hub.traces() == before
     assert held(hub, "acme") == (len(body), 1)
@@ -57,7 +57,7 @@ async def test_packages_are_bounded_and_new_versions_of_old_ones_are_not(
     await bounded(hub, "hexpm", None, 1)
     assert (await mara.publish(package("decimal"))).status == 201
     assert (await mara.publish(package("decimal", "1.1.0"))).status == 201
-    assert "may have 1 packages and has 1" in refused(await mara.publish(package("ecto")))
+    assert "has reached its package quota (1 of 1)" in refused(await mara.publish(package("ecto")))
 
 
 async def test_what_is_replaced_or_taken_away_makes_room(hub: TestHub, mara: Person) -> None:

@@ -61,3 +61,9 @@ async def test_search_links_to_sections_and_escapes_the_query(hub):
         response = await browser.get(f"/help?q={quote(query)}")
         assert response.status == 200
         assert "<blink>" not in response.text
+
+
+async def test_provenance_build_type_redirects_to_trusted_publishing(hub):
+    response = await Browser(hub).get("/help/ci")
+    assert response.status == 302
+    assert response.headers["Location"] == "/help/manual/trusted-publishing"
