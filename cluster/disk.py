@@ -87,7 +87,7 @@ class Environment:
         self._gate = threading.Condition(self._lock)
         self._views = self._copies = 0
         self._growing = self._retired = False
-        self.patience: ReadOnlyHandler = lambda: False
+        self.on_read_only: ReadOnlyHandler = lambda: False
 
     def view(self) -> lmdb.Transaction[bytes]:
         """A short read transaction; return it with `leave`. Raises Retired after `retire`."""
@@ -135,7 +135,7 @@ class Environment:
                 self._grow()
             except DiskReadOnly:
                 txn.abort()  # nothing of it reached the disk
-                if not self.patience():
+                if not self.on_read_only():
                     raise
             except BaseException:
                 txn.abort()
@@ -334,7 +334,7 @@ class State:
         self._path = path
         self._map_size = map_size
         self._retiring: threading.Thread | None = None
-        self._patience: ReadOnlyHandler = lambda: False
+        self._on_read_only: ReadOnlyHandler = lambda: False
         path.mkdir(parents=True, exist_ok=True)
         name = _current(path) or self._start(path)
         self._env = self._open(path / name, check)
@@ -349,14 +349,14 @@ class State:
         if check:  # only a reboot or a copy can lose pages; killing the process cannot
             check = not _is_marked(mark, data)
         env = Environment(path, STATE_SPACES, map_size=self._map_size, metasync=False, check=check)
-        env.patience = self._patience
+        env.on_read_only = self._on_read_only
         with suppress(OSError):  # without it the next start only checks more
             mark.write_bytes(incarnation(data))
         return env
 
-    def be_patient(self, patience: ReadOnlyHandler) -> None:
+    def set_read_only_handler(self, handler: ReadOnlyHandler) -> None:
         """Set the callback that decides whether to retry a write on a read-only disk."""
-        self._patience = self._env.patience = patience
+        self._on_read_only = self._env.on_read_only = handler
 
     def _start(self, path: Path) -> str:
         (path / "1").mkdir(exist_ok=True)
@@ -494,9 +494,9 @@ class Log:
         self._env = Environment(path, JOURNAL_SPACES, map_size=map_size, check=True)
         self._entries, self._meta = self._env.dbs
 
-    def be_patient(self, patience: ReadOnlyHandler) -> None:
+    def set_read_only_handler(self, handler: ReadOnlyHandler) -> None:
         """Set the callback that decides whether to retry a write on a read-only disk."""
-        self._env.patience = patience
+        self._env.on_read_only = handler
 
     def size(self) -> int:
         """The size of the allocated pages in bytes, including free ones."""
@@ -516,7 +516,7 @@ class Log:
         made.rename(old.path / DATA)
         sync_directory(old.path)
         self._env = Environment(old.path, JOURNAL_SPACES, map_size=self._map_size)
-        self._env.patience = old.patience
+        self._env.on_read_only = old.on_read_only
         self._entries, self._meta = self._env.dbs
 
     def entries(self, start: int = 0, stop: int = 1 << 63) -> Iterator[tuple[int, bytes]]:

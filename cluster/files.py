@@ -88,6 +88,7 @@ def copy_file(source: Path, target: Path) -> None:
 
 
 def sync_directory(path: Path) -> None:
+    """Fsync a directory, so that the files created or renamed in it survive a crash."""
     fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(fd)

@@ -64,9 +64,9 @@ class Journal:
         self._base: tuple[int, tuple[str, ...]] = (1, ())
         self._load()
 
-    def be_patient(self, patience: ReadOnlyHandler) -> None:
+    def set_read_only_handler(self, handler: ReadOnlyHandler) -> None:
         """Set the callback that decides whether to retry a write on a read-only disk."""
-        self._log.be_patient(patience)
+        self._log.set_read_only_handler(handler)
 
     @property
     def size(self) -> int:

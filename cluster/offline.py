@@ -9,7 +9,7 @@ from cluster.configuration import name_of
 from cluster.connection_manager import ADDRESSES, AddressBook
 from cluster.handshake import Address
 from cluster.lock import hold_lock
-from cluster.plan import Plan, plan as foresee
+from cluster.plan import Plan, plan as build_plan
 from cluster.table import Schema
 
 
@@ -44,7 +44,7 @@ def plan(directory: Path, schema: Schema) -> Plan | None:
     if not directory.is_dir():
         return None
     with hold_lock(directory):
-        return foresee(directory, schema)
+        return build_plan(directory, schema)
 
 
 def recover(directory: Path, *, name: str) -> tuple[int, int]:

@@ -106,8 +106,8 @@ class Raft:
         self._stopping = False
         self.stalled = False
         """Whether the disk is read-only. This member then pauses."""
-        journal.be_patient(self._wait_for_writable_disk)
-        state.be_patient(self._wait_for_writable_disk)
+        journal.set_read_only_handler(self._wait_for_writable_disk)
+        state.set_read_only_handler(self._wait_for_writable_disk)
         self._wanted: list[tuple[int, Callable[[int | None], None]]] = []
         self._not_before = 0.0
         self._compaction: Compaction | None = None

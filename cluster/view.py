@@ -10,7 +10,7 @@ from typing import Any, Protocol
 from cluster import log_entries, state_machine
 from cluster.errors import KeyInvalid
 from cluster.status import Member
-from cluster.table import KEY_BYTES_MAX, R, Record, Schema, Table, after as behind, pack
+from cluster.table import KEY_BYTES_MAX, R, Record, Schema, Table, after as key_after, pack
 
 
 class RowReader(Protocol):
@@ -389,11 +389,11 @@ def _bounds(
     """The range of keys that start with `prefix`; None when none can."""
     try:
         start = head + pack(prefix)
-        stop = behind(start)
+        stop = key_after(start)
         if follow and reverse:
             stop = min(stop, head + pack(follow))
         elif follow:
-            start = max(start, behind(head + pack(follow)))
+            start = max(start, key_after(head + pack(follow)))
     except KeyInvalid:
         return None
     if len(start) > KEY_BYTES_MAX or len(stop) > KEY_BYTES_MAX or start >= stop:

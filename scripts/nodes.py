@@ -20,7 +20,7 @@ from typing import Any
 from hexhub.config import DEFAULT, Config, load, make_data_dir
 from hexhub.errors import CannotStart
 from hexhub.local import control_socket
-from hexhub.local.nodes import RunningNode, Watch, killed, nodes, watch
+from hexhub.local.nodes import RunningNode, Watch, list_crashed, nodes, watch
 
 ROOT = Path(__file__).resolve().parent.parent
 HOME = ROOT / "data"
@@ -259,7 +259,9 @@ def _killed_members(clusters: list[dict[str, Any]]) -> list[RunningNode]:
         for member in cluster.get("members", [])
         if not member["reachable"]
     }
-    return [node for node in killed(HOME) if node.name in named and Path(node.data_dir).is_dir()]
+    return [
+        node for node in list_crashed(HOME) if node.name in named and Path(node.data_dir).is_dir()
+    ]
 
 
 def _format_role(cluster: dict[str, Any]) -> str:

@@ -18,6 +18,7 @@ NAME = "copied_tables"
 
 
 def mark(cluster_directory: Path) -> None:
+    """Mark the tables in this directory as a copy."""
     replace_file(cluster_directory / NAME, b"")
 
 
@@ -31,5 +32,6 @@ async def replicate(node: Node) -> None:
 
 
 def is_copy(node: Node) -> bool:
+    """Whether the node's tables are marked as a copy, by a setting or by the marker file."""
     with node.store.view() as view:
         return settings.get(view, NAME) is not None or (node.settings.directory / NAME).exists()

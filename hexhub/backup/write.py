@@ -28,7 +28,7 @@ from hexhub.backup import (
     FileSum,
     Header,
     Manifest,
-    secret as locked,
+    secret as backup_secret,
 )
 from hexhub.domain.core import encryption, objects, settings
 from hexhub.errors import HubError
@@ -72,8 +72,10 @@ async def stream(
         header = _header(source, passphrase, tables_only)
         yield await writer.small(HEADER, msgspec.json.encode(header))
         if passphrase is not None:
-            nonce, salt = secrets.token_bytes(12), secrets.token_bytes(locked.SALT_SIZE)
-            sealed = await asyncio.to_thread(locked.encrypt, source.root, passphrase, salt, nonce)
+            nonce, salt = secrets.token_bytes(12), secrets.token_bytes(backup_secret.SALT_SIZE)
+            sealed = await asyncio.to_thread(
+                backup_secret.encrypt, source.root, passphrase, salt, nonce
+            )
             yield await writer.small(SECRET, sealed)
         for path, file in files:
             size = os.fstat(file.fileno()).st_size

@@ -9,7 +9,7 @@ import click
 
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
-from hexhub.domain.core import audit as chain
+from hexhub.domain.core import audit as audit_log
 from hexhub.errors import Malformed
 from hexhub.formats import text_file
 from hexhub.formats.control_characters import json_for_terminal
@@ -42,7 +42,7 @@ def export(options: Options, since: str | None) -> None:
 def verify(file: BinaryIO, as_json: bool) -> None:
     """Verify that no record in an export was changed or removed."""
     try:
-        count = chain.verify(
+        count = audit_log.verify(
             json.loads(line) for line in text_file.read_lines(file) if line.strip()
         )
     except (Malformed, ValueError, AttributeError) as error:

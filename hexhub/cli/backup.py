@@ -12,7 +12,13 @@ from typing import Any
 import click
 
 from cluster import ClusterError
-from hexhub.backup import InvalidBackup, read, restore as restoring, secret as locked, write
+from hexhub.backup import (
+    InvalidBackup,
+    read,
+    restore as backup_restore,
+    secret as backup_secret,
+    write,
+)
 from hexhub.cli import input_files
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
@@ -32,9 +38,10 @@ def _passphrase(file: Path | None) -> str | None:
     if file is None:
         return None
     text = input_files.read_text(file).partition("\n")[0].strip()
-    if len(text) < locked.PASSPHRASE_MIN:
+    if len(text) < backup_secret.PASSPHRASE_MIN:
         raise Failed(
-            f"{file}: the passphrase must have at least {locked.PASSPHRASE_MIN} characters", 2
+            f"{file}: the passphrase must have at least {backup_secret.PASSPHRASE_MIN} characters",
+            2,
         )
     return text
 
@@ -203,13 +210,13 @@ async def _restore(
             "this backup has no secrets: set the SECRET_KEY_BASE of the original hub"
         )
     read.verify_root_secret(header, old)
-    restoring.check_empty(config.data_dir)
+    backup_restore.check_empty(config.data_dir)
     checked = read.verify(file)
     value = _describe_backup(file, checked) | {"data_dir": str(config.data_dir)}
     if dry_run:
         return value
     config.data_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
-    restoring.begin(config.data_dir)
+    backup_restore.begin(config.data_dir)
     if given is None:
         keyring.save_root_secret(config, old)
     storage = await components.open_storage(config)
@@ -224,14 +231,14 @@ async def _restore(
             print(f"\r{done * 100 // max(1, checked.size)} %", end="", file=sys.stderr, flush=True)
 
     try:
-        target = restoring.Target(
+        target = backup_restore.Target(
             data_dir=config.data_dir,
             node=config.node_name,
             storage=storage,
             root=given or old,
             shared_storage=not storage_ownership.is_private(config),
         )
-        await restoring.restore(file, header, old, target, progress)
+        await backup_restore.restore(file, header, old, target, progress)
     finally:
         await storage.close()
         for folder in (config.data_dir, config.storage_path):

@@ -12,6 +12,7 @@ REVIEW = "review `hexhub storage sweep --dry-run`, then run `hexhub storage swee
 
 
 def check_storage(options: Options) -> Iterator[Finding]:
+    """Report the state of the node's storage and garbage collection."""
     about = "garbage collection"
     try:
         status = options.request("GET", "/storage/status")

@@ -10,7 +10,7 @@ from string import Template
 import click
 
 from hexhub import snippets
-from hexhub.cli import checks_cluster, checks_local as here, checks_network as around, checks_sso
+from hexhub.cli import checks_cluster, checks_local, checks_network, checks_sso
 from hexhub.cli.checks_local import Finding, now
 from hexhub.cli.checks_storage import check_storage
 from hexhub.cli.groups import CommandGroup
@@ -19,18 +19,18 @@ from hexhub.cli.node import Failed, Options, as_json, show
 LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
 
 
-def examine(options: Options) -> Iterator[Finding]:
+def run_checks(options: Options) -> Iterator[Finding]:
     """Run all checks in order. They do not modify the hub."""
     config = options.config
-    yield from here.check_settings(config)
-    yield from here.check_disk(config, options.node_dir)
-    yield from here.check_file_limit()
-    yield from here.check_root_secret(config)
-    yield from here.check_key_files(config)
-    yield from here.check_certificate(config)
-    yield from around.check_dns(config)
-    yield from around.check_node(options)
-    yield from around.check_signing_key(options)
+    yield from checks_local.check_settings(config)
+    yield from checks_local.check_disk(config, options.node_dir)
+    yield from checks_local.check_file_limit()
+    yield from checks_local.check_root_secret(config)
+    yield from checks_local.check_key_files(config)
+    yield from checks_local.check_certificate(config)
+    yield from checks_network.check_dns(config)
+    yield from checks_network.check_node(options)
+    yield from checks_network.check_signing_key(options)
     yield from check_organization_keys(options)
     yield from check_grants(options)
     yield from check_administrators(options)
@@ -38,12 +38,12 @@ def examine(options: Options) -> Iterator[Finding]:
     yield from checks_sso.check_encrypted_values(options)
     yield from check_hub_config(options)
     yield from checks_cluster.check_membership(options)
-    yield from around.check_members(options)
+    yield from checks_network.check_members(options)
     yield from checks_cluster.check_background_tasks(options)
-    yield from around.check_bucket(config)
+    yield from checks_network.check_bucket(config)
     yield from check_storage(options)
-    yield from around.check_smtp(config)
-    yield from around.check_upstream(config)
+    yield from checks_network.check_smtp(config)
+    yield from checks_network.check_upstream(config)
 
 
 def check_organization_keys(options: Options) -> Iterator[Finding]:
@@ -110,7 +110,7 @@ def doctor(context: click.Context, as_json: bool) -> None:
     if context.invoked_subcommand is not None:
         return
     options: Options = context.obj
-    found = list(examine(options))
+    found = list(run_checks(options))
     lines = []
     for each in found:
         lines.append(f"{LEVELS[each.level]}  {each.about}: {each.said}")

@@ -85,6 +85,7 @@ def _locked_releases(locks: Iterable[str]) -> tuple[list[LockedRelease], list[di
 
 
 def file_result(path: str, status: str, why: str = "") -> dict[str, Any]:
+    """Build one file's row for `report_results`."""
     return {"path": path, "status": status, "why": why}
 
 

@@ -50,6 +50,7 @@ class Secret:
 
 
 def text(value: str) -> str:
+    """Accept any string as a setting's value."""
     return value
 
 

@@ -125,7 +125,7 @@ def nodes(home: Path) -> list[RunningNode]:
     return found
 
 
-def killed(home: Path) -> list[RunningNode]:
+def list_crashed(home: Path) -> list[RunningNode]:
     """List the nodes that exited without unregistering."""
     found = []
     for path in _files(home):

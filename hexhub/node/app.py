@@ -56,9 +56,9 @@ from hexhub.node.components import (
     backup_schedule,
     configure_sharing,
     create_backfill,
+    create_image_proxy,
     open_issuers,
     open_mirror,
-    open_pictures,
     open_provider,
     open_storage,
 )
@@ -184,7 +184,7 @@ async def open_hub(
         stack.push_async_callback(issuers.close)
         provider = open_provider(config, issuers)
         stack.push_async_callback(provider.close)
-        pictures = open_pictures(config, now)
+        pictures = create_image_proxy(config, now)
         stack.push_async_callback(pictures.close)
         active_rules = ActiveRules(store, now)
         mirror = _open_mirror(stack, config, node, files, active_rules)
@@ -430,11 +430,11 @@ async def wait_until_formed(node: Node) -> None:
 
 
 def public_site(
-    config: Config, hub: Hub, metrics: Metrics, log: Log, *, hot: bool = True
+    config: Config, hub: Hub, metrics: Metrics, log: Log, *, use_cache: bool = True
 ) -> HttpServer:
-    """Build the public HTTP server. `hot` enables the response cache."""
+    """Build the public HTTP server. `use_cache` enables the response cache."""
     routes = router(metrics, config.docs_host)
-    if hot:
+    if use_cache:
         # Called for every response, and `time.time` is ten times faster than a datetime.
         now = time.time if hub.now is utc_now else lambda: hub.now().timestamp()
         cache = CacheLookup(

@@ -223,7 +223,8 @@ def provider_settings(config: Config) -> ProviderSettings | None:
     )
 
 
-def open_pictures(config: Config, now: Callable[[], datetime]) -> ImageProxy:
+def create_image_proxy(config: Config, now: Callable[[], datetime]) -> ImageProxy:
+    """Build the proxy for external images in READMEs."""
     return ImageProxy(
         now,
         enabled=config.readme_pictures and not config.offline,
@@ -233,6 +234,7 @@ def open_pictures(config: Config, now: Callable[[], datetime]) -> ImageProxy:
 
 
 def backup_schedule(config: Config) -> Schedule | None:
+    """Build the settings of scheduled backups, or None without a backup directory."""
     if config.backup_dir is None:
         return None
     phrase = config.backup_passphrase

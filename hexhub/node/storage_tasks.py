@@ -18,6 +18,7 @@ SCAN_RETRY_S = 60.0
 
 
 def configured(hub: Hub, config: Config) -> Iterator[Task]:
+    """Yield the background tasks that maintain this node's storage."""
     collector, integrity = hub.files.collector, hub.files.integrity
     ownership = collector.ownership
     yield Task("storage_ownership", ownership.refresh, OWNERSHIP_INTERVAL_S, initial_delay_s=0)

@@ -97,12 +97,15 @@ class Issuer:
         self._failed: tuple[datetime, IssuerUnavailable] | None = None
 
     async def discovery(self) -> Discovery:
-        """Return the discovery document. Raises IssuerAway only if none is cached."""
+        """Return the discovery document. Raises IssuerUnavailable only if none is cached."""
         async with self._lock:
             return await self._discover()
 
     async def verify(self, token: str, audience: str, length_max: int = TOKEN_LENGTH_MAX) -> Claims:
-        """Verify a token for `audience` and return its claims. Raises BadToken, IssuerAway."""
+        """Verify a token for `audience` and return its claims.
+
+        Raises BadToken, IssuerUnavailable.
+        """
         header = _header(token, length_max)
         keys = await self._keys_for(header.get("kid"))
         claims = _verify_signature(token, header, keys)
@@ -110,7 +113,7 @@ class Issuer:
         return claims
 
     async def check(self) -> int:
-        """Reload the metadata and keys, and return the key count. Raises IssuerAway."""
+        """Reload the metadata and keys, and return the key count. Raises IssuerUnavailable."""
         async with self._lock:
             self._discovered_at = self._failed = None
             found = await self._discover()

@@ -38,7 +38,7 @@ class ActiveRules:
         known = self._sets.get(repository)
         if known is None:
             with self._store.view() as view:
-                known = self._sets[repository] = release_rules.of(view, repository)
+                known = self._sets[repository] = release_rules.for_repository(view, repository)
         return known
 
     def with_advisories(

@@ -357,7 +357,7 @@ class Mirror:
         except HubError:
             return
         with self._store.view() as view:
-            mine = upstream_names.unchecked(view)
+            mine = upstream_names.list_unchecked(view)
             for name in entries.keys() & self.own_names:
                 mine += [each for each in view.find(Package, "name", name) if each.clash == "none"]
         for package in mine:

@@ -234,5 +234,6 @@ def _split(payload: bytes) -> dict[str, bytes]:
 
 
 def checksum_of(package: wire.RegistryPackage | None, version: str) -> bytes | None:
+    """Return a version's tarball checksum from its registry entry, or None."""
     releases = package.releases if package else ()
     return next((r.outer_checksum for r in releases if r.version == version), None)

@@ -22,7 +22,7 @@ from hexhub.derived.saved_values import Basis, SavedValues
 from hexhub.domain.accounts import users
 from hexhub.domain.catalog import downloads, packages
 from hexhub.schema import PUBLIC, Downloads, Package, Release
-from hexhub.search import query as language
+from hexhub.search import query as query_syntax
 from hexhub.search.orders import Order, Recent, sort_key
 from hexhub.search.query import Query
 from hexhub.search.words import InvertedIndex, TextIndex
@@ -212,7 +212,10 @@ class Catalogue:
         found = _matching(listed, query)
         if query.owner is not None:
             with self._store.view() as view:
-                owned = {(each.repository, each.package) for each in users.owned(view, query.owner)}
+                owned = {
+                    (each.repository, each.package)
+                    for each in users.list_ownerships(view, query.owner)
+                }
             found = [each for each in found if each.key in owned]
         if order == "relevance":
             words = query.text.split()
@@ -264,7 +267,7 @@ def _summarize(view: View, package: Package, today: date) -> PackageSummary:
         repository=package.repository,
         name=package.name,
         description=package.meta.description or "",
-        words=frozenset(language.stems(package.meta.description or "")),
+        words=frozenset(query_syntax.stems(package.meta.description or "")),
         licenses=tuple(package.meta.licenses),
         extra=package.meta.extra,
         created_at=package.created_at,
@@ -317,10 +320,10 @@ def _intern_strings(listed: PackageSummary) -> PackageSummary:
 def _matching(listed: list[PackageSummary], query: Query) -> list[PackageSummary]:
     """The packages that match every filter but the text, in the same order."""
     if query.name is not None:
-        matches, name = language.pattern_matches, query.name
+        matches, name = query_syntax.pattern_matches, query.name
         listed = [each for each in listed if matches(each.repository, each.name, name)]
     if query.description is not None:
-        words = language.stems(query.description)
+        words = query_syntax.stems(query.description)
         listed = [each for each in listed if not words.isdisjoint(each.words)]
     if query.build_tool is not None:
         listed = [each for each in listed if query.build_tool in each.build_tools]
@@ -337,7 +340,7 @@ def _matching(listed: list[PackageSummary], query: Query) -> list[PackageSummary
     if query.repository is not None:
         listed = [each for each in listed if each.repository == query.repository]
     for wanted in query.extra:
-        listed = [each for each in listed if language.contains(each.extra, wanted)]
+        listed = [each for each in listed if query_syntax.contains(each.extra, wanted)]
     return listed
 
 

@@ -10,7 +10,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable
 
 from hexhub.derived.package_values import Name
-from hexhub.search import query as language
+from hexhub.search import query as query_syntax
 
 END = "\n"
 
@@ -77,10 +77,10 @@ class TextIndex:
 
         Several words also match a name that contains all of them, as in `nimble parsec`.
         """
-        found = self.find_by_stems(language.stems(text)) | self.find_by_name(text)
+        found = self.find_by_stems(query_syntax.stems(text)) | self.find_by_name(text)
         words = text.split()
         longest = max(words, key=len, default="")
-        if len(words) > 1 and len(longest) >= language.ANYWHERE_MIN:
+        if len(words) > 1 and len(longest) >= query_syntax.ANYWHERE_MIN:
             having = self.find_by_substring(longest)
             found.update(key for key in having if all(word in key[1].lower() for word in words))
         repository, slash, name = text.partition("/")
@@ -94,7 +94,7 @@ class TextIndex:
 
     def find_by_name(self, text: str) -> set[Name]:
         """Match names by substring, or exactly if the text is shorter than ANYWHERE_MIN."""
-        if len(text) < language.ANYWHERE_MIN:
+        if len(text) < query_syntax.ANYWHERE_MIN:
             return set(self._by_name.get(text, ()))
         return self.find_by_substring(text)
 

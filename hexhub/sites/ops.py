@@ -95,7 +95,7 @@ def _upstream(hub: Hub) -> dict[str, object]:
         return {}
     circuit, settings = hub.mirror.upstream.circuit.state, hub.mirror.upstream.settings
     with hub.store.view() as view:
-        clashes = len(upstream_names.clashes(view))
+        clashes = len(upstream_names.list_conflicts(view))
     return {
         "upstream": {
             "ok": circuit == "closed" and not clashes and not settings.key_unknown,

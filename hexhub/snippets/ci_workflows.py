@@ -35,23 +35,27 @@ def token_exchange(target: Target) -> str:
 
 
 def github_fetch(target: Target) -> str:
+    """A GitHub workflow that fetches dependencies from the hub and runs the tests."""
     steps = CHECKOUT + SETUP_BEAM + _run([*_fetch(target, "HUB_KEY"), "mix test"])
     steps += SECRET_ENV if target.needs_key else ""
     return "name: Test\non: push\n" + _job("test", "runs-on: ubuntu-latest", steps)
 
 
 def github_publish(target: Target) -> str:
+    """A GitHub workflow that publishes a tag with a stored API key."""
     steps = CHECKOUT + SETUP_BEAM + _run([USE_STORED_KEY, *_publish(target)]) + SECRET_ENV
     return ON_TAG + _job("publish", "runs-on: ubuntu-latest", steps)
 
 
 def github_trusted(target: Target) -> str:
+    """A GitHub workflow that publishes a tag with trusted publishing."""
     steps = CHECKOUT + SETUP_BEAM + _trusted_step(target)
     job = _job("publish", "runs-on: ubuntu-latest\nenvironment: release", steps)
     return f"{ON_TAG}permissions:\n  contents: read\n  id-token: write\n{job}"
 
 
 def forgejo_trusted(target: Target) -> str:
+    """A Forgejo workflow that publishes a tag with trusted publishing."""
     # The checkout action needs Node.js, which neither the runner nor the image provides.
     install = "- run: apt-get update && apt-get install -y curl jq nodejs\n"
     steps = install + CHECKOUT + _trusted_step(target)
@@ -60,14 +64,17 @@ def forgejo_trusted(target: Target) -> str:
 
 
 def gitlab_fetch(target: Target) -> str:
+    """A GitLab job that fetches dependencies from the hub and runs the tests."""
     return f"test:\n  image: {IMAGE}\n" + _script([*_fetch(target, "HUB_KEY"), "mix test"])
 
 
 def gitlab_publish(target: Target) -> str:
+    """A GitLab job that publishes with a stored API key."""
     return GITLAB_PUBLISH + _script([USE_STORED_KEY, *_publish(target)])
 
 
 def gitlab_trusted(target: Target) -> str:
+    """A GitLab job that publishes with trusted publishing."""
     script = ["apt-get update && apt-get install -y jq", token_exchange(target), *_publish(target)]
     return (
         f"{GITLAB_PUBLISH}  id_tokens:\n    HUB_TOKEN:\n      aud: {target.url}\n{_script(script)}"
@@ -75,6 +82,7 @@ def gitlab_trusted(target: Target) -> str:
 
 
 def gleam_trusted(target: Target) -> str:
+    """The CI commands that publish a Gleam package with trusted publishing."""
     return f"{token_exchange(target)}\n{commands.gleam_publish(target, '$HEX_API_KEY')}"
 
 

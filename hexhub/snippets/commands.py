@@ -20,6 +20,7 @@ def mix_task(target: Target, task: str) -> str:
 
 
 def mix_repository(target: Target) -> str:
+    """The commands that configure mix to fetch from the repository."""
     if target.private:
         # One repository per organization: Hex 2.3 to 2.4.2 reject `repo: "hub:ORG"`.
         return (
@@ -55,12 +56,14 @@ def mix_retire(target: Target) -> str:
 
 
 def mix_policy(target: Target) -> str:
+    """The command that selects a dependency policy in mix."""
     return (
         f"mix hex.config policy {quote_argument(target.repository)}/{quote_argument(target.policy)}"
     )
 
 
 def rebar3_environment(target: Target) -> str:
+    """The command that points rebar3 at the merged repository."""
     return f"export HEX_CDN={target.url}/repo"
 
 
@@ -69,7 +72,7 @@ def rebar3_publish(target: Target) -> str:
 
 
 def gleam_publish(target: Target, key: str = KEY_PLACEHOLDER) -> str:
-    """Upload with curl, because `gleam publish` always connects to hex.pm."""
+    """The commands that publish with curl, because `gleam publish` always connects to hex.pm."""
     prefix = f"/repos/{target.repository}" if target.private else ""
     return (
         "gleam export hex-tarball && \\\n"
@@ -80,18 +83,22 @@ def gleam_publish(target: Target, key: str = KEY_PLACEHOLDER) -> str:
 
 
 def mirror_variables(target: Target) -> str:
+    """The environment variables that point mix and rebar3 at the mirror."""
     return f"HEX_MIRROR={target.url} HEX_CDN={target.url} HEX_BUILDS_URL={target.url}"
 
 
 def mirror(target: Target) -> str:
+    """The command that exports `mirror_variables`."""
     return f"export {mirror_variables(target)}"
 
 
 def mirror_builds(target: Target) -> str:
+    """The command that makes mix install Hex and rebar3 through the mirror."""
     return f"export HEX_BUILDS_URL={target.url}"
 
 
 def mirror_rebar3(target: Target) -> str:
+    """The command that fetches rebar3 dependencies through the mirror."""
     return f"HEX_CDN={target.url} rebar3 get-deps"
 
 
@@ -113,21 +120,26 @@ def _api_get(target: Target, path: str, *, authenticated: bool) -> str:
 
 
 def api_search(target: Target) -> str:
+    """An example API request that searches for packages."""
     return _api_get(target, "packages?search=json", authenticated=target.needs_key)
 
 
 def api_user(target: Target) -> str:
+    """An example API request for the authenticated user."""
     return _api_get(target, "users/me", authenticated=True)
 
 
 def mcp_stdio(target: Target) -> str:
+    """The command that starts the MCP server on standard input and output."""
     return _with_api(target, "hexhub mcp")
 
 
 def organization_key(target: Target) -> str:
+    """The command that creates an organization's read-only key for CI."""
     name = target.repository
     return f"hexhub key create ci --org {name} --permission repository:{name}"
 
 
 def backup(_target: Target) -> str:
+    """The command that creates a backup with a passphrase."""
     return "hexhub backup create hub.tar.gz --passphrase-file passphrase.txt"

@@ -23,6 +23,7 @@ def rebar3_dependency(target: Target) -> str:
 
 
 def rebar3_plugin(_target: Target) -> str:
+    """The rebar.config entry for the publishing plugin."""
     return "{project_plugins, [rebar3_hex]}."
 
 
@@ -37,10 +38,12 @@ def rebar3_repository(target: Target) -> str:
 
 
 def rebar3_key(target: Target) -> str:
+    """The rebar3 configuration that holds the repository's read key."""
     return f'#{{<<"{target.repository}">> => #{{repo_key => <<"{target.read_key}">>}}}}.'
 
 
 def dockerfile(target: Target) -> str:
+    """Dockerfile steps that fetch dependencies, with any key as a build secret."""
     with_secret = replace(target, read_key='"$(cat /run/secrets/hub_key)"')
     # ADD replaces the download of the public key, because slim images have no curl.
     configure = commands.mix_repository(with_secret).splitlines()[-1]
@@ -53,10 +56,12 @@ def dockerfile(target: Target) -> str:
 
 
 def mirror_dockerfile(target: Target) -> str:
+    """Dockerfile steps that fetch dependencies through the mirror."""
     return f"ENV {commands.mirror_variables(target)}\nRUN {commands.INSTALL_HEX} && mix deps.get"
 
 
 def renovate(target: Target) -> str:
+    """The Renovate configuration that looks up updates on the hub."""
     rules = [{"matchDatasources": ["hex"], "registryUrls": [target.repository_url]}]
     if target.private:
         rules[0]["matchPackageNames"] = [target.package]
@@ -76,6 +81,7 @@ def renovate(target: Target) -> str:
 
 
 def dependabot(target: Target) -> str:
+    """The Dependabot configuration that looks up updates on the hub."""
     auth = "\n    auth-key: ${{ secrets.HUB_KEY }}" if target.needs_key else ""
     return f"""\
 version: 2
@@ -98,14 +104,17 @@ def _mcp_servers(target: Target, variable: str) -> dict[str, object]:
 
 
 def mcp(target: Target) -> str:
+    """The JSON that registers the hub with an MCP client."""
     return json.dumps({"mcpServers": _mcp_servers(target, "HUB_KEY")}, indent=2)
 
 
 def mcp_cursor(target: Target) -> str:
+    """The MCP configuration in Cursor's variable syntax."""
     return json.dumps({"mcpServers": _mcp_servers(target, "env:HUB_KEY")}, indent=2)
 
 
 def mcp_vscode(target: Target) -> str:
+    """The MCP configuration for VS Code, which prompts for the key."""
     prompt = {"type": "promptString", "id": "hub-key", "description": "API key", "password": True}
     servers = _mcp_servers(target, "input:hub-key")
     return json.dumps({"inputs": [prompt], "servers": servers}, indent=2)

@@ -15,7 +15,6 @@ import secrets
 import shutil
 import threading
 import time
-from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -23,6 +22,8 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import ParamSpec, Protocol, TypeVar
+
+from cachetools import FIFOCache
 
 from cluster import DataInUse
 from hexhub.errors import NotFound, StorageFull, Unavailable
@@ -74,6 +75,26 @@ class LocalBlob:
             os.close(descriptor)
 
 
+class _VerifiedChecksums:
+    """A bounded set that the storage threads share. cachetools itself is not thread-safe."""
+
+    def __init__(self) -> None:
+        self._cache: FIFOCache[bytes, None] = FIFOCache(VERIFIED_MAX)
+        self._lock = threading.Lock()
+
+    def __contains__(self, checksum: bytes) -> bool:
+        with self._lock:
+            return checksum in self._cache
+
+    def add(self, checksum: bytes) -> None:
+        with self._lock:
+            self._cache[checksum] = None
+
+    def discard(self, checksum: bytes) -> None:
+        with self._lock:
+            self._cache.pop(checksum, None)
+
+
 class LocalStorage:
     """Stores objects in a directory.
 
@@ -84,7 +105,7 @@ class LocalStorage:
     def __init__(self, folder: Path, *, threads: int = 12, journals: Path | None = None) -> None:
         self._folder = folder
         self._executor = ThreadPoolExecutor(threads, "storage")
-        self._verified: OrderedDict[bytes, None] = OrderedDict()
+        self._verified = _VerifiedChecksums()
         # Keeps garbage collection from deleting an old object that a put has just reused.
         self._lock = threading.Lock()
         self.damage = Damage()
@@ -215,14 +236,14 @@ class LocalStorage:
             if checksum not in self._verified:
                 self._verify(path, checksum)
         except FileNotFoundError:
-            self._verified.pop(checksum, None)
+            self._verified.discard(checksum)
             raise NotFound from None
         self.damage.mark_present(checksum)
         return LocalBlob(path, size, self._run)
 
     async def verify(self, checksum: bytes) -> int:
         """Hash an object again and return its size. Raises NotFound, Damaged."""
-        self._verified.pop(checksum, None)
+        self._verified.discard(checksum)
         return (await self.open(checksum)).size
 
     def _is_intact(self, path: Path, checksum: bytes) -> bool:
@@ -240,9 +261,7 @@ class LocalStorage:
                 self.damage.record(checksum, "corrupt")
                 raise Damaged(f"{path.name} does not match its checksum")
         self.damage.mark_intact(checksum)
-        self._verified[checksum] = None
-        while len(self._verified) > VERIFIED_MAX:
-            self._verified.popitem(last=False)
+        self._verified.add(checksum)
 
     async def sweep(self, keep: Iterable[bytes], *, older_than_s: float, applied: int = 0) -> int:
         await self.guard.before_sweep()
@@ -260,7 +279,7 @@ class LocalStorage:
             with self._lock, suppress(FileNotFoundError):
                 if path.stat().st_mtime < oldest:
                     path.unlink()
-                    self._verified.pop(bytes.fromhex(name), None)
+                    self._verified.discard(bytes.fromhex(name))
                     self.damage.discard(bytes.fromhex(name))
                     deleted += 1
         return deleted
@@ -329,7 +348,7 @@ class LocalStorage:
     def _drop(self, checksum: bytes) -> None:
         with self._lock:
             self._path(checksum).unlink(missing_ok=True)
-            self._verified.pop(checksum, None)
+            self._verified.discard(checksum)
             self.damage.discard(checksum)
 
     async def writable(self) -> bool:

@@ -23,7 +23,7 @@ EVERY_S = 300.0
 
 
 async def find(store: Store) -> list[str]:
-    """Return the organizations with no active administrator, after `unattended.HUB` if affected.
+    """Return the organizations with no active admin, after `missing_admins.HUB` if affected.
 
     A hub that never had an administrator is managed through the CLI, and is not reported.
     """

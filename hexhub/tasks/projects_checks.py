@@ -163,7 +163,7 @@ class ProjectChecks:
     async def _send(self) -> None:
         now = self._now()
         with self._store.view() as view:
-            due = project_alerts.due(view, now)
+            due = project_alerts.users_due_for_digest(view, now)
         for start in range(0, len(due), BATCH_SIZE):
             await self._store.transact(
                 project_alerts.send_digests, due[start : start + BATCH_SIZE], now

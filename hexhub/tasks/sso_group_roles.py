@@ -38,7 +38,10 @@ async def apply(
 async def apply_to_each(
     store: Store, people: Mapping[str, Collection[str]], source: str, now: datetime
 ) -> dict[str, list[str]]:
-    """Apply several users' groups, writing only changes. Returns full organizations by user."""
+    """Update several users' roles from their SSO groups, writing only changes.
+
+    Returns, for each user, the organizations that were too full to join.
+    """
     full: dict[str, list[str]] = {}
     for some in _batches(people, lambda name: sum(map(len, people[name]))):
         with store.view() as view:

@@ -22,7 +22,7 @@ from hexhub.oidc.openid import BadToken, IssuerUnavailable
 from hexhub.oidc.sso import InvalidGrant, Provider, ProviderSettings, RequestRejected, SignInError
 from hexhub.schema import Identity
 from hexhub.task_runner import Batch, Task
-from hexhub.tasks import sso_group_roles as group_sync
+from hexhub.tasks import sso_group_roles
 
 if TYPE_CHECKING:
     from cluster import Store, Transaction
@@ -125,7 +125,9 @@ async def _check_user(
         event = "user is not in the required group"
         provider.failures.record(NOT_IN_GROUP, now, row.username, event=event)
         await exclude(store, settings, row, now)
-    await group_sync.apply_sso_groups(store, provider.failures, row.username, person.groups, now)
+    await sso_group_roles.apply_sso_groups(
+        store, provider.failures, row.username, person.groups, now
+    )
 
 
 async def exclude(store: Store, settings: ProviderSettings, row: Identity, now: datetime) -> None:

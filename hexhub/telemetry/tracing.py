@@ -54,6 +54,7 @@ def set_recorder(recorder: Recorder | None) -> None:
 
 
 def is_recording() -> bool:
+    """Whether this process records trace spans."""
     return _Recording.by is not None
 
 

@@ -158,7 +158,7 @@ def test_the_set_up_of_the_hub_is_among_the_values(tmp_path: Path) -> None:
     for value in made.values():
         kubernetes_validate.validate(value, RELEASES[-1], strict=True)
     text = made["ConfigMap", "hexhub-set-up"]["data"]["hub.yaml"]
-    assert config_items.plain(hub_config_file.read(text)) == hub
+    assert config_items.to_builtins(hub_config_file.read(text)) == hub
     pod = made["StatefulSet", "hexhub"]["spec"]["template"]["spec"]
     (container,) = pod["containers"]
     (folder,) = [each["value"] for each in container["env"] if each["name"] == "HEXHUB_APPLY"]

@@ -29,7 +29,7 @@ EVERY_FACE = frozenset(
         "test_bad_input",
     }
 )
-"""Modules whose tests the long run repeats without the hot path, and with readers."""
+"""Modules whose tests the long run repeats without the cache, and with readers."""
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:

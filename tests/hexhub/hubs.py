@@ -316,8 +316,8 @@ def _split(text: str) -> tuple[str, str | None]:
 async def running(folder: Path, *, face: str = "hot", **settings: str) -> AsyncIterator[TestHub]:
     """A hub on a free port with these settings (names of docs/configuration.md, in lower case).
 
-    `face`: `hot`; `cold`, without the hot path; or `readers`, where a process of its own answers
-    what the hot path may, and this one accepts no connections.
+    `face`: `hot`; `cold`, without the cache; or `readers`, where a process of its own answers
+    what the cache may, and this one accepts no connections.
     """
     environ = {
         "DATA_DIR": str(folder / "data"),
@@ -338,7 +338,7 @@ async def running(folder: Path, *, face: str = "hot", **settings: str) -> AsyncI
             clock.moved = hub.topics.invalidate_all
         # As slow as a guesser deserves, passwords would be most of the time of a test run.
         hub.auth.passwords._hasher = PasswordHasher(time_cost=1, memory_cost=8, parallelism=1)
-        server = app.public_site(loaded, hub, metrics, log, hot=face != "cold")
+        server = app.public_site(loaded, hub, metrics, log, use_cache=face != "cold")
         runner = ServerRunner(server)
         await runner.setup()
         stack.push_async_callback(runner.cleanup)

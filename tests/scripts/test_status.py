@@ -31,7 +31,7 @@ def seen(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> dict[str, Any]:
     }
     Path(c.data_dir).rmdir()
     monkeypatch.setattr(nodes, "nodes", lambda home: [a])
-    monkeypatch.setattr(nodes, "killed", lambda home: [b, c, d])
+    monkeypatch.setattr(nodes, "list_crashed", lambda home: [b, c, d])
     monkeypatch.setattr(nodes, "_health", lambda node: "healthy")
     monkeypatch.setattr(nodes, "_cluster", lambda node: cluster)
     return cluster

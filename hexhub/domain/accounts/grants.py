@@ -46,12 +46,14 @@ def of_organization(view: View, organization: str, now: datetime) -> Iterator[Gr
 
 
 def from_key(key: Key) -> Grant:
+    """Describe an organization's API key as a grant, with the command that revokes it."""
     organization = key.owner.partition(":")[2]
     command = f"hexhub key revoke {quote_argument(key.name)} --org {organization}"
     return Grant("key", organization, key.name, key.made_by or "", key.created_at, command)
 
 
 def from_publisher(view: View, row: Publisher) -> Grant:
+    """Describe a trusted publisher as a grant, with the command that removes it."""
     package = f"{row.repository}/{row.package}"
     return Grant(
         "publisher",
@@ -64,6 +66,7 @@ def from_publisher(view: View, row: Publisher) -> Grant:
 
 
 def from_webhook(view: View, row: Hook) -> Grant:
+    """Describe a webhook as a grant, with the command that removes it."""
     scope = f" --org {row.organization}" if row.organization else ""
     return Grant(
         "webhook",
@@ -76,6 +79,7 @@ def from_webhook(view: View, row: Hook) -> Grant:
 
 
 def from_invitation(view: View, row: Invitation) -> Grant:
+    """Describe an invitation as a grant, with the command that withdraws it."""
     return Grant(
         "invitation",
         row.organization,

@@ -198,7 +198,7 @@ def has_administrator(view: View) -> bool:
     return any(user.admin and not user.disabled for user in view.scan(User))
 
 
-def owned(view: View, username: str) -> list[Owner]:
+def list_ownerships(view: View, username: str) -> list[Owner]:
     """The packages this user owns."""
     return list(view.find(Owner, "user", username))
 

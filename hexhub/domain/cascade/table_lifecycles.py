@@ -1,6 +1,6 @@
 """The lifecycle of every table: its parents, and what happens to its rows when a parent changes.
 
-`lifecycle` executes these declarations. A test rejects a table that is missing from `LIFECYCLES`.
+`cascade` executes these declarations. A test rejects a table that is missing from `LIFECYCLES`.
 """
 
 from __future__ import annotations

@@ -58,7 +58,7 @@ def put(
     for repository, name in touched:
         package = tx.get(Package, repository, name)
         if package is not None:
-            tx.put(packages.touched(package, now))
+            tx.put(packages.with_changes(package, now))
     for row, before in updates:
         _notify_owners(tx, row, before, now)
     if changed:

@@ -30,7 +30,7 @@ def find(view: View, actor: Actor, repository: str, name: str) -> Package:
     return package
 
 
-def touched(package: Package, now: datetime, **changes: Any) -> Package:
+def with_changes(package: Package, now: datetime, **changes: Any) -> Package:
     """Return a copy of the package with `changes` and a new `updated_at`.
 
     The timestamp never decreases, even with clock skew between nodes. Otherwise a mirror would

@@ -23,7 +23,7 @@ PATTERNS_MAX = 100
 PATTERN_LENGTH_MAX = 500
 
 
-def of(view: View, repository: str, package: str = "") -> PublishingRules:
+def get_rules(view: View, repository: str, package: str = "") -> PublishingRules:
     """Return the rules set on exactly this repository or package, or the defaults."""
     found = view.get(PublishingRules, repository, package)
     return found or PublishingRules(repository=repository, package=package)
@@ -31,18 +31,19 @@ def of(view: View, repository: str, package: str = "") -> PublishingRules:
 
 def find(view: View, organization: str) -> PublishingRules:
     """The rules of an organization. Raises NotFound."""
-    return of(view, organizations.find(view, organization).name)
+    return get_rules(view, organizations.find(view, organization).name)
 
 
 def secret_scan(view: View, repository: str, default: str) -> str:
     """Return the repository's secret scan mode, or else the hub's default."""
-    return of(view, repository).secret_scan or default
+    return get_rules(view, repository).secret_scan or default
 
 
 def secret_scan_ignore(view: View, repository: str, package: str) -> tuple[str, ...]:
     """The glob patterns that the organization and the package exempt from the secret scan."""
     return (
-        of(view, repository).secret_scan_ignore + of(view, repository, package).secret_scan_ignore
+        get_rules(view, repository).secret_scan_ignore
+        + get_rules(view, repository, package).secret_scan_ignore
     )
 
 
@@ -69,13 +70,17 @@ def approvals(view: View, repository: str, package: str) -> int:
     """The approvals that a release needs: the higher of the package's and organization's number."""
     if repository == PUBLIC and view.get(Package, repository, package) is None:
         return 0  # The package has no owner yet who could approve.
-    return max(of(view, repository).approvals, of(view, repository, package).approvals)
+    return max(
+        get_rules(view, repository).approvals, get_rules(view, repository, package).approvals
+    )
 
 
 def trusted_only(view: View, repository: str, package: str) -> bool:
     """Whether only trusted publishers may publish under this name, even if it has no release."""
     row = view.get(Package, repository, package)
-    return (row is not None and row.trusted_only) or of(view, repository, package).trusted_only
+    return (row is not None and row.trusted_only) or get_rules(
+        view, repository, package
+    ).trusted_only
 
 
 def set_trusted_only(
@@ -86,8 +91,8 @@ def set_trusted_only(
         cluster_version.require_after_first_release(tx, "trusted publishers only")
     row = tx.get(Package, repository, package)
     if row is not None:
-        tx.put(packages.touched(row, now, trusted_only=only))
-    rules = of(tx, repository, package)
+        tx.put(packages.with_changes(row, now, trusted_only=only))
+    rules = get_rules(tx, repository, package)
     _store(tx, msgspec.structs.replace(rules, trusted_only=only and row is None))
 
 
@@ -111,7 +116,7 @@ def change(
     elif not origin.operator:
         permissions.require_access(tx, origin.actor, repository, "admin")
     pending = expected and bool(package) and tx.get(Package, repository, package) is None
-    rules = of(tx, repository, package) if pending else _existing(tx, repository, package)
+    rules = get_rules(tx, repository, package) if pending else _existing(tx, repository, package)
     known = tuple(serialize(rules))
     errors: dict[str, str | Errors] = {
         key[:100]: f"is unknown{suggestion(key, known)}"
@@ -174,7 +179,7 @@ def _existing(view: View, repository: str, package: str) -> PublishingRules:
         if rules is None or repository == PUBLIC:
             raise NotFound
         return rules
-    return of(view, repository, package) if package else find(view, repository)
+    return get_rules(view, repository, package) if package else find(view, repository)
 
 
 def _with_approvals(

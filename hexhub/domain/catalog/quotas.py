@@ -21,7 +21,7 @@ BYTES_MAX = 1 << 50
 PACKAGES_MAX = 1_000_000
 
 
-def used(view: View, repository: str) -> tuple[int, int]:
+def count_usage(view: View, repository: str) -> tuple[int, int]:
     """Recount a repository's total tarball size and number of packages."""
     size = sum(release.size for release in view.scan(Release, repository))
     return size, view.count(Package, repository)
@@ -44,7 +44,7 @@ def put(
         problems["bytes"] = "or packages must be given"
     if errors := {field: problem for field, problem in problems.items() if problem}:
         raise Invalid(errors)
-    used_bytes, used_packages = used(tx, repository)
+    used_bytes, used_packages = count_usage(tx, repository)
     quota = Quota(
         repository=repository,
         bytes=size if isinstance(size, int) else None,

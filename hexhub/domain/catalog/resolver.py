@@ -116,7 +116,7 @@ def for_package(view: View, repository: str, name: str, now: datetime) -> Resolv
     if package is None:
         return Resolver(())
     # The public repository's rules apply to upstream releases only.
-    rules = RuleSet(()) if repository == PUBLIC else release_rules.of(view, repository)
+    rules = RuleSet(()) if repository == PUBLIC else release_rules.for_repository(view, repository)
 
     def candidates() -> Iterator[Candidate]:
         for release in package.releases:

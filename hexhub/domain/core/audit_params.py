@@ -8,6 +8,7 @@ from hexhub.schema import Key, Organization, Package, Release, User
 
 
 def package(row: Package) -> Params:
+    """Serialize a package for an audit record."""
     return {
         "id": subject_id(row.created_at),
         "name": row.name,
@@ -52,18 +53,22 @@ def release(of: Package, row: Release) -> Params:
 
 
 def user(row: User) -> Params:
+    """Serialize a user for an audit record."""
     return {"id": subject_id(row.created_at), "username": row.username, "handles": row.handles}
 
 
 def organization(row: Organization) -> Params:
+    """Serialize an organization for an audit record."""
     return {"id": subject_id(row.created_at), "name": row.name, "billing_active": True}
 
 
 def owner(of: Package, level: str, who: Params) -> Params:
+    """Serialize a package ownership for an audit record."""
     return {"package": package(of), "level": level, "user": who}
 
 
 def key(row: Key) -> Params:
+    """Serialize an API key for an audit record, without its secret."""
     kind, _, name = row.owner.partition(":")
     return {
         "id": subject_id(row.created_at),
@@ -75,4 +80,5 @@ def key(row: Key) -> Params:
 
 
 def email(address: str, *, primary: bool = False, public: bool = False) -> Params:
+    """Serialize an email address for an audit record."""
     return {"email": address, "primary": primary, "public": public, "gravatar": False}

@@ -171,7 +171,7 @@ def announce(
 
 def queue(tx: Transaction, record: AuditRecord, announcement: Announcement | None = None) -> None:
     """Queue a delivery for each subscribed webhook of the hub and of the organization."""
-    if record.action == TEST:  # `hooks.test` queues this for a single webhook
+    if record.action == TEST:  # `webhooks.queue_test_event` queues this for a single webhook
         return
     for owner in dict.fromkeys(("", record.organization or "")):
         for hook in list(tx.scan(Hook, owner)):

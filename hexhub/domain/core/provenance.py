@@ -12,7 +12,7 @@ from hexhub.schema import Provenance, Release
 CI = "ci"
 
 
-def of(actor: Actor) -> Provenance | None:
+def for_actor(actor: Actor) -> Provenance | None:
     """Return the provenance of a release that this actor publishes. None for the operator."""
     if actor.key is not None:
         return actor.key.provenance or Provenance(kind="key", by=actor.name)

@@ -185,7 +185,7 @@ def _seats(view: View) -> Iterator[tuple[Name, Any]]:
 
 def _quotas(view: View) -> Iterator[tuple[Name, Any]]:
     for row in view.scan(QuotaRow):
-        yield (row.repository,), plain(Quota(bytes=row.bytes, packages=row.packages))
+        yield (row.repository,), to_builtins(Quota(bytes=row.bytes, packages=row.packages))
 
 
 def _put_quota(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
@@ -243,7 +243,7 @@ def publisher_value(given: Publisher, repository: str) -> Any:
     """Normalize a publisher for comparison by dropping default values."""
     default = [] if repository == PUBLIC else [repository]
     repositories = list(dict.fromkeys(given.repositories or default))
-    return plain(
+    return to_builtins(
         Publisher(
             issuer=None if given.issuer == GITHUB else given.issuer,
             claims=given.claims,
@@ -397,7 +397,7 @@ def _policy_value(row: RetentionRow) -> Any:
 
 def retention_value(given: Any, now: datetime) -> Any:
     """Return a retention policy with its defaults filled in. Raises Invalid."""
-    return _policy_value(retention.build_policy("", "", plain(given), now))
+    return _policy_value(retention.build_policy("", "", to_builtins(given), now))
 
 
 def _acceptances(view: View) -> Iterator[tuple[Name, Any]]:
@@ -433,14 +433,16 @@ def _notice(view: View) -> Iterator[tuple[Name, Any]]:
 
 def notice_value(given: Notice) -> Any:
     """Normalize a notice for comparison by dropping the default level."""
-    return plain(Notice(text=given.text, level=None if given.level == "warn" else given.level))
+    return to_builtins(
+        Notice(text=given.text, level=None if given.level == "warn" else given.level)
+    )
 
 
 def _put_notice(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
     notices.put(tx, origin, value["text"], value.get("level", "warn"), now)
 
 
-def plain(value: object) -> Any:
+def to_builtins(value: object) -> Any:
     """Convert a configuration value to built-in types, omitting defaults."""
     return msgspec.to_builtins(value)
 

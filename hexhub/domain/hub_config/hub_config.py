@@ -140,7 +140,7 @@ def collect_items(
 
 def _parts(file: HubFile, now: datetime) -> Iterator[tuple[str, Name, Any]]:
     for name, issuer in (file.issuers or {}).items():
-        yield "issuer", (name,), config_items.plain(issuer)
+        yield "issuer", (name,), config_items.to_builtins(issuer)
     for group, rights in (file.groups or {}).items():
         for right in rights:
             where, _, role = right.rpartition(":")
@@ -168,7 +168,7 @@ def _of_repository(name: str, of: Organization, now: datetime) -> Iterator[tuple
     if of.seats is not None:
         yield "seats", (name,), of.seats
     if of.quota is not None:
-        yield "quota", (name,), config_items.plain(of.quota)
+        yield "quota", (name,), config_items.to_builtins(of.quota)
     for line in of.rules or ():
         rule = release_rules.parse_rule(line, now, name)
         yield "rule", (name, rule.id), release_rules.format_rule(rule)
@@ -180,11 +180,11 @@ def _of_repository(name: str, of: Organization, now: datetime) -> Iterator[tuple
             yield "publisher", (name, package, config_items.identity(value)), value
     yield from _protections(name, of, now)
     for hook, given in (of.hooks or {}).items():
-        yield HOOK, ("" if name == PUBLIC else name, hook), config_items.plain(given)
+        yield HOOK, ("" if name == PUBLIC else name, hook), config_items.to_builtins(given)
 
 
 def _protections(name: str, of: Organization, now: datetime) -> Iterator[tuple[str, Name, Any]]:
-    for field, value in config_items.plain(of.publishing or Publishing()).items():
+    for field, value in config_items.to_builtins(of.publishing or Publishing()).items():
         yield config_items.kind_of(field), (name,), value
     if of.retention is not None:
         with _named("retention", (name,)):
@@ -192,7 +192,7 @@ def _protections(name: str, of: Organization, now: datetime) -> Iterator[tuple[s
     for accepted in of.accepted_advisories or ():
         yield config_items.ACCEPTED_ADVISORY, *config_items.acceptance(name, accepted)
     for package, given in (of.packages or {}).items():
-        settings = config_items.plain(given)
+        settings = config_items.to_builtins(given)
         with _named("package", (name, package)):
             validation.check({"name": validation.package_name(package)})
             if given.retention is not None:
@@ -214,7 +214,8 @@ def apply(
 ) -> list[Change]:
     """Apply the wanted items; with `prune`, delete the managed items that are not among them.
 
-    Raises Invalid naming the item, TooMany beyond `most` writes, and Planned for a `plan`.
+    Raises Invalid naming the item, TooManyChanges beyond `most` writes, and PlanRollback
+    for a `plan`.
     """
     found = []
     for writes, change in enumerate(apply_lazily(tx, origin, wanted, box, now, prune=prune), 1):

@@ -139,7 +139,7 @@ def _sole_responsibility(view: View, user: User) -> str | None:
         roles = organizations.members(view, member.organization)
         if member.role == "admin" and list(roles.values()).count("admin") == 1:
             return f"administrator of the organization {member.organization}"
-    for owned in users.owned(view, user.username):
+    for owned in users.list_ownerships(view, user.username):
         package = view.get(Package, owned.repository, owned.package)
         if owned.repository != PUBLIC or owned.level != "full" or package is None:
             continue

@@ -41,7 +41,7 @@ def move(
     for publisher in publishers.of_package(tx, repository, name):
         if not _may_follow(tx, publisher, target):
             publishers.remove(tx, origin, repository, name, publisher.id, now)
-    moved = packages.touched(package, now, repository=target)
+    moved = packages.with_changes(package, now, repository=target)
     size = sum(row.size for row in tx.scan(Release, repository, name))
     quotas.charge(tx, repository, size=-size, packages=-1)
     quotas.charge(tx, target, size=size, packages=1)
@@ -50,7 +50,7 @@ def move(
     if target == PUBLIC and all(row.level != owners.FULL for row in owners.all_of(tx, package)):
         tx.put(Owner(repository=PUBLIC, package=name, username=repository))
     cascade.cascade_package(tx, "move", repository, name, now, target)
-    if publishing_rules.of(tx, target, name).trusted_only:
+    if publishing_rules.get_rules(tx, target, name).trusted_only:
         publishing_rules.set_trusted_only(tx, target, name, True, now)
     params = {"package": audit_params.package(moved), "from": repository, "to": target}
     audit.record(tx, origin, "package.move", params, now, package=package)

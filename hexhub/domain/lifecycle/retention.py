@@ -53,19 +53,19 @@ PURGE_COUNTS_MAX = 2000
 """Download counts after which a purge transaction takes no further release."""
 
 
-def of(view: View, repository: str, package: str = "") -> Retention | None:
+def get_policy(view: View, repository: str, package: str = "") -> Retention | None:
     """Return the policy set on exactly this organization or package."""
     return view.get(Retention, repository, package)
 
 
 def effective(view: View, repository: str, package: str = "") -> Retention | None:
     """Return the policy in force: the package's own, otherwise its organization's."""
-    return of(view, repository, package) or of(view, repository)
+    return get_policy(view, repository, package) or get_policy(view, repository)
 
 
 def find(view: View, repository: str, package: str = "") -> Retention:
     """Return the policy set on exactly this organization or package. Raises NotFound."""
-    row = of(view, repository, package)
+    row = get_policy(view, repository, package)
     if row is None:
         name = "/".join(filter(None, (repository, package)))
         raise NotFound(f"{name} has no retention policy of its own")
@@ -123,7 +123,7 @@ def put(
 
 def remove(tx: Transaction, origin: Origin, repository: str, package: str, now: datetime) -> None:
     """Remove a policy. A package then inherits its organization's. Raises NotFound."""
-    if not origin.operator or of(tx, repository, package) is None:
+    if not origin.operator or get_policy(tx, repository, package) is None:
         require_manager(tx, origin, repository, package)
     row = find(tx, repository, package)
     tx.delete(row)
@@ -245,7 +245,7 @@ def _select(
     inputs = _Inputs(
         view.get(Package, repository, package),
         (
-            *release_rules.of(view, repository).rules,
+            *release_rules.for_repository(view, repository).rules,
             *advisories.of_package(view, repository, package),
         ),
         _requirements(view, repository, package),
@@ -297,7 +297,7 @@ def expire(
         params = audit_params.release(package_row, release)
         audit.record(tx, OPERATOR, "release.expire", params, now, package=package_row)
     if expired:
-        package_row = packages.touched(package_row, now)
+        package_row = packages.with_changes(package_row, now)
         tx.put(package_row)
     inputs = replace(selection.inputs, package=package_row)
     return [release.version for release in expired], replace(selection, inputs=inputs)
@@ -312,7 +312,7 @@ def record_run(
     complete: bool = True,
 ) -> None:
     """Record a run and email the list of expired versions. An incomplete run stays due."""
-    if complete and _is_same(of(tx, row.repository, row.package), row):
+    if complete and _is_same(get_policy(tx, row.repository, row.package), row):
         tx.put(msgspec.structs.replace(row, ran_at=now))
     names = [
         f"{package} {version}" for package, versions in expired.items() for version in versions
@@ -357,7 +357,7 @@ def restore(
     package = tx.get(Package, repository, name)
     if row is None or package is None:
         raise NotFound(f"{name} {version} cannot be restored")
-    scan = secret_scans.of(tx, row.release)
+    scan = secret_scans.get_result(tx, row.release)
     admission.check(
         tx, admission.Submission(admission.Action.RESTORE, row.release, now, settings, scan=scan)
     )
@@ -365,7 +365,7 @@ def restore(
     tx.delete(row)
     release = msgspec.structs.replace(row.release, brought_back=True, updated_at=now)
     tx.put(release)
-    tx.put(packages.touched(package, now))
+    tx.put(packages.with_changes(package, now))
     params = audit_params.release(package, release)
     audit.record(tx, origin, "release.restore", params, now, package=package)
     return release

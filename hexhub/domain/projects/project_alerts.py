@@ -174,7 +174,7 @@ def add_to_digests(
         tx.put(msgspec.structs.replace(row, waiting=waiting[:LINES_MAX], more=more))
 
 
-def due(view: View, now: datetime) -> list[str]:
+def users_due_for_digest(view: View, now: datetime) -> list[str]:
     """Return the users with pending findings and no digest in the last day."""
     return [row.username for row in view.scan(ProjectDigest) if _is_due(row, now)]
 

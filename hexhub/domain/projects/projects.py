@@ -122,10 +122,10 @@ def find(view: View, organization: str, project: str, ref: str | None = None) ->
 def releases(view: View, lock: ProjectLock) -> list[LockedRelease]:
     """Return a lock file's releases in file order."""
     rows = view.scan(ProjectRelease, lock.organization, lock.project, lock.upload)
-    return [locked(row) for row in rows]
+    return [to_locked_release(row) for row in rows]
 
 
-def locked(row: ProjectRelease) -> LockedRelease:
+def to_locked_release(row: ProjectRelease) -> LockedRelease:
     """Convert a stored row to a lock file entry."""
     return LockedRelease(
         row.package,
@@ -228,7 +228,7 @@ def batches(found: Iterable[Record]) -> Iterator[list[Record]]:
 
 def put_part(tx: Transaction, lock: ProjectLock, batch: Sequence[Record], now: datetime) -> None:
     """Write rows of an upload that is not complete yet."""
-    tx.put(leftover(lock, now))
+    tx.put(cleanup_marker(lock, now))
     for row in batch:
         tx.put(row)
 
@@ -249,7 +249,7 @@ def complete(
         tx.delete(marker)
     before = tx.get(ProjectLock, lock.organization, lock.project, lock.ref)
     if before is not None:
-        tx.put(leftover(before, now))
+        tx.put(cleanup_marker(before, now))
     tx.put(lock)
     params = {
         "organization": {"name": organization.name},
@@ -291,7 +291,7 @@ def remove(
 
 def delete_lock(tx: Transaction, lock: ProjectLock, now: datetime) -> None:
     """Delete a lock file and mark its rows for cleanup."""
-    tx.put(leftover(lock, now))
+    tx.put(cleanup_marker(lock, now))
     tx.delete(lock)
     findings = tx.get(ProjectFindings, lock.organization, lock.project, lock.ref)
     if findings is not None:
@@ -337,7 +337,7 @@ def delete_leftover(tx: Transaction, left: ProjectLeftover) -> bool:
     return bool(found)
 
 
-def leftover(lock: ProjectLock, now: datetime) -> ProjectLeftover:
+def cleanup_marker(lock: ProjectLock, now: datetime) -> ProjectLeftover:
     """Build the row that marks an upload for cleanup."""
     return ProjectLeftover(
         organization=lock.organization, project=lock.project, upload=lock.upload, since=now

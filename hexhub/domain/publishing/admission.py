@@ -223,7 +223,7 @@ def _check_secrets(view: View, submission: Submission, _: Package | None) -> Non
     if publishing_rules.secret_scan(view, repository, submission.settings.secret_scan) != "block":
         return
     if scan is not None and scan.found:
-        raise Invalid({"files": secret_scans.refusal(scan.found)})
+        raise Invalid({"files": secret_scans.blocked_message(scan.found)})
     if (scan is None or scan.why_not) and submission.action is Action.APPROVE:
         raise Invalid(
             {"files": "were not scanned for secrets, which is now required: publish again"}

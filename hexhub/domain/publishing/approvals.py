@@ -138,7 +138,7 @@ def _stage(
             {"approval": f"{row.repository} has reached the limit of {STAGED_MAX} staged releases"}
         )
     authors = (*row.closed_to, *origin.actor.accountable)
-    source = provenance.of(origin.actor)
+    source = provenance.for_actor(origin.actor)
     row = msgspec.structs.replace(
         row,
         approvals=(),
@@ -388,7 +388,7 @@ def publish_docs(
 ) -> Release | StagedRelease:
     """Publish docs, or stage them for approval. A staged version takes precedence."""
     release, row = _for_maintainer(tx, origin, repository, name, version)
-    source = provenance.of(origin.actor)
+    source = provenance.for_actor(origin.actor)
     admission.check(tx, Submission(Action.DOCS, release, now, sources=(source,)))
     if row is None or row.docs_only:
         needed = publishing_rules.approvals(tx, repository, name)
@@ -416,7 +416,7 @@ def _stage_docs(
         row,
         release=msgspec.structs.replace(row.release, docs_checksum=checksum),
         docs_uploader=origin.actor.name,
-        docs_provenance=provenance.of(origin.actor),
+        docs_provenance=provenance.for_actor(origin.actor),
     )
     changed = _stage(tx, origin, "docs.stage", changed, now).row
     # Clients upload docs right after the tarball, which has already notified the approvers.

@@ -33,7 +33,7 @@ def put(
     changed = msgspec.structs.replace(release, docs_checksum=checksum, updated_at=now)
     if release.docs_checksum != checksum:
         tx.put(changed)
-        tx.put(packages.touched(package, now))
+        tx.put(packages.with_changes(package, now))
         action = "docs.publish" if checksum else "docs.revert"
         params = audit_params.release(package, changed) | (details or {})
         audit.record(tx, origin, action, params, now, package=package)

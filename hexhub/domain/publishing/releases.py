@@ -84,7 +84,7 @@ def put(
             repository=repository,
             name=name,
             clash=clash,
-            trusted_only=publishing_rules.of(tx, repository, name).trusted_only,
+            trusted_only=publishing_rules.get_rules(tx, repository, name).trusted_only,
             created_at=now,
             updated_at=now,
         )
@@ -94,7 +94,7 @@ def put(
     earlier = tx.get(Release, repository, name, release.version)
     growth = release.size - (earlier.size if earlier else 0)
     quotas.charge(tx, repository, size=growth, packages=int(new))
-    package = packages.touched(package, now, meta=meta)
+    package = packages.with_changes(package, now, meta=meta)
     tx.put(package)
     tx.put(release)
     if new and package.trusted_only:
@@ -139,7 +139,7 @@ def new_release(
         retirement=earlier.retirement if earlier else None,
         docs_checksum=earlier.docs_checksum if earlier else None,
         publisher=actor.name,
-        provenance=provenance.of(actor),
+        provenance=provenance.for_actor(actor),
         created_at=earlier.created_at if earlier else now,
         updated_at=now,
     )
@@ -161,7 +161,7 @@ def revert(
         tx, origin, "release.revert", audit_params.release(package, release), now, package=package
     )
     if others:
-        tx.put(packages.touched(package, now))
+        tx.put(packages.with_changes(package, now))
         return
     if any(
         dependant.package != name or dependant.repository != repository
@@ -231,7 +231,7 @@ def _change_retirement(
         return
     release = msgspec.structs.replace(release, retirement=retirement, updated_at=now)
     tx.put(release)
-    tx.put(packages.touched(package, now))
+    tx.put(packages.with_changes(package, now))
     action = "release.retire" if retirement else "release.unretire"
     audit.record(tx, origin, action, audit_params.release(package, release), now, package=package)
 

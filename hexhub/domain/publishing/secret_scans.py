@@ -28,7 +28,7 @@ class RunningScan:
         self.row = row
 
 
-def of(view: View, release: Release) -> SecretScan | None:
+def get_result(view: View, release: Release) -> SecretScan | None:
     """Return a release's scan result, or None if it was not scanned."""
     row = view.get(SecretScan, release.repository, release.package, release.version)
     return row if row is not None and row.checksum == release.outer_checksum else None
@@ -55,7 +55,7 @@ def save_results(tx: Transaction, rows: Sequence[SecretScan]) -> None:
         release = tx.get(Release, row.repository, row.package, row.version)
         if release is None or release.outer_checksum != row.checksum:
             continue
-        stored = of(tx, release)
+        stored = get_result(tx, release)
         if stored is not None and stored.found and row.why_not and not row.found:
             continue  # A failed rescan does not clear earlier findings.
         if stored is None or msgspec.structs.replace(stored, scanned_at=row.scanned_at) != row:
@@ -101,7 +101,7 @@ def summarize(found: Sequence[SecretFinding]) -> str:
     return "; ".join([*parts, *([f"and {more} more"] if more > 0 else [])])
 
 
-def refusal(found: Sequence[SecretFinding]) -> str:
+def blocked_message(found: Sequence[SecretFinding]) -> str:
     """Explain a blocked publish: where the findings are, and what to do."""
     keys = [each for each in found if each.key]
     if keys:

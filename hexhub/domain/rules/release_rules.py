@@ -237,7 +237,7 @@ def _severity(advisory: Advisory) -> int:
     return advisory.severity
 
 
-def of(view: View, repository: str = PUBLIC) -> RuleSet:
+def for_repository(view: View, repository: str = PUBLIC) -> RuleSet:
     """The rules of a repository."""
     return RuleSet(view.scan(Rule, repository))
 

@@ -60,12 +60,12 @@ def check_new(view: View, repository: str, name: str, clash: str) -> None:
         raise Invalid({"name": CLASH})
 
 
-def unchecked(view: View) -> list[Package]:
+def list_unchecked(view: View) -> list[Package]:
     """Return the packages published while the upstream was unavailable for the name check."""
     return list(view.find(Package, "clash", "unchecked"))
 
 
-def clashes(view: View) -> list[Package]:
+def list_conflicts(view: View) -> list[Package]:
     """Packages whose name was found at the upstream later and is not allowed yet."""
     return [
         package

@@ -67,7 +67,7 @@ def add(
         raise Invalid(errors)
     row = Issuer(name=str(name), url=str(url), kind=str(kind), created_at=now)
     tx.put(row)
-    audit.record(tx, origin, "issuer.add", params(row), now)
+    audit.record(tx, origin, "issuer.add", serialize(row), now)
     return row
 
 
@@ -81,11 +81,12 @@ def remove(tx: Transaction, origin: Origin, name: str, now: datetime) -> int:
         tx.put(Issuer(name=name, url="", kind=row.kind, created_at=now))
     else:
         tx.delete(row)
-    audit.record(tx, origin, "issuer.remove", params(row) | {"publishers": len(publishers)}, now)
+    audit.record(tx, origin, "issuer.remove", serialize(row) | {"publishers": len(publishers)}, now)
     return len(publishers)
 
 
-def params(row: Issuer) -> dict[str, object]:
+def serialize(row: Issuer) -> dict[str, object]:
+    """Serialize an issuer's name, URL and kind."""
     return {"name": row.name, "url": row.url, "kind": row.kind}
 
 

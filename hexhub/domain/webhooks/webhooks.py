@@ -141,7 +141,9 @@ def remove(tx: Transaction, origin: Origin, organization: str, id: str, now: dat
     _audit(tx, origin, "hook.remove", row, now)
 
 
-def test(tx: Transaction, origin: Origin, organization: str, id: str, now: datetime) -> Delivery:
+def queue_test_event(
+    tx: Transaction, origin: Origin, organization: str, id: str, now: datetime
+) -> Delivery:
     """Queue a test event, regardless of the webhook's subscriptions."""
     _require(tx, origin, organization)
     row = find(tx, organization, id)

@@ -20,7 +20,7 @@ class Host(Protocol):
 
     now: float
     draining: bool
-    hot: CacheLookup
+    cache_lookup: CacheLookup
     begin: ReaderSettings
 
     def watch(self, client: Client, events: int) -> None: ...
@@ -63,7 +63,7 @@ class Client:
         if not data:
             self.close()
             return
-        hit = self.reader.hot.find(data, self.peer)
+        hit = self.reader.cache_lookup.find(data, self.peer)
         if hit is None or not self._send(hit):
             self.reader.hand_over(self, data)
 
@@ -83,7 +83,7 @@ class Client:
         self.since, self.asked = self.reader.now, True
         if done:
             self.sending = None
-            self.reader.hot.record(hit)
+            self.reader.cache_lookup.record(hit)
         else:
             self.hit = hit
             self.reader.watch(self, WRITE)
@@ -99,7 +99,7 @@ class Client:
             done = not self.left
         self.since = self.reader.now
         if done and self.hit is not None:
-            self.reader.hot.record(self.hit)
+            self.reader.cache_lookup.record(self.hit)
             self.hit = self.sending = None
             if self.reader.draining:
                 self.reader.hand_over(self, b"")

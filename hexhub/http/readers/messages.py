@@ -101,6 +101,7 @@ from_reader: Final[msgspec.msgpack.Decoder[FromReader]] = msgspec.msgpack.Decode
 
 
 def encode(message: ToReader | FromReader) -> bytes:
+    """Serialize a message between the main process and a reader process."""
     return _encoder.encode(message)
 
 

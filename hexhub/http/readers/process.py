@@ -55,7 +55,7 @@ class Reader:
     ) -> None:
         self.now = time.monotonic()
         self.draining = False
-        self.hot: CacheLookup
+        self.cache_lookup: CacheLookup
         self.begin: ReaderSettings
         self._counters = counters
         self._channel = channel
@@ -115,7 +115,9 @@ class Reader:
     def _handle_message(self, message: messages.ToReader, fds: list[int]) -> None:
         match message:
             case CacheUpdate(response, grant, body, size):
-                self.hot.cache.add(response, _shared(fds.pop(), size) if fds else body, grant)
+                self.cache_lookup.cache.add(
+                    response, _shared(fds.pop(), size) if fds else body, grant
+                )
             case ReturnedConnection(peer) if fds:
                 self._join(socket.socket(fileno=fds.pop()), peer, asked=True)
             case Rules(addresses, log_level):
@@ -132,7 +134,7 @@ class Reader:
 
     def _begin(self, begin: ReaderSettings) -> None:
         self.begin = begin
-        self.hot = CacheLookup(
+        self.cache_lookup = CacheLookup(
             ResponseCache(self._counters, begin.bytes_max),
             self._known_address_filter,
             self._tallies,
@@ -153,15 +155,15 @@ class Reader:
 
     def _log_at(self, level: str) -> None:
         if level in ("warning", "error"):
-            self.hot.log = None
+            self.cache_lookup.log = None
         elif self.begin.log_format == "pretty":
             from hexhub.telemetry import logs  # imported lazily: it would dominate memory use
 
-            self.hot.log = RequestLog(logs.configure("pretty", level, self._open_log()))
+            self.cache_lookup.log = RequestLog(logs.configure("pretty", level, self._open_log()))
         else:
             if self._lines is None:
                 self._lines = LineBuffer(self._open_log() or StandardError(), self._flush_later)
-            self.hot.log = RequestLog(self._lines)
+            self.cache_lookup.log = RequestLog(self._lines)
 
     def _open_log(self) -> LogFile | None:
         begin = self.begin
@@ -185,7 +187,7 @@ class Reader:
         sums = self._tallies.take()
         if sums is None and not number and not self.draining:
             return
-        told = ReaderCounts(sums or Sums(), self.hot.hits, len(self._clients), number)
+        told = ReaderCounts(sums or Sums(), self.cache_lookup.hits, len(self._clients), number)
         self._send(messages.encode(told))
 
     def _send(self, data: bytes, client: Client | None = None) -> None:
@@ -276,6 +278,7 @@ def _shared(fd: int, size: int) -> memoryview:
 
 
 def main(channel: int, listener: int, counters: int) -> None:
+    """Run a reader on inherited file descriptors. Only the main process handles signals."""
     reader = Reader(
         socket.socket(fileno=channel), socket.socket(fileno=listener), ChangeCounters(counters)
     )

@@ -35,7 +35,10 @@ class Endpoints:
     async def request_tokens(
         self, settings: ProviderSettings, found: Discovery, fields: Mapping[str, str]
     ) -> Mapping[str, Any]:
-        """POST to the token endpoint and return the response. Raises NotSignedIn, IssuerAway."""
+        """POST to the token endpoint and return the response.
+
+        Raises SignInError, IssuerUnavailable.
+        """
         if found.token_endpoint is None:
             raise IssuerUnavailable(f"{settings.issuer} advertises no token_endpoint")
         sent, headers = dict(fields), {"Accept": "application/json"}
@@ -89,7 +92,10 @@ class Endpoints:
     async def _request(
         self, method: str, address: str, headers: Mapping[str, str], body: bytes | None
     ) -> tuple[int, Mapping[str, Any]]:
-        """Return the status and JSON body (empty for a non-JSON error). Raises IssuerAway."""
+        """Return the status and JSON body (empty for a non-JSON error).
+
+        Raises IssuerUnavailable.
+        """
         try:
             async with self._client.open(method, address, headers=headers, data=body) as response:
                 found = await read(response, RESPONSE_SIZE_MAX)

@@ -61,7 +61,10 @@ class Provider:
         await self._endpoints.close()
 
     async def authorization_url(self, attempt: AuthorizationRequest, *, again: bool) -> str:
-        """Build the authorization URL. `again` forces reauthentication. Raises IssuerAway."""
+        """Build the authorization URL. `again` forces reauthentication.
+
+        Raises IssuerUnavailable.
+        """
         settings = self._settings()
         found = await self._issuers.get(settings.issuer).discovery()
         if found.authorization_endpoint is None:
@@ -102,7 +105,7 @@ class Provider:
         """Exchange the authorization code for the user's identity and raw claims.
 
         With `ask_groups`, queries userinfo if the ID token has no groups claim.
-        Raises NotSignedIn, BadToken, IssuerAway.
+        Raises SignInError, BadToken, IssuerUnavailable.
         """
         settings = self._settings()
         issuer = self._issuers.get(settings.issuer)
@@ -140,8 +143,8 @@ class Provider:
     async def refresh(self, token: str) -> RefreshedTokens:
         """Redeem a refresh token to check that its user is still active.
 
-        Raises Lapsed for a rejected token, NotSignedIn for a rejected client,
-        and IssuerAway.
+        Raises InvalidGrant for a rejected token, SignInError for a rejected client,
+        and IssuerUnavailable.
         """
         settings = self._settings()
         found = await self._issuers.get(settings.issuer).discovery()
@@ -153,7 +156,10 @@ class Provider:
     async def confirm(
         self, renewed: RefreshedTokens, subject: str, *, ask_groups: bool
     ) -> ProviderUser:
-        """Return a user's claims after a refresh. Raises Unexplained, BadToken, IssuerAway."""
+        """Return a user's claims after a refresh.
+
+        Raises RequestRejected, BadToken, IssuerUnavailable.
+        """
         settings = self._settings()
         issuer = self._issuers.get(settings.issuer)
         claims = await self._renewed_claims(issuer, renewed, subject)
@@ -210,7 +216,7 @@ class Provider:
         )
 
     async def check(self) -> None:
-        """Raise IssuerAway or NotSignedIn unless users can sign in now."""
+        """Raise IssuerUnavailable or SignInError unless users can sign in now."""
         settings = self._settings()
         issuer = self._issuers.get(settings.issuer)
         await issuer.check()

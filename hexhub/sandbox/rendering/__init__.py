@@ -17,7 +17,7 @@ from cachetools import LRUCache
 from hexhub.sandbox.pool import WorkerPool
 from hexhub.sandbox.worker import CpuStarvation, TaskTimeout, WorkerUnavailable
 
-PATIENCE_S = 1.0
+MAX_WAIT_S = 1.0
 """How long a page waits for rendered text by default."""
 QUICK_S = 0.4
 TIME_S = 4.0
@@ -57,13 +57,13 @@ class Renderer:
         kind: str,
         *,
         account: str = "",
-        patience_s: float | None = None,
+        max_wait_s: float | None = None,
         **values: object,
     ) -> Any:
         """Return the result cached under `key`, running a task of this `kind` on a miss.
 
         `account` is the publisher of the text. Raises RenderLimitExceeded, which is also cached,
-        and RenderPending if the task has not finished after `patience_s`.
+        and RenderPending if the task has not finished after `max_wait_s`.
         """
         if key in self._cache:
             return self._cached_result(key)
@@ -78,7 +78,7 @@ class Renderer:
             )
             self._running[key] = task
         try:
-            async with asyncio.timeout(PATIENCE_S if patience_s is None else patience_s):
+            async with asyncio.timeout(MAX_WAIT_S if max_wait_s is None else max_wait_s):
                 await asyncio.shield(task)
         except TimeoutError:
             raise RenderPending("this is still being rendered") from None

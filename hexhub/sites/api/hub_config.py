@@ -32,7 +32,9 @@ async def show(call: Call) -> StreamResponse:
     """Export the configuration. The ETag does not depend on the response format."""
     permissions.require_hub_config(call.actor)
     file = await export_config(call.hub)
-    response = await asyncio.to_thread(lambda: responses.plain(call, config_items.plain(file)))
+    response = await asyncio.to_thread(
+        lambda: responses.plain(call, config_items.to_builtins(file))
+    )
     response.headers["ETag"] = f'"{hub_config.version(file)}"'
     return response
 

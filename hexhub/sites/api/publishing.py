@@ -26,7 +26,7 @@ async def show(call: Call) -> StreamResponse:
     with call.hub.store.view() as view:
         permissions.require_access(view, call.actor, name, "read")
         return responses.resource(
-            call, publishing_rules.serialize_with_votes(publishing_rules.of(view, name))
+            call, publishing_rules.serialize_with_votes(publishing_rules.get_rules(view, name))
         )
 
 
@@ -45,7 +45,7 @@ async def show_of_package(call: Call) -> StreamResponse:
     """Return the rules that a package adds to its organization's."""
     where, name = repository(call), _require_full_owner(call)
     with call.hub.store.view() as view:
-        rules = publishing_rules.of(view, where, name)
+        rules = publishing_rules.get_rules(view, where, name)
         return responses.resource(call, publishing_rules.serialize_with_votes(rules))
 
 
@@ -87,4 +87,6 @@ async def secrets(call: Call) -> StreamResponse:
         permissions.require_credentials(call.actor)
         release = releases.find(view, call.actor, where, path["name"], path["version"])
         permissions.require_owner(view, call.actor, where, path["name"], "maintainer")
-        return responses.resource(call, secret_scans.serialize(secret_scans.of(view, release)))
+        return responses.resource(
+            call, secret_scans.serialize(secret_scans.get_result(view, release))
+        )

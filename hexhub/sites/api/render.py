@@ -37,6 +37,7 @@ def _segment(text: str) -> str:
 
 
 def user_minimal(hub: Hub, user: User) -> Object:
+    """Render a user's name, URL and public email address."""
     value: Object = {"username": user.username, "url": f"{hub.api_url}/users/{user.username}"}
     if user.public_address:
         value["email"] = user.public_address
@@ -119,6 +120,7 @@ def _who_minimal(hub: Hub, view: View, username: str) -> Object:
 
 
 def owner_full(hub: Hub, view: View, owner: Owner) -> Object:
+    """Render a package owner, which is a user or an organization, with its level."""
     user = view.get(User, owner.username)
     if user is not None:
         return user_full(hub, user) | {"level": owner.level}
@@ -126,6 +128,7 @@ def owner_full(hub: Hub, view: View, owner: Owner) -> Object:
 
 
 def package_url(hub: Hub, repository: str, name: str) -> str:
+    """The API URL of a package."""
     prefix = "" if repository == PUBLIC else f"/repos/{repository}"
     return f"{hub.api_url}{prefix}/packages/{name}"
 
@@ -141,6 +144,7 @@ def docs_html_url(hub: Hub, repository: str, name: str) -> str:
 
 
 def release_url(hub: Hub, release: Release) -> str:
+    """The API URL of a release."""
     base = package_url(hub, release.repository, release.package)
     return f"{base}/releases/{_segment(release.version)}"
 
@@ -309,6 +313,7 @@ def _requirement(requirement: Requirement) -> Object:
 
 
 def retirement(value: Retirement) -> Object:
+    """Render a release's retirement reason and message."""
     return {"reason": value.reason, "message": value.message}
 
 

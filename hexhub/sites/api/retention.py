@@ -16,7 +16,7 @@ from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.sites.api import access, render
 from hexhub.sites.api.pipeline import api, repository
-from hexhub.tasks import retention as job
+from hexhub.tasks import retention as retention_task
 
 routes = Routes(api)
 
@@ -48,7 +48,7 @@ async def show(call: Call) -> StreamResponse:
 
     def read() -> dict[str, object]:
         with call.hub.store.view() as view:
-            row = retention.of(view, *_place(call))
+            row = retention.get_policy(view, *_place(call))
             return {
                 "rules": retention.serialize(row) if row is not None else None,
                 "effective": retention.describe(view, *_place(call)),
@@ -75,7 +75,7 @@ async def put(call: Call) -> StreamResponse:
     store, dry_run = call.hub.store, parameters.dry_run(call)
     given = {str(key): value for key, value in call.body.items() if key not in CONTROL_FIELDS}
     row = retention.build_policy(*_place(call), given, call.now)
-    going = await job.preview(store, row, call.now)
+    going = await retention_task.preview(store, row, call.now)
     if not dry_run:
         await store.transact(retention.put, call.origin, row, call.now)
     return responses.resource(

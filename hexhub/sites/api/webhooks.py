@@ -85,7 +85,7 @@ async def test(call: Call) -> StreamResponse:
     with call.hub.store.view() as view:
         name = organization(view, call, "admin").name
     row = await call.hub.store.transact(
-        domain_webhooks.test, call.origin, name, call.path["id"], call.now
+        domain_webhooks.queue_test_event, call.origin, name, call.path["id"], call.now
     )
     return responses.resource(call, webhooks.serialize_delivery(row), status=202)
 

@@ -118,7 +118,7 @@ async def no_stream(call: Call) -> StreamResponse:
 
 
 async def run_method(call: Call, message: dict[str, Any], *, stateless: bool) -> dict[str, Any]:
-    """Run a JSON-RPC method and return its result. Raises Refused."""
+    """Run a JSON-RPC method and return its result. Raises ProtocolError."""
     method, params = message["method"], message.get("params")
     params = params if isinstance(params, dict) else {}
     capabilities: dict[str, Any] = {"tools": {}}

@@ -118,7 +118,7 @@ def list_tools() -> list[dict[str, Any]]:
 async def call(call: Call, name: object, arguments: object) -> dict[str, Any]:
     """Run a tool. Its failures are returned as text that an assistant can act on.
 
-    Raises Refused for a tool that does not exist.
+    Raises ProtocolError for a tool that does not exist.
     """
     tool = TOOLS.get(name) if isinstance(name, str) else None
     if tool is None:

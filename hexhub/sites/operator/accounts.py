@@ -17,7 +17,7 @@ from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Key, KeyUse, Organization, User
-from hexhub.sites.operator.pipeline import OPERATOR, json_response as _json, operator_pipeline
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 from hexhub.sites.shared import account_emails
 from hexhub.tasks import missing_administrators
 
@@ -57,14 +57,14 @@ async def create_user(call: Call) -> StreamResponse:
         else await account_emails.password_link(call, audit.OPERATOR, user.username)
     )
     signs_in = link is not None and not hub.password_sign_in
-    return _json({"user": _user(user), "link": link, "link_signs_in": signs_in}, 201)
+    return json_response({"user": _user(user), "link": link, "link_signs_in": signs_in}, 201)
 
 
 @routes.get("/users", allow=OPERATOR)
 async def list_users(call: Call) -> StreamResponse:
     """Every account."""
     with call.hub.store.view() as view:
-        return _json([_user(user) for user in view.scan(User)])
+        return json_response([_user(user) for user in view.scan(User)])
 
 
 @routes.post("/users/{name}/password", allow=OPERATOR)
@@ -73,9 +73,11 @@ async def set_password(call: Call) -> StreamResponse:
     hub, name = call.hub, call.path["name"]
     hashed = await _hash_password(call)
     if hashed is None:
-        return _json({"link": await account_emails.password_link(call, audit.OPERATOR, name)})
+        return json_response(
+            {"link": await account_emails.password_link(call, audit.OPERATOR, name)}
+        )
     user = await hub.store.revoke(users.set_password, audit.OPERATOR, name, hashed, call.now)
-    return _json({"user": _user(user), "link": None})
+    return json_response({"user": _user(user), "link": None})
 
 
 @routes.post("/users/{name}/verify-email", allow=OPERATOR)
@@ -90,21 +92,21 @@ async def verify_email(call: Call) -> StreamResponse:
         call.now,
         proven=True,
     )
-    return _json({"username": name, "email": address, "verified": True})
+    return json_response({"username": name, "email": address, "verified": True})
 
 
 @routes.post("/users/{name}/disable", allow=OPERATOR)
 async def disable_user(call: Call) -> StreamResponse:
     """Disable an account and revoke its keys."""
     user = await call.hub.store.revoke(users.disable, audit.OPERATOR, call.path["name"], call.now)
-    return _json({"user": _user(user)})
+    return json_response({"user": _user(user)})
 
 
 @routes.post("/users/{name}/enable", allow=OPERATOR)
 async def enable_user(call: Call) -> StreamResponse:
     """Enable an account again."""
     user = await call.hub.store.transact(users.enable, audit.OPERATOR, call.path["name"], call.now)
-    return _json({"user": _user(user)})
+    return json_response({"user": _user(user)})
 
 
 @routes.post("/users/{name}/suspend", allow=OPERATOR)
@@ -113,7 +115,7 @@ async def suspend_user(call: Call) -> StreamResponse:
     user = await call.hub.store.revoke(
         suspension.suspend, audit.OPERATOR, call.path["name"], call.now
     )
-    return _json({"user": _user(user)})
+    return json_response({"user": _user(user)})
 
 
 @routes.post("/users/{name}/resume", allow=OPERATOR)
@@ -122,7 +124,7 @@ async def resume_user(call: Call) -> StreamResponse:
     user = await call.hub.store.transact(
         suspension.resume, audit.OPERATOR, call.path["name"], call.now
     )
-    return _json({"user": _user(user)})
+    return json_response({"user": _user(user)})
 
 
 @routes.post("/users/{name}/admin", allow=OPERATOR)
@@ -132,7 +134,7 @@ async def set_admin(call: Call) -> StreamResponse:
     user = await call.hub.store.revoke(
         users.set_admin, audit.OPERATOR, call.path["name"], admin, call.now
     )
-    return _json({"user": _user(user)})
+    return json_response({"user": _user(user)})
 
 
 async def _hash_password(call: Call) -> str | None:
@@ -184,7 +186,7 @@ async def create_key(call: Call) -> StreamResponse:
         call.now,
     )
     with hub.store.view() as view:
-        return _json({"key": _key(view, key), "secret": secret}, 201)
+        return json_response({"key": _key(view, key), "secret": secret}, 201)
 
 
 def _expiry_time(now: datetime, good_for_s: object) -> datetime | None:
@@ -201,7 +203,7 @@ async def list_keys(call: Call) -> StreamResponse:
     """List an owner's active keys."""
     with call.hub.store.view() as view:
         owner = _owner(view, call.query)
-        return _json([_key(view, key) for key in keys.live(view, owner, call.now)])
+        return json_response([_key(view, key) for key in keys.live(view, owner, call.now)])
 
 
 @routes.delete("/keys/{name}", allow=OPERATOR)
@@ -213,7 +215,7 @@ async def revoke_key(call: Call) -> StreamResponse:
         keys.revoke, audit.OPERATOR, owner, call.path["name"], call.now
     )
     with call.hub.store.view() as view:
-        return _json({"key": _key(view, key)})
+        return json_response({"key": _key(view, key)})
 
 
 @routes.post("/keys/{name}/permissions", allow=OPERATOR)
@@ -227,14 +229,14 @@ async def change_permissions(call: Call) -> StreamResponse:
         change, audit.OPERATOR, owner, call.path["name"], body.get("permission"), call.now
     )
     with hub.store.view() as view:
-        return _json({"key": _key(view, key)})
+        return json_response({"key": _key(view, key)})
 
 
 @routes.get("/keys/narrowed", allow=OPERATOR)
 async def narrowed_keys(call: Call) -> StreamResponse:
     """List organization keys that lost administrative access in an upgrade."""
     with call.hub.store.view() as view:
-        return _json(
+        return json_response(
             [
                 {
                     "organization": key.owner.partition(":")[2],
@@ -255,14 +257,14 @@ async def create_organization(call: Call) -> StreamResponse:
     organization = await call.hub.store.transact(
         organizations.create, audit.OPERATOR, call.body.get("name"), admin, call.now
     )
-    return _json({"name": organization.name}, 201)
+    return json_response({"name": organization.name}, 201)
 
 
 @routes.get("/orgs", allow=OPERATOR)
 async def list_organizations(call: Call) -> StreamResponse:
     """Every organization with its members."""
     with call.hub.store.view() as view:
-        return _json(
+        return json_response(
             [
                 {
                     "name": organization.name,
@@ -278,12 +280,12 @@ async def list_organizations(call: Call) -> StreamResponse:
 async def without_administrators(call: Call) -> StreamResponse:
     """List the organizations, and the hub itself, that have no active administrator."""
     found = await missing_administrators.find(call.hub.store)
-    return _json([{"name": name, "hub": name == HUB} for name in found])
+    return json_response([{"name": name, "hub": name == HUB} for name in found])
 
 
 @routes.get("/public-key", allow=OPERATOR)
 async def public_key(call: Call) -> StreamResponse:
     """The hub's key and fingerprint."""
-    return _json(
+    return json_response(
         {"pem": call.hub.keys.public_key_pem.decode(), "fingerprint": call.hub.keys.fingerprint}
     )

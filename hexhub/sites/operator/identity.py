@@ -16,7 +16,7 @@ from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import OauthClient
-from hexhub.sites.operator.pipeline import OPERATOR, json_response as _json, operator_pipeline
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
 
 routes = Routes(operator_pipeline)
 
@@ -31,7 +31,7 @@ async def two_factor_off(call: Call) -> StreamResponse:
     """Disable 2FA for a user who has lost their device and recovery codes."""
     username = _username(call)
     await call.hub.store.transact(two_factor.disable, audit.OPERATOR, username, call.now)
-    return _json({"username": username})
+    return json_response({"username": username})
 
 
 @routes.post("/users/{name}/sessions/end", allow=OPERATOR)
@@ -39,7 +39,7 @@ async def end_sessions(call: Call) -> StreamResponse:
     """Revoke a user's browser and client sessions. API keys stay valid."""
     username = _username(call)
     await call.hub.store.revoke(sessions.sign_out, audit.OPERATOR, username, call.now)
-    return _json({"username": username})
+    return json_response({"username": username})
 
 
 @routes.post("/users/{name}/unlink", allow=OPERATOR)
@@ -47,7 +47,9 @@ async def unlink(call: Call) -> StreamResponse:
     """Unlink an account's SSO identity and revoke its sessions. API keys stay valid."""
     username = _username(call)
     identity = await call.hub.store.revoke(identities.unlink, audit.OPERATOR, username, call.now)
-    return _json({"username": username, "issuer": identity.issuer, "subject": identity.subject})
+    return json_response(
+        {"username": username, "issuer": identity.issuer, "subject": identity.subject}
+    )
 
 
 @routes.post("/users/{name}/delete", allow=OPERATOR)
@@ -55,7 +57,7 @@ async def delete_user(call: Call) -> StreamResponse:
     """Permanently delete an account."""
     username = _username(call)
     await call.hub.store.revoke(accounts.delete, audit.OPERATOR, username, call.now)
-    return _json({"username": username})
+    return json_response({"username": username})
 
 
 def _client(client: OauthClient) -> dict[str, object]:
@@ -73,7 +75,7 @@ def _client(client: OauthClient) -> dict[str, object]:
 async def list_clients(call: Call) -> StreamResponse:
     """List OAuth clients, including the built-in ones for package managers."""
     with call.hub.store.view() as view:
-        return _json([_client(client) for client in oauth_clients.list_all(view)])
+        return json_response([_client(client) for client in oauth_clients.list_all(view)])
 
 
 @routes.post("/clients", allow=OPERATOR)
@@ -91,7 +93,7 @@ async def create_client(call: Call) -> StreamResponse:
     )
     oauth_clients.check(client)
     await hub.store.transact(oauth_clients.put, audit.OPERATOR, client, call.now)
-    return _json(_client(client) | {"client_secret": secret}, 201)
+    return json_response(_client(client) | {"client_secret": secret}, 201)
 
 
 def _text(value: object, field: str) -> str:
@@ -112,4 +114,4 @@ async def remove_client(call: Call) -> StreamResponse:
     ended = await call.hub.store.revoke(
         oauth_clients.remove, audit.OPERATOR, call.path["client"], call.now
     )
-    return _json({"sessions": ended})
+    return json_response({"sessions": ended})

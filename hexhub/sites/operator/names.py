@@ -60,7 +60,7 @@ async def clashes(call: Call) -> StreamResponse:
         return json_response(
             [
                 {"repository": each.repository, "name": each.name, "clash": each.clash}
-                for each in upstream_names.clashes(view)
+                for each in upstream_names.list_conflicts(view)
             ]
         )
 

@@ -36,7 +36,7 @@ async def change(call: Call) -> StreamResponse:
 async def show_of_package(call: Call) -> StreamResponse:
     """Return a package's own publishing requirements."""
     with call.hub.store.view() as view:
-        rules = publishing_rules.of(view, call.path["repository"], call.path["name"])
+        rules = publishing_rules.get_rules(view, call.path["repository"], call.path["name"])
     return json_response(publishing_rules.serialize_with_votes(rules))
 
 

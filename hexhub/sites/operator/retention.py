@@ -14,7 +14,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import ExpiredRelease, Retention
 from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
-from hexhub.tasks import retention as job
+from hexhub.tasks import retention as retention_task
 
 routes = Routes(operator_pipeline)
 
@@ -64,7 +64,9 @@ async def show(call: Call) -> StreamResponse:
         effective = retention.describe(view, repository, package)
     going = {}
     if row is not None:
-        going = await job.preview(store, msgspec.structs.replace(row, package=package), call.now)
+        going = await retention_task.preview(
+            store, msgspec.structs.replace(row, package=package), call.now
+        )
     return json_response({"effective": effective, "going": going})
 
 
@@ -76,7 +78,7 @@ async def put(call: Call) -> StreamResponse:
     row = retention.build_policy(*_place(call), given, call.now)
     with store.view() as view:
         retention.require_manager(view, BY_OPERATOR, *_place(call))
-    going = await job.preview(store, row, call.now)
+    going = await retention_task.preview(store, row, call.now)
     if not dry_run:
         await store.transact(retention.put, BY_OPERATOR, row, call.now)
     return json_response({"rules": retention.serialize(row), "going": going})
@@ -100,7 +102,7 @@ async def run(call: Call) -> StreamResponse:
     store, where = call.hub.store, _place(call)
     with store.view() as view:
         row = retention.find(view, *where)
-    return json_response({"gone": await job.apply(store, row, call.now)})
+    return json_response({"gone": await retention_task.apply(store, row, call.now)})
 
 
 @routes.post("/retention/{repository}/restore", allow=OPERATOR)

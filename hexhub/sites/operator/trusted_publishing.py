@@ -25,7 +25,7 @@ def _shown(row: Publisher) -> dict[str, object]:
 async def list_issuers(call: Call) -> StreamResponse:
     """Every issuer whose jobs may publish."""
     with call.hub.store.view() as view:
-        return json_response([issuers.params(row) for row in issuers.list_all(view)])
+        return json_response([issuers.serialize(row) for row in issuers.list_all(view)])
 
 
 @routes.post("/issuers", allow=OPERATOR)
@@ -35,7 +35,7 @@ async def add_issuer(call: Call) -> StreamResponse:
     row = await call.hub.store.transact(
         issuers.add, BY_OPERATOR, body.get("name"), body.get("url"), body.get("kind"), call.now
     )
-    return json_response(issuers.params(row), 201)
+    return json_response(issuers.serialize(row), 201)
 
 
 @routes.delete("/issuers/{name}", allow=OPERATOR)

@@ -79,7 +79,9 @@ async def remove(call: Call) -> StreamResponse:
 async def test(call: Call) -> StreamResponse:
     """Send a test event."""
     where, id = _organization(call), call.path["id"]
-    row = await call.hub.store.transact(domain_webhooks.test, BY_OPERATOR, where, id, call.now)
+    row = await call.hub.store.transact(
+        domain_webhooks.queue_test_event, BY_OPERATOR, where, id, call.now
+    )
     return json_response(webhooks.serialize_delivery(row), 202)
 
 

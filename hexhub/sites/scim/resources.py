@@ -173,6 +173,7 @@ def _meta(kind: str, row: ScimUser | ScimGroup) -> Meta:
 
 
 def version(number: int) -> str:
+    """Format a resource's version number as a weak ETag."""
     return f'W/"{number}"'
 
 

@@ -18,6 +18,7 @@ from hexhub.sites.repo_mirror import OCTETS, REVALIDATE
 
 
 def repository(call: Call) -> str:
+    """The repository named in the request path, or the public one."""
     return call.path.get("repository", PUBLIC).removeprefix("hexpm:")
 
 
@@ -37,6 +38,7 @@ def may_read_hosted(call: Call) -> bool:
 
 
 def is_hosted(call: Call, mirror: Mirror, name: str) -> bool:
+    """Whether the caller gets a hosted package of this name instead of the upstream's."""
     if name in mirror.preferred or not may_read_hosted(call):
         return False
     with call.hub.store.view() as view:

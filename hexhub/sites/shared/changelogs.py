@@ -29,7 +29,7 @@ class Changelog(NamedTuple):
     address: str
 
 
-def path(pack: Pack) -> str | None:
+def find_path(pack: Pack) -> str | None:
     """Return the path of the changelog in the package's root directory, if any."""
     found: dict[str, str] = {}
     for name in pack.top:
@@ -44,7 +44,7 @@ async def render(
 ) -> Changelog | None:
     """Render a release's changelog, truncated to one page. Returns None if there is none."""
     try:
-        pack = await visibility.contents(call, found, release, patience_s=readmes.UNPACKING_S)
+        pack = await visibility.contents(call, found, release, max_wait_s=readmes.UNPACKING_S)
     except (HubError, TimeoutError):
         return None
     return await _render(call, release, pack)
@@ -54,7 +54,7 @@ async def render_since(
     call: Call, release: Release, after: Pack, before: Pack, since: str
 ) -> Changelog | None:
     """Render the entries after `since`, up to this release. Returns None if there are none."""
-    earlier = readmes.read_text(before, path(before), SIZE_MAX)
+    earlier = readmes.read_text(before, find_path(before), SIZE_MAX)
     found = await _render(call, release, after, since, earlier[1] if earlier else "")
     return found if found and found.html else None
 
@@ -62,7 +62,7 @@ async def render_since(
 async def _render(
     call: Call, release: Release, pack: Pack, since: str = "", earlier: str = ""
 ) -> Changelog | None:
-    name = path(pack)
+    name = find_path(pack)
     read = readmes.read_text(pack, name, SIZE_MAX)
     if name is None or read is None:
         return None

@@ -72,7 +72,7 @@ async def _piece(call: Call, release: Release, page: str, until: float) -> str:
             ("markdown", digest),
             "markdown",
             account=account,
-            patience_s=max(0.0, until - asyncio.get_running_loop().time()),
+            max_wait_s=max(0.0, until - asyncio.get_running_loop().time()),
             page=page,
         )
     except RenderPending:

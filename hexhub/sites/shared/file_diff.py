@@ -101,8 +101,8 @@ async def compare(
         if path.endswith(GENERATED_SUFFIXES):
             found.append(FileDiff(path, _kind(before, after, path), [], later=True))
             continue
-        patience_s = max(0.0, until - clock())
-        each = await _diff_file(call, account, before, after, path, patience_s)
+        max_wait_s = max(0.0, until - clock())
+        each = await _diff_file(call, account, before, after, path, max_wait_s)
         large = path == changelog or each.added + each.removed > OPEN_LINES
         if large or lines + each.shown > LINES_MAX or length + each.length > LENGTH_MAX:
             each = replace(each, later=True)
@@ -123,7 +123,7 @@ async def compare_one(call: Call, account: str, before: Pack, after: Pack, path:
 
 
 async def _highlight(
-    call: Call, account: str, before: Pack, after: Pack, file: FileDiff, patience_s: float
+    call: Call, account: str, before: Pack, after: Pack, file: FileDiff, max_wait_s: float
 ) -> FileDiff:
     """Add syntax highlighting to a diff, or return it unchanged on timeout."""
     old, new = before.entries.get(file.path), after.entries.get(file.path)
@@ -136,7 +136,7 @@ async def _highlight(
             ("colours", name, old.digest if old else "", new.digest if new else ""),
             "colours",
             account=account,
-            patience_s=patience_s,
+            max_wait_s=max_wait_s,
             old=_text(before, old),
             new=_text(after, new),
             name=name,
@@ -171,7 +171,7 @@ def _kind(before: Pack, after: Pack, path: str) -> str:
 
 
 async def _diff_file(
-    call: Call, account: str, before: Pack, after: Pack, path: str, patience_s: float
+    call: Call, account: str, before: Pack, after: Pack, path: str, max_wait_s: float
 ) -> FileDiff:
     old, new = before.entries.get(path), after.entries.get(path)
     kind = _kind(before, after, path)
@@ -192,7 +192,7 @@ async def _diff_file(
     shown = {"old": for_source(first.lines), "new": for_source(second.lines)}
     try:
         hunks = await call.hub.sandbox.rendering.render(
-            key, "changes", account=account, patience_s=patience_s, **shown
+            key, "changes", account=account, max_wait_s=max_wait_s, **shown
         )
     except RenderPending:
         return FileDiff(path, kind, notes, later=True)

@@ -44,7 +44,7 @@ def severities(days: Sequence[DayFindings]) -> dict[str, int]:
     return {level: getattr(days[-1], level) if days else 0 for level in LEVELS}
 
 
-def worst(counts: dict[str, int]) -> str | None:
+def highest_severity(counts: dict[str, int]) -> str | None:
     """Return the highest severity with a nonzero count."""
     return next((level for level in LEVELS if counts[level]), None)
 
@@ -63,7 +63,7 @@ async def overview(hub: Hub, organization: str) -> list[dict[str, Any]]:
             | {
                 "refs": [lock.ref for lock in locks],
                 "packages": main.packages,
-                "worst": worst(counts),
+                "worst": highest_severity(counts),
                 "findings": counts,
                 "incomplete": row is None or row.incomplete,
                 "checked_at": row.checked_at if row else None,

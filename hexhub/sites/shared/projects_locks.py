@@ -230,7 +230,7 @@ async def upload(
             await hub.store.transact(projects.put_part, stored, batch, call.now)
         await hub.store.transact(projects.complete, call.origin, stored, last, call.now)
         if before is not None:
-            left = projects.leftover(before, call.now)
+            left = projects.cleanup_marker(before, call.now)
             while await hub.store.transact(projects.delete_leftover, left):
                 pass
     await hub.store.transact(project_alerts.record_findings, stored, report.releases, call.now)
@@ -243,7 +243,7 @@ async def releases_of(hub: Hub, lock: ProjectLock) -> list[LockedRelease]:
     rows = await table_scans.collect_rows(hub.store, ProjectRelease, *place, lock.upload)
     with hub.store.view() as view:
         _require_current(view, lock)
-    return await time_slices.gather(map(projects.locked, rows))
+    return await time_slices.gather(map(projects.to_locked_release, rows))
 
 
 async def load(hub: Hub, lock: ProjectLock) -> Lock:

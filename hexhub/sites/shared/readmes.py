@@ -53,14 +53,14 @@ async def render(
     found: visibility.VisiblePackage,
     release: Release,
     *,
-    patience_s: float | None = None,
+    max_wait_s: float | None = None,
 ) -> Readme | None:
     """Render a release's README. Returns None if there is none.
 
     If rendering is slow, returns the source text, which the page's script replaces later.
     """
     try:
-        pack = await visibility.contents(call, found, release, patience_s=UNPACKING_S)
+        pack = await visibility.contents(call, found, release, max_wait_s=UNPACKING_S)
     except Unavailable as error:
         return Readme(_FOLLOWS.format(str(error), ""), [])
     except (HubError, TimeoutError):
@@ -76,7 +76,7 @@ async def render(
             ("readme", release.outer_checksum.hex(), base, pictures or ""),
             "readme",
             account=visibility.quota_account(release),
-            patience_s=patience_s,
+            max_wait_s=max_wait_s,
             text=text,
             # Resolve links relative to the actual file, even if the README is a symbolic link.
             path=entry.path,

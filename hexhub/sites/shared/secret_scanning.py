@@ -83,7 +83,7 @@ class ScannedUpload:
             return
         row = self.search.row
         if row.found:
-            raise Invalid({"files": secret_scans.refusal(row.found)})
+            raise Invalid({"files": secret_scans.blocked_message(row.found)})
         if row.why_not:
             advice = "Publish again, or exempt large data files from the scan."
             raise Invalid({"files": f"could not be scanned for secrets: {row.why_not}. {advice}"})

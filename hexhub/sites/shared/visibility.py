@@ -15,7 +15,7 @@ from hexhub.schema import PUBLIC, Package, Release
 from hexhub.search import Hit
 from hexhub.sites.shared import upstream_packages
 from hexhub.sites.shared.url_quoting import quote_segment
-from hexhub.storage.unpacked import PATIENCE_S, Pack
+from hexhub.storage.unpacked import MAX_WAIT_S, Pack
 
 if TYPE_CHECKING:
     from cluster import View
@@ -79,13 +79,13 @@ async def find(call: Call, repository: str, name: str) -> VisiblePackage:
 
 
 async def contents(
-    call: Call, shown: VisiblePackage, release: Release, *, patience_s: float = PATIENCE_S
+    call: Call, shown: VisiblePackage, release: Release, *, max_wait_s: float = MAX_WAIT_S
 ) -> Pack:
     """Return a release's files. Raises NotFound, or Unavailable while unpacking."""
     checksum = release.outer_checksum
     if not shown.ours:
         checksum = await upstream_packages.cache_tarball(call, release)
-    return await call.hub.files.unpacked.get("package", checksum, patience_s=patience_s)
+    return await call.hub.files.unpacked.get("package", checksum, max_wait_s=max_wait_s)
 
 
 def quota_account(release: Release) -> str:

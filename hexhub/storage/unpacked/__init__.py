@@ -27,13 +27,13 @@ Kind: TypeAlias = Literal["docs", "package"]
 SIZE_MAX = 2 * 1000**3
 """Disk space for packs; the least recently opened are deleted first."""
 OPEN_MAX = 128
-PATIENCE_S = 60.0
+MAX_WAIT_S = 60.0
 """How long a request waits. Unpacking continues after a timeout, so that a retry can succeed."""
 REFUSED_MAX = 1_000
 MANY_FILES = 1_000
 """Archives with more files are unpacked at publish time, so that the first request is fast."""
 
-__all__ = ["MANY_FILES", "PATIENCE_S", "File", "Kind", "Pack", "PackCache", "PackedFile"]
+__all__ = ["MANY_FILES", "MAX_WAIT_S", "File", "Kind", "Pack", "PackCache", "PackedFile"]
 
 
 class PackCache:
@@ -58,10 +58,10 @@ class PackCache:
         self._refused: LRUCache[tuple[Kind, bytes], str] = LRUCache(REFUSED_MAX)
         """Errors of invalid archives. They are cached because archives are immutable."""
 
-    async def get(self, kind: Kind, checksum: bytes, *, patience_s: float = PATIENCE_S) -> Pack:
+    async def get(self, kind: Kind, checksum: bytes, *, max_wait_s: float = MAX_WAIT_S) -> Pack:
         """Return the pack of an archive, unpacking it if necessary.
 
-        Raises NotFound if the archive is missing or invalid, and Unavailable after `patience_s`.
+        Raises NotFound if the archive is missing or invalid, and Unavailable after `max_wait_s`.
         """
         pack = self._open.get((kind, checksum))
         if pack is not None:
@@ -69,7 +69,7 @@ class PackCache:
         if problem := self._refused.get((kind, checksum)):
             raise NotFound(problem)
         try:
-            async with asyncio.timeout(patience_s):
+            async with asyncio.timeout(max_wait_s):
                 return await asyncio.shield(self.start_unpacking(kind, checksum))
         except TimeoutError:
             raise Unavailable("The files are still being unpacked.") from None

@@ -29,7 +29,7 @@ class MemoryLog:
         for index in self.order[first : bisect.bisect_left(self.order, stop)]:
             yield index, self.stored[index]
 
-    def be_patient(self, patience: ReadOnlyHandler) -> None:
+    def set_read_only_handler(self, handler: ReadOnlyHandler) -> None:
         """No disk of the simulator becomes read-only."""
 
     def size(self) -> int:
@@ -107,7 +107,7 @@ class MemoryState:
         state_machine.mark(index, term, _Rows(self.tables))
         self.applied = (index, term)
 
-    def be_patient(self, patience: ReadOnlyHandler) -> None:
+    def set_read_only_handler(self, handler: ReadOnlyHandler) -> None:
         """No disk of the simulator becomes read-only."""
 
     def rows(self) -> dict[bytes, bytes]:

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from hexhub.cli import checks_local as here, checks_network as around
+from hexhub.cli import checks_local, checks_network
 from hexhub.cli.checks_local import Finding
 from hexhub.cli.node import Options
 from hexhub.config import Config, load
@@ -89,7 +89,7 @@ def test_the_clock_is_compared_with_the_upstreams(
 ) -> None:
     with upstream_at(datetime.now(UTC) + timedelta(seconds=off)) as url:  # noqa: TID251
         config = settings(tmp_path, UPSTREAM_ENABLED="true", UPSTREAM_REPO_URL=url)
-        found = list(around.check_upstream(config))
+        found = list(checks_network.check_upstream(config))
     assert only(iter(found), "upstream").level == "ok"
     clock = only(iter(found), "clock")
     assert (clock.level, words in clock.said) == (level, True)
@@ -101,10 +101,10 @@ def test_an_upstream_that_is_away_or_not_to_be_asked_is_no_fault_of_the_node(
 ) -> None:
     url = f"http://127.0.0.1:{free_ports(1)[0]}"
     config = settings(tmp_path, UPSTREAM_ENABLED="true", UPSTREAM_REPO_URL=url)
-    away = only(around.check_upstream(config), "upstream")
+    away = only(checks_network.check_upstream(config), "upstream")
     assert (away.level, "OFFLINE=true" in away.fix) == ("note", True)
     offline = settings(tmp_path, UPSTREAM_ENABLED="true", UPSTREAM_REPO_URL=url, OFFLINE="true")
-    assert only(around.check_upstream(offline), "upstream").level == "ok"
+    assert only(checks_network.check_upstream(offline), "upstream").level == "ok"
 
 
 async def test_members_tell_how_far_their_clocks_are_off(tmp_path: Path) -> None:
@@ -146,7 +146,7 @@ def test_members_are_looked_at_one_by_one(tmp_path: Path) -> None:
         },
         "/cluster/clocks": {"hub2": -45.0, "hub3": None},
     }
-    found = list(around.check_members(Told(settings(tmp_path), said)))
+    found = list(checks_network.check_members(Told(settings(tmp_path), said)))
     assert [each.about for each in found] == ["member hub2", "clock", "member hub3"]
     assert found[0].said == "follower, 3 entries behind, version 0.1.0"
     assert (found[1].level, found[1].said) == (
@@ -161,34 +161,39 @@ def test_a_key_file_that_others_read_or_that_is_another_key_is_named(tmp_path: P
     file.write_bytes(SIGNING_KEY.read_bytes())
     file.chmod(0o644)
     config = settings(tmp_path, SIGNING_KEY_FILE=str(file))
-    open_to_all = only(here.check_key_files(config), "keys")
+    open_to_all = only(checks_local.check_key_files(config), "keys")
     assert (open_to_all.level, open_to_all.fix) == ("bad", f"chmod 600 {file}")
     file.chmod(0o600)
-    assert only(here.check_key_files(config), "keys").said == f"SIGNING_KEY_FILE is {FINGERPRINT}"
+    assert (
+        only(checks_local.check_key_files(config), "keys").said
+        == f"SIGNING_KEY_FILE is {FINGERPRINT}"
+    )
     same = Told(config, {"/public-key": {"fingerprint": FINGERPRINT}})
-    assert [each.level for each in around.check_signing_key(same)] == ["ok"]
+    assert [each.level for each in checks_network.check_signing_key(same)] == ["ok"]
     other = Told(config, {"/public-key": {"fingerprint": "SHA256:other"}})
-    assert [each.level for each in around.check_signing_key(other)] == ["ok", "bad"]
+    assert [each.level for each in checks_network.check_signing_key(other)] == ["ok", "bad"]
     file.write_text("no key")
-    assert only(here.check_key_files(config), "keys").level == "bad"
+    assert only(checks_local.check_key_files(config), "keys").level == "bad"
 
 
 def test_a_certificate_for_another_name_is_named(tmp_path: Path) -> None:
     cert, key = certificates.write(tmp_path, "hub.example.com")
     environ = {"TLS_CERT": str(cert), "TLS_KEY": str(key)}
     right = settings(tmp_path, HEXHUB_URL="https://hub.example.com", **environ)
-    assert [each.level for each in here.check_certificate(right)] == ["note"]  # good for a day
+    assert [each.level for each in checks_local.check_certificate(right)] == [
+        "note"
+    ]  # good for a day
     wrong = settings(tmp_path, HEXHUB_URL="https://other.example.com", **environ)
-    _, about_name = here.check_certificate(wrong)
+    _, about_name = checks_local.check_certificate(wrong)
     assert about_name.level == "bad"
     assert about_name.said == "is for hub.example.com, but the HEXHUB_URL host is other.example.com"
     wild, wild_key = certificates.write(tmp_path, "*.example.com", "wild")
     several_names = settings(
         tmp_path, HEXHUB_URL="https://a.example.com", TLS_CERT=str(wild), TLS_KEY=str(wild_key)
     )
-    assert [each.level for each in here.check_certificate(several_names)] == ["note"]
+    assert [each.level for each in checks_local.check_certificate(several_names)] == ["note"]
     swapped = settings(tmp_path, TLS_CERT=str(cert), TLS_KEY=str(wild_key))
-    assert [each.level for each in here.check_certificate(swapped)] == ["bad"]
+    assert [each.level for each in checks_local.check_certificate(swapped)] == ["bad"]
 
 
 def test_every_name_in_the_settings_is_looked_up(tmp_path: Path) -> None:
@@ -199,7 +204,7 @@ def test_every_name_in_the_settings_is_looked_up(tmp_path: Path) -> None:
         CLUSTER_NODES="a@127.0.0.1:5000,b@hub2.invalid",
         CLUSTER_DNS_HOSTNAME="members.invalid",
     )
-    levels = {each.said.split()[0]: each.level for each in around.check_dns(config)}
+    levels = {each.said.split()[0]: each.level for each in checks_network.check_dns(config)}
     assert levels == {
         "localhost": "ok",
         "docs.invalid": "bad",
@@ -212,8 +217,8 @@ def test_every_name_in_the_settings_is_looked_up(tmp_path: Path) -> None:
 def test_tables_on_a_file_system_of_the_network_are_bad(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(here, "network_file_system", lambda folder: "nfs4")
-    *_, found = here.check_disk(settings(tmp_path), tmp_path)
+    monkeypatch.setattr(checks_local, "network_file_system", lambda folder: "nfs4")
+    *_, found = checks_local.check_disk(settings(tmp_path), tmp_path)
     assert (found.about, found.level) == ("disk", "bad")
     assert "nfs4" in found.said
 
@@ -222,16 +227,16 @@ async def test_a_mail_server_is_tried_without_a_mail(tmp_path: Path) -> None:
     async with mail_server() as mailbox:
         environ = {"SMTP_URL": f"smtp://mara:secret@127.0.0.1:{mailbox.port}"}
         refused = await asyncio.to_thread(
-            lambda: only(around.check_smtp(settings(tmp_path, **environ)), "mail")
+            lambda: only(checks_network.check_smtp(settings(tmp_path, **environ)), "mail")
         )
         environ = {"SMTP_URL": f"smtp://127.0.0.1:{mailbox.port}"}
         fine = await asyncio.to_thread(
-            lambda: only(around.check_smtp(settings(tmp_path, **environ)), "mail")
+            lambda: only(checks_network.check_smtp(settings(tmp_path, **environ)), "mail")
         )
     assert (refused.level, fine.level) == ("bad", "ok")
     assert "secret" not in refused.said
     assert mailbox.messages == []
-    assert only(around.check_smtp(settings(tmp_path)), "mail").level == "note"
+    assert only(checks_network.check_smtp(settings(tmp_path)), "mail").level == "note"
 
 
 def test_a_bucket_that_cannot_be_used_is_said(
@@ -247,6 +252,6 @@ def test_a_bucket_that_cannot_be_used_is_said(
         "AWS_ACCESS_KEY_ID": "a",
         "AWS_SECRET_ACCESS_KEY": "b",
     }
-    found = only(around.check_bucket(settings(tmp_path, **environ)), "bucket")
+    found = only(checks_network.check_bucket(settings(tmp_path, **environ)), "bucket")
     assert found.level == "bad"
-    assert not list(around.check_bucket(settings(tmp_path)))
+    assert not list(checks_network.check_bucket(settings(tmp_path)))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from hexhub.cli import checks_network as around
+from hexhub.cli import checks_network
 from hexhub.cli.node import Options
 
 WHY = "the other end holds another secret"
@@ -22,7 +22,9 @@ class Told(Options):
 
 
 def test_a_member_that_refuses_this_node_is_named_with_the_reason() -> None:
-    found = [(one.about, one.level, one.said) for one in around.check_members(Told(None, None))]
+    found = [
+        (one.about, one.level, one.said) for one in checks_network.check_members(Told(None, None))
+    ]
     assert found == [
         ("member hub2", "bad", f"handshake failed: {WHY}"),
         ("node at 127.0.0.1:3", "bad", f"handshake failed: {WHY}"),

@@ -144,7 +144,7 @@ def test_the_token_of_private_docs_is_not_logged():
 
 
 async def test_a_mirrored_file_is_cached_while_it_is_fresh(tmp_path, upstream_keys, hits):
-    async with mirroring(tmp_path, upstream_keys, hot=True) as pair:
+    async with mirroring(tmp_path, upstream_keys, use_cache=True) as pair:
         await pair.publish("pine", "1.0.0")
         mirror = pair.hub.hub.mirror
         await pair.get("/packages/pine")
@@ -220,7 +220,7 @@ async def test_the_cache_accounts_for_every_header_that_cacheable_handlers_read(
             read.update(call.request.headers.names)
         return response
 
-    async with mirroring(tmp_path / "mirror", upstream_keys, hot=True) as pair:
+    async with mirroring(tmp_path / "mirror", upstream_keys, use_cache=True) as pair:
         await pair.publish("pine", "1.0.0")
         monkeypatch.setattr(BaseRequest, "headers", property(headers))
         monkeypatch.setattr(dispatch.Dispatcher, "_dispatch", recording)

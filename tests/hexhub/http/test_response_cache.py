@@ -1,4 +1,4 @@
-"""With the hot path, without it and with readers the same bytes go over the wire, however asked."""
+"""With the cache, without it and with readers the same bytes go over the wire, however asked."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ CHANGING = re.compile(rb"(X-Request-Id: [0-9a-f]{32}|Date: [^\r]+)\r\n")
 
 @dataclass
 class Faces:
-    """One hub with three faces: with readers, with the hot path only, and without."""
+    """One hub with three faces: with readers, with the cache only, and without."""
 
     hub: TestHub
     mara: Person
@@ -95,9 +95,9 @@ async def three_faces(folder: Path) -> AsyncIterator[Faces]:
         for package in ("packages/acorn", "repos/acme/packages/hidden"):
             await mara.request("POST", f"/api/{package}/releases/1.0.0/docs", data=docs)
         ports = [int(hub.url.rpartition(":")[2])]
-        for hot in (True, False):
+        for use_cache in (True, False):
             log, loaded = hubs.quiet_log(hub.faults), config.load({}, checkout=folder)
-            server = app.public_site(loaded, hub.hub, Metrics(), log, hot=hot)
+            server = app.public_site(loaded, hub.hub, Metrics(), log, use_cache=use_cache)
             runner = ServerRunner(server)
             await runner.setup()
             stack.push_async_callback(runner.cleanup)

@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from hexhub.config import find_checkout
-from hexhub.local.nodes import RunningNode, announce, killed, nodes, watch
+from hexhub.local.nodes import RunningNode, announce, list_crashed, nodes, watch
 from tests.support.processes import Started
 
 NODE = RunningNode(
@@ -64,12 +64,12 @@ def test_a_killed_node_is_no_longer_listed_and_its_name_is_free(tmp_path: Path) 
         process.wait()
         assert (tmp_path / "run" / "a.json").exists()
         assert nodes(tmp_path) == []
-        assert [node.pid for node in killed(tmp_path)] == [process.pid]
+        assert [node.pid for node in list_crashed(tmp_path)] == [process.pid]
     with node_process(tmp_path, "a") as process:
         assert [node.pid for node in nodes(tmp_path)] == [process.pid]
-        assert killed(tmp_path) == []
+        assert list_crashed(tmp_path) == []
         process.communicate()
-        assert killed(tmp_path) == [], "it ended in order"
+        assert list_crashed(tmp_path) == [], "it ended in order"
 
 
 def test_a_file_that_no_process_holds_is_no_node(tmp_path: Path) -> None:

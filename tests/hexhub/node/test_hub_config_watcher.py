@@ -45,7 +45,7 @@ def write(file: Path, text: str | None) -> None:
 
 def rules(hub: TestHub) -> object:
     with hub.hub.store.view() as view:
-        return config_items.plain(hub_config.export_config(view)).get("rules")
+        return config_items.to_builtins(hub_config.export_config(view)).get("rules")
 
 
 async def until(check: Callable[[], bool]) -> None:

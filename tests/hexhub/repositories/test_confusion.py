@@ -132,14 +132,14 @@ async def test_a_name_that_nobody_could_check_is_accepted_and_checked_later(pair
     assert (await pair.mara.publish(package("mine"))).status == 201
     hub = pair.hub.hub
     with hub.store.view() as view:
-        assert {each.name for each in upstream_names.unchecked(view)} == {"mine", "pine"}
+        assert {each.name for each in upstream_names.list_unchecked(view)} == {"mine", "pine"}
     pair.between.fault = None
     pair.hub.clock.ahead = timedelta(minutes=5)
     assert hub.mirror is not None
     await hub.mirror.check_names()
     with hub.store.view() as view:
-        assert upstream_names.unchecked(view) == []
-        assert [each.name for each in upstream_names.clashes(view)] == ["pine"]
+        assert upstream_names.list_unchecked(view) == []
+        assert [each.name for each in upstream_names.list_conflicts(view)] == ["pine"]
 
 
 async def test_a_kept_list_of_names_guards_while_the_upstream_is_away(pair: Pair) -> None:
@@ -158,7 +158,7 @@ async def test_a_name_that_appears_at_the_upstream_later_is_told(pair: Pair) -> 
     assert hub.mirror is not None
     await hub.mirror.check_names()
     with hub.store.view() as view:
-        assert [each.name for each in upstream_names.clashes(view)] == ["mine"]
+        assert [each.name for each in upstream_names.list_conflicts(view)] == ["mine"]
 
 
 async def test_requirements_are_looked_for_at_the_upstream_too(

@@ -157,7 +157,7 @@ async def test_docs_of_a_private_name_are_not_asked_for(pair: Pair) -> None:
 async def test_anybody_may_read_the_mirror_alone_where_that_is_all_that_is_open(
     tmp_path: Path, upstream_keys: tuple[Path, Path]
 ) -> None:
-    async with mirroring(tmp_path, upstream_keys, hot=True, anonymous_read="mirror") as pair:
+    async with mirroring(tmp_path, upstream_keys, use_cache=True, anonymous_read="mirror") as pair:
         await pair.publish("pine", "1.0.0")
         await pair.mara.publish(package("mine"))
         for base in ("", "/repo"):

@@ -46,7 +46,7 @@ async def apply(hub: TestHub, value: object, **more: Any) -> int:
 
 def there(hub: TestHub) -> object:
     with hub.hub.store.view() as view:
-        return config_items.plain(hub_config.export_config(view))
+        return config_items.to_builtins(hub_config.export_config(view))
 
 
 def left(hub: TestHub) -> int:

@@ -135,7 +135,7 @@ async def test_a_file_after_another_makes_what_it_says(hub: TestHub, seed: int) 
         file = hub_config_file.read(json.dumps(wanted), secrets=True)
         await apply(hub.hub, OPERATOR, [file], hub.hub.now(), prune=True)
         with hub.hub.store.view() as view:
-            found = config_items.plain(hub_config.export_config(view))
+            found = config_items.to_builtins(hub_config.export_config(view))
         assert found == without_secrets(wanted), number
         changes, _ = await apply(hub.hub, OPERATOR, [file], hub.hub.now(), prune=True)
         assert changes == []

@@ -18,7 +18,7 @@ from tests.hexhub.packages import package
 def fast_scans(monkeypatch):
     monkeypatch.setattr(table_scans, "SETTLE_S", 0)
     monkeypatch.setattr(table_scans, "PAUSE_S", 0)
-    monkeypatch.setattr("hexhub.cli.doctor.examine", check_storage)
+    monkeypatch.setattr("hexhub.cli.doctor.run_checks", check_storage)
 
 
 def path_of(folder, body):

@@ -121,7 +121,7 @@ async def test_a_damaged_copy_is_repaired_from_a_peer(tmp_path: Path) -> None:
     async with several(tmp_path, 2) as nodes:
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
         nodes[1].path(NAME).write_bytes(b"x" + CONTENT[1:])
-        nodes[1].local._verified.clear()
+        nodes[1].local._verified.discard(NAME)
         assert await nodes[1].read(NAME) == CONTENT
         assert nodes[1].path(NAME).read_bytes() == CONTENT
         assert nodes[1].storage.damaged == 0
@@ -132,7 +132,7 @@ async def test_a_damaged_copy_is_never_passed_on(tmp_path: Path) -> None:
         await nodes[0].storage.put(nodes[0].spooled(CONTENT))
         for node in nodes:
             node.path(NAME).write_bytes(b"x" + CONTENT[1:])
-            node.local._verified.clear()
+            node.local._verified.discard(NAME)
         with pytest.raises(Damaged):
             await nodes[1].storage.open(NAME)
         assert nodes[1].storage.damaged == 1

@@ -13,7 +13,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import retention
 from hexhub.errors import Invalid
 from hexhub.schema import ExpiredRelease, Release, Removed, Retention
-from hexhub.tasks import retention as job
+from hexhub.tasks import retention as retention_task
 from tests.hexhub.hubs import Person, TestHub
 from tests.hexhub.packages import Requirement, package
 
@@ -38,7 +38,7 @@ async def rules(hub: TestHub, package: str = "", **given: object) -> Retention:
 
 async def going(hub: TestHub, **given: object) -> Mapping[str, list[str]]:
     row = retention.build_policy("acme", "", given, hub.hub.now())
-    return await job.preview(hub.hub.store, row, hub.hub.now())
+    return await retention_task.preview(hub.hub.store, row, hub.hub.now())
 
 
 async def test_what_is_old_and_beyond_the_newest_goes(hub: TestHub, mara: Person) -> None:
@@ -75,7 +75,7 @@ async def test_what_went_is_told_and_comes_back_within_a_week(hub: TestHub, mara
     assert not retention.is_due(row, hub.hub.now())
     hub.clock.ahead = timedelta(days=100)
     assert retention.is_due(row, hub.hub.now())
-    gone = await job.apply(hub.hub.store, row, hub.hub.now())
+    gone = await retention_task.apply(hub.hub.store, row, hub.hub.now())
     assert gone == {"core": ["1.0.0-dev.2", "1.0.0-dev.1"]}
     assert (await mara.get("/repos/acme/tarballs/core-1.0.0-dev.1.tar")).status == 404
     taken = await mara.publish(package("core", "1.0.0-dev.1"), repository="acme")
@@ -89,7 +89,7 @@ async def test_what_went_is_told_and_comes_back_within_a_week(hub: TestHub, mara
     back = await mara.post("/api/repos/acme/packages/core/releases/1.0.0-dev.1/restore", {})
     assert back.status == 200
     assert (await mara.get("/repos/acme/tarballs/core-1.0.0-dev.1.tar")).status == 200
-    assert await job.apply(hub.hub.store, row, hub.hub.now()) == {}
+    assert await retention_task.apply(hub.hub.store, row, hub.hub.now()) == {}
 
     later = hub.hub.now() + timedelta(days=8)
     assert await hub.hub.store.transact(retention.purge_expired, later) == 1

@@ -16,7 +16,7 @@ from hexhub.domain.rules import release_rules
 from hexhub.formats.version import Version, latest
 from hexhub.node import background_tasks
 from hexhub.schema import ExpiredRelease, Package, Release, Requirement, Retirement, StagedRelease
-from hexhub.tasks import retention as job
+from hexhub.tasks import retention as retention_task
 from tests.hexhub.browser import Browser
 from tests.hexhub.packages import package
 from tests.hexhub.tasks.test_retention import rules
@@ -63,7 +63,7 @@ class Acme:
 
     async def run(self):
         policy = await rules(self.hub, keep=1, only="all")
-        return await job.apply(self.store, policy, self.hub.hub.now())
+        return await retention_task.apply(self.store, policy, self.hub.hub.now())
 
 
 @pytest.fixture
@@ -75,7 +75,7 @@ async def acme(hub):
 
 
 async def test_the_preview_equals_the_effect(hub, acme, monkeypatch):
-    monkeypatch.setattr(job, "BATCH", 3)
+    monkeypatch.setattr(retention_task, "BATCH", 3)
     rng, names, deleted = random.Random(1), [], 0
     pool = [f"{a}.{b}.0{pre}" for a in "12" for b in "012" for pre in ("", "-dev.1", "-rc.1")]
     for number in range(15):
@@ -95,9 +95,9 @@ async def test_the_preview_equals_the_effect(hub, acme, monkeypatch):
         names += group
         policy = await rules(hub, keep=rng.randint(1, 3), only=rng.choice(["all", "prerelease"]))
         before = {name: acme.versions(name) for name in names}
-        preview = await job.preview(acme.store, policy, hub.hub.now())
+        preview = await retention_task.preview(acme.store, policy, hub.hub.now())
         assert {name: acme.versions(name) for name in names} == before
-        assert await job.apply(acme.store, policy, hub.hub.now()) == preview
+        assert await retention_task.apply(acme.store, policy, hub.hub.now()) == preview
         for name in names:
             assert before[name] - acme.versions(name) == set(preview.get(name, ()))
         for name, text in required:
@@ -152,7 +152,7 @@ async def test_a_backlog_is_expired_and_purged_in_batches(hub, acme, builds, dep
     await acme.add("core", [f"1.0.0-dev.{n}" for n in range(builds)], needs)
     assert len((await acme.run())["core"]) == builds - 1
     assert acme.versions("core") == {f"1.0.0-dev.{builds - 1}"}
-    assert await job.purge(acme.store, hub.hub.now() + timedelta(days=8)) == builds - 1
+    assert await retention_task.purge(acme.store, hub.hub.now() + timedelta(days=8)) == builds - 1
     with acme.store.view() as view:
         assert view.count(ExpiredRelease) == 0
 
@@ -171,7 +171,7 @@ async def test_a_failing_package_does_not_stop_the_others(acme, monkeypatch):
     with pytest.raises(Conflict):
         await acme.run()
     with acme.store.view() as view:
-        assert retention.of(view, "acme").ran_at is None
+        assert retention.get_policy(view, "acme").ran_at is None
         (mail,) = [
             each for each in mail_queue.newest(view, 9) if each.template == "releases_expired"
         ]

@@ -260,7 +260,9 @@ async def test_a_test_does_not_wait_until_a_receiver_has_rested(
         await publish(mara, "1.1.0")
         await asyncio.sleep(0.3)
         assert len(inbox.messages) == 1
-        await hub.hub.store.transact(webhooks.test, OPERATOR, "acme", made.id, hub.hub.now())
+        await hub.hub.store.transact(
+            webhooks.queue_test_event, OPERATOR, "acme", made.id, hub.hub.now()
+        )
         kinds = [message.headers["X-HexHub-Event"] for message in await inbox.until(3)]
     assert kinds == ["release.publish", "release.publish", "hook.test"]
 

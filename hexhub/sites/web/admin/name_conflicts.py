@@ -26,7 +26,7 @@ async def list_conflicts(call: Call) -> StreamResponse:
 
 def _names(call: Call, errors: Mapping[str, str] = form_errors.NONE) -> Response:
     with call.hub.store.view() as view:
-        clashes = upstream_names.clashes(view)
+        clashes = upstream_names.list_conflicts(view)
         return pipeline.page(
             "names.html",
             status=422 if errors else 200,

@@ -52,7 +52,7 @@ def routes(metrics: Metrics, used: usage.Usage) -> Routes:
             }
             alone = len(users.administrators(view)) == 1
             working = [job for job in jobs.newest(view) if jobs.is_running(job, call.now)]
-            clashes = len(upstream_names.clashes(view))
+            clashes = len(upstream_names.list_conflicts(view))
         return pipeline.page(
             "overview.html",
             counts=counts,

@@ -47,7 +47,7 @@ def routes(used: usage.Usage) -> Routes:
                     "address": f"{call.hub.url}/repos/{name}" if name != PUBLIC else call.hub.url,
                     "packages": view.count(Package, name),
                     "members": view.count(Membership, name),
-                    "rules": len(release_rules.of(view, name).rules),
+                    "rules": len(release_rules.for_repository(view, name).rules),
                     "quota": view.get(Quota, name),
                     "sum": sums.own.get(name, usage.Sum()),
                 }
@@ -73,7 +73,7 @@ async def list_packages(call: Call) -> StreamResponse:
     """List the packages published on this hub."""
     with call.hub.store.view() as view:
         every = [PUBLIC, *(each.name for each in view.scan(Organization))]
-        clashes = {(each.repository, each.name) for each in upstream_names.clashes(view)}
+        clashes = {(each.repository, each.name) for each in upstream_names.list_conflicts(view)}
     chosen = str(call.query.get("repository", ""))
     sort = str(call.query.get("sort", "name"))
     listed = await call.hub.search.packages.find(

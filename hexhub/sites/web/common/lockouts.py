@@ -69,7 +69,7 @@ def check_approvals(call: Call, repository: str, package: str, required: object)
     with call.hub.store.view() as view:
         if not isinstance(required, int) or not _manages(view, call, repository, package):
             return
-        current = publishing_rules.of(view, repository, package).approvals
+        current = publishing_rules.get_rules(view, repository, package).approvals
         if current < required <= publishing_rules.possible_approvers(view, repository, package):
             _warn_of_few_approvers(
                 call, required, approvals_eligibility.approvers(view, repository, package)
@@ -84,7 +84,7 @@ def check_member_role(
         if role == "admin" or organizations.role_of(view, organization, username) != "admin":
             return
         remaining = approvals_eligibility.approvers(view, organization, "") - {username}
-        required = publishing_rules.of(view, organization).approvals
+        required = publishing_rules.get_rules(view, organization).approvals
     if remaining:  # The domain refuses to remove the last administrator.
         _warn_of_few_approvers(call, required, remaining)
         if role and username == call.actor.name and not can_undo:
@@ -148,6 +148,6 @@ def check_group_removal(call: Call, group: str, organization: str) -> None:
 def check_quota(call: Call, repository: str, size: int | None) -> None:
     """Warn before setting a storage quota that is already used up. Authorize first."""
     with call.hub.store.view() as view:
-        used, _ = quotas.used(view, repository)
+        used, _ = quotas.count_usage(view, repository)
     if size and size <= used:
         _warn(call, f"{repository} has already used up this quota. New releases will be rejected.")

@@ -11,7 +11,7 @@ from hexhub.http.call import Call
 from hexhub.schema import PUBLIC
 from hexhub.sites.web.common import form_errors
 from hexhub.sites.web.common.form_pipelines import form_text
-from hexhub.tasks import retention as job
+from hexhub.tasks import retention as retention_task
 
 ONLY = (("prerelease", "Pre-releases only, such as 1.2.0-dev.7"), ("all", "All releases"))
 RESTORABLE_SHOWN = 200
@@ -64,7 +64,7 @@ async def submit(call: Call, repository: str, package: str = "") -> dict[str, An
     if act != "save":
         return {
             "retention": saved | {"fields": row},
-            "going": await job.preview(store, row, call.now),
+            "going": await retention_task.preview(store, row, call.now),
         }
     await store.transact(retention.put, call.origin, row, call.now)
     return None

@@ -140,7 +140,7 @@ async def perform_action(call: Call, organization: str, page: Page) -> StreamRes
             await store.transact(webhooks.remove, by, organization, id, call.now)
             return pages.redirect(webhooks.page_path(organization), message="Webhook removed.")
         if wanted == "test":
-            await store.transact(webhooks.test, by, organization, id, call.now)
+            await store.transact(webhooks.queue_test_event, by, organization, id, call.now)
         elif wanted == "again":
             sent = form_text(call, "delivery")
             await store.transact(webhooks.redeliver, by, organization, id, sent, call.now)

@@ -49,7 +49,7 @@ async def _page(
 ) -> Response:
     usual = dict(SECRET_SCANS)[call.hub.access_settings.secret_scan]
     with call.hub.store.view() as view:
-        rules = publishing_rules.of(view, found.name)
+        rules = publishing_rules.get_rules(view, found.name)
         approvers = approvals_eligibility.approvers(view, found.name, "")
         marked = list(secret_scans.flagged_scans(view, found.name))
         values: dict[str, Any] = retention_form.template_context(view, found.name) | more

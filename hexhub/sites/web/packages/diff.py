@@ -83,7 +83,7 @@ async def diff_context(
         changed, news = [await file_diff.compare_one(call, account, before, after, alone)], None
     else:
         news = await changelogs.render_since(call, release, after, before, old) if old else None
-        told = changelogs.path(after) if news else None
+        told = changelogs.find_path(after) if news else None
         some = differing[:FILES_MAX]
         changed = await file_diff.compare(call, account, before, after, some, told)
     return {

@@ -160,7 +160,7 @@ async def proxy_readme_image(
     """Proxy a README image by its index, so that only URLs in a README can be fetched."""
     found = await visibility.find(call, repository, name)
     release = found.release(version)
-    shown = await readmes.render(call, found, release, patience_s=RENDER_TIMEOUT_S)
+    shown = await readmes.render(call, found, release, max_wait_s=RENDER_TIMEOUT_S)
     addresses = shown.pictures if shown else []
     if not re.fullmatch("[0-9]{1,3}", number) or int(number) >= len(addresses):
         raise NotFound

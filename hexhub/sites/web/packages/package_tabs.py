@@ -163,8 +163,8 @@ async def _manage(
             "full_owner": permissions.is_owner(
                 view, call.actor, package.repository, package.name, "full"
             ),
-            "rules": publishing_rules.of(view, package.repository, package.name),
-            "approvals": _approvals(publishing_rules.of(view, package.repository).approvals),
+            "rules": publishing_rules.get_rules(view, package.repository, package.name),
+            "approvals": _approvals(publishing_rules.get_rules(view, package.repository).approvals),
             **retention_form.template_context(view, package.repository, package.name),
             "exempt": secret_scans.EXEMPT.format(file="test/fixtures/**"),
         }

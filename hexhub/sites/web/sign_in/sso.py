@@ -20,7 +20,7 @@ from hexhub.oidc.sso import (
     SignInResult,
 )
 from hexhub.schema import Identity
-from hexhub.sites.web.admin import sso as administration
+from hexhub.sites.web.admin import sso as admin_sso
 from hexhub.sites.web.common import browser_sessions, pages
 from hexhub.sites.web.common.form_pipelines import ANYONE, form_pipeline, require_session
 from hexhub.sites.web.sign_in import login, sso_cookie
@@ -33,7 +33,7 @@ from hexhub.sites.web.sign_in.sso_accounts import (
     require_provider,
 )
 from hexhub.sites.web.sign_in.sso_cookie import PendingSignIn
-from hexhub.tasks import sso_group_roles as giving, sso_rechecks
+from hexhub.tasks import sso_group_roles, sso_rechecks
 
 routes = Routes(form_pipeline)
 
@@ -123,7 +123,7 @@ async def _authorize(call: Call, pending: PendingSignIn, result: SignInResult) -
     if pending.trial:
         # A test never signs in, even if the user is no longer an administrator.
         return (
-            administration.render_test_result(call, result)
+            admin_sso.render_test_result(call, result)
             if _is_test(call, pending)
             else pages.redirect("/login")
         )
@@ -188,7 +188,7 @@ async def _reject_missing_group(
         return _reject(call, pending, message, cause, 403, username=username)
     if identity is not None:
         await sso_rechecks.exclude(hub.store, settings, identity, call.now)
-        await giving.apply_sso_groups(
+        await sso_group_roles.apply_sso_groups(
             hub.store, hub.auth.sso.failures, username, person.groups, call.now
         )
     message = (
@@ -236,7 +236,7 @@ def _reject(
     if pending is None:
         return login.form(call, "/dashboard", message, status)
     if _is_test(call, pending):
-        return administration.render_test_failure(call, message, cause, status)
+        return admin_sso.render_test_failure(call, message, cause, status)
     if _is_reauthentication(call, pending):
         return login.confirm_form(call, pending.back, message, status)
     return login.form(call, pending.back, message, status)

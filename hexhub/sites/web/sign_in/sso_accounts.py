@@ -27,7 +27,7 @@ from hexhub.sites.web.common.form_pipelines import (
 )
 from hexhub.sites.web.sign_in import login, sso_cookie
 from hexhub.sites.web.sign_in.sso_cookie import UnlinkedIdentity
-from hexhub.tasks import sso_group_roles as giving, sso_rechecks
+from hexhub.tasks import sso_group_roles, sso_rechecks
 
 routes = Routes(form_pipeline)
 
@@ -57,7 +57,7 @@ async def record_sign_in(call: Call, person: ProviderUser, username: str) -> boo
 
     is_open = await hub.store.transact(encryption.guarded(hub.keys.root, note))
     if is_open:
-        await giving.apply_sso_groups(
+        await sso_group_roles.apply_sso_groups(
             hub.store, hub.auth.sso.failures, username, person.groups, call.now
         )
     return is_open

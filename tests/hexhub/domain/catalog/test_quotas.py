@@ -26,7 +26,7 @@ def held(hub: TestHub, repository: str) -> tuple[int, int]:
     with hub.hub.store.view() as view:
         quota = view.get(Quota, repository)
         assert quota is not None
-        assert (quota.used_bytes, quota.used_packages) == quotas.used(view, repository)
+        assert (quota.used_bytes, quota.used_packages) == quotas.count_usage(view, repository)
         return quota.used_bytes, quota.used_packages
 
 

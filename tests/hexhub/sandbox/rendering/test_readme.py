@@ -128,9 +128,9 @@ async def rendering() -> AsyncIterator[Renderer]:
     await made.close()
 
 
-VALUES = {"path": "README.md", "files": "/f", "raw": "/r", "patience_s": 60.0}
+VALUES = {"path": "README.md", "files": "/f", "raw": "/r", "max_wait_s": 60.0}
 SLOW = "![" * 100_000
-EVIL = VALUES | {"patience_s": 0.0, "account": "evil", "text": SLOW}
+EVIL = VALUES | {"max_wait_s": 0.0, "account": "evil", "text": SLOW}
 
 
 async def test_work_that_takes_too_long_is_given_up_and_the_next_is_done(
@@ -180,12 +180,12 @@ def test_a_long_list_without_end_tags_is_whole() -> None:
 
 
 async def test_differences_come_as_numbered_lines(rendering: Renderer) -> None:
-    (hunk,) = await rendering.render(("d",), "changes", patience_s=60, old="a\nb\n", new="a\nc\n")
+    (hunk,) = await rendering.render(("d",), "changes", max_wait_s=60, old="a\nb\n", new="a\nc\n")
     assert hunk["lines"] == [[" ", 1, 1, "a"], ["-", 2, 0, "b"], ["+", 0, 2, "c"]]
 
 
 async def test_source_is_highlighted_line_by_line(rendering: Renderer) -> None:
-    lines = await rendering.render(("c",), "code", patience_s=60, text='x = "<b>\n"\n', name="a.ex")
+    lines = await rendering.render(("c",), "code", max_wait_s=60, text='x = "<b>\n"\n', name="a.ex")
     assert len(lines) == 2
     assert all(line.count("<span") == line.count("</span>") for line in lines)
     assert "&lt;b&gt;" in lines[0]

@@ -14,7 +14,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import group_roles, identities
 from hexhub.domain.sso.group_roles import SCIM
 from hexhub.schema import Identity
-from hexhub.tasks import sso_group_roles as giving, sso_rechecks
+from hexhub.tasks import sso_group_roles, sso_rechecks
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.support import provider as providers
@@ -120,7 +120,7 @@ async def test_a_missing_claim_changes_nothing_and_is_named(hub, acme):
 async def test_a_missing_claim_is_no_failure_where_scim_tells_the_groups(hub, acme):
     del acme.person["groups"]
     await sign_in(hub, acme)
-    await giving.apply(hub.hub.store, "mara", ["developers"], SCIM, hub.hub.now())
+    await sso_group_roles.apply(hub.hub.store, "mara", ["developers"], SCIM, hub.hub.now())
     known = failures(hub)
     await sign_in(hub, acme)
     assert failures(hub) == known
@@ -250,7 +250,7 @@ async def test_the_required_group_may_come_by_scim(hub, acme):
     await hub.hub.store.transact(
         identities.link, OPERATOR, "lena", acme.url, acme.person["sub"], "lena", now
     )
-    await giving.apply(hub.hub.store, "lena", ["staff"], SCIM, now)
+    await sso_group_roles.apply(hub.hub.store, "lena", ["staff"], SCIM, now)
     assert (await sign_in(hub, acme)).status == 303
     acme.person["groups"] = []
     await ask_again(hub)
