@@ -86,7 +86,7 @@ class Machine:
 
     def verifies_build_lists(self) -> bool:
         """Whether this mix checks the signature of a build list. Elixir 1.19 does not."""
-        return "mix local.public_keys" in self.run("mix help --search local")
+        return "mix local.public_keys" in self.run("cd && mix help --search local")
 
     def trusts(self, builds_key: bytes, upstream_key: str) -> None:
         """Trust the test's keys for builds and for the upstream registry."""

@@ -93,15 +93,15 @@ def check(view: View, repository: str, *, size: int, new_package: bool) -> None:
     if new_package and quota.packages is not None and quota.used_packages >= quota.packages:
         raise Invalid(
             {
-                "quota": f"{repository} may have {quota.packages} packages and has "
-                f"{quota.used_packages}; ask an administrator of this hub for more"
+                "quota": f"{repository} has reached its package quota "
+                f"({quota.used_packages} of {quota.packages}); ask an administrator to raise it"
             }
         )
     if size > 0 and quota.bytes is not None and quota.used_bytes + size > quota.bytes:
         raise Invalid(
             {
-                "quota": f"{repository} may hold {quota.bytes} bytes and holds {quota.used_bytes}: "
-                f"{size} more do not fit; ask an administrator of this hub for more"
+                "quota": f"{repository} uses {quota.used_bytes} of {quota.bytes} bytes: "
+                f"{size} more would exceed its quota; ask an administrator to raise it"
             }
         )
 

@@ -22,7 +22,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.sites.mcp import authorization, tools
 
-WHO = Access("callers with read access")
+WHO = Access("who may read packages")
 INSTRUCTIONS = (
     "This is the team's package registry for Elixir, Erlang and Gleam. Consult it before you use "
     "a private package or suggest a version: it hosts the documentation of private packages, and "

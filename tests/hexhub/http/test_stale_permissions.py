@@ -19,7 +19,7 @@ GUARDED = {
     "who is signed in",
     "who is signed in and gave the password lately",
     "the owner of the keys",
-    "a user or organization",
+    "a person or organization",
     "who holds the link",
 }
 UNKNOWN = "0123456789abcdef" * 2

@@ -60,6 +60,14 @@ async def test_builds_pass_through_and_are_kept(pair: Pair, base: str) -> None:
         assert (answer.status, answer.body) == (200, body)
 
 
+async def test_new_build_list_needs_no_signature(pair: Pair) -> None:
+    _installs(pair)
+    del pair.between.replayed["/installs/hex.csv.signed"]
+    assert (await pair.get("/installs/hex.csv")).body == NEW_LIST
+    assert (await pair.get("/installs/1.18.0/hex-2.2.0-otp-27.ez")).body == BUILD
+    assert (await pair.get("/installs/hex.csv.signed")).status == 404
+
+
 async def test_a_build_that_is_not_the_one_of_the_list_is_refused(pair: Pair) -> None:
     _installs(pair)
     pair.between.replayed["/installs/1.14.0/hex-2.1.1.ez"] = b"something else"
