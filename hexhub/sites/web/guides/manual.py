@@ -58,7 +58,9 @@ async def download(name: str) -> tuple[str, bytes] | None:
 
 async def search(query: str) -> list[Hit]:
     """Return the best matching sections. The `ref` of each hit is its URL."""
-    return await _run(lambda: _index().find(query, ["manual"], None, RESULTS_MAX, 0))
+    hits = await _run(lambda: _index().find(query, ["manual"], None, RESULTS_MAX, 0))
+    # The index favors short sections, which would list `sso list` before the page about SSO.
+    return sorted(hits, key=lambda hit: "#" in hit.ref or query.lower() not in hit.title.lower())
 
 
 async def _run(work: Callable[[], T]) -> T:

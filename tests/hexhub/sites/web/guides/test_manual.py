@@ -34,6 +34,12 @@ async def test_search_finds_a_heading(term):
     assert any(term.lower() in hit.title.lower() for hit in hits[:3])
 
 
+@pytest.mark.parametrize("topic", ["sso", "retention", "operations/backup"])
+async def test_search_lists_the_topic_page_first(topic):
+    hits = await manual.search(topic.rpartition("/")[2])
+    assert hits[0].ref == f"/help/manual/{topic}"
+
+
 async def test_linked_pages_and_downloads_are_served(hub):
     browser = Browser(hub)
     pending, seen = {"/help"}, set()
