@@ -17,7 +17,7 @@ from pathlib import Path
 
 import msgspec
 
-from cluster import log_entries, markers, snapshots as copies
+from cluster import log_entries, markers, snapshots as snapshot_files
 from cluster.configuration import name_of
 from cluster.disk import DATA, MARK, Log, State, check_structure
 from cluster.errors import Damaged, DataInUse, SchemaTooNew
@@ -108,7 +108,7 @@ class JoinCopy:
         (self._made / STATE / "1").mkdir(parents=True)
         (self._made / SNAPSHOTS).mkdir()
         self._file = (self._made / STATE / "1" / DATA).open("wb")
-        self._digest = copies.new_digest()
+        self._digest = snapshot_files.new_digest()
         self._size = 0
 
     def write(self, piece: bytes) -> None:
@@ -194,10 +194,10 @@ def recover(directory: Path, name: str) -> tuple[int, int]:
     try:
         if not len(journal):
             raise Damaged(f"{directory} contains no data from a cluster member")
-        meta = copies.load(directory / SNAPSHOTS)
+        meta = snapshot_files.load(directory / SNAPSHOTS)
         if meta is not None:
             kept = msgspec.structs.replace(meta, cluster=made.cluster, members=made.members)
-            replace_file(directory / SNAPSHOTS / copies.META, msgspec.msgpack.encode(kept))
+            replace_file(directory / SNAPSHOTS / snapshot_files.META, msgspec.msgpack.encode(kept))
         journal.replace_identity(made)
         index = journal.last_index
         term = journal.term_at(index)
@@ -229,7 +229,7 @@ def reconcile(
     try:
         state = State(directory / STATE, map_size=map_size, check=unclean)
         try:
-            meta = copies.load(directory / SNAPSHOTS)
+            meta = snapshot_files.load(directory / SNAPSHOTS)
             if len(journal) < len(FIRST):
                 _begin(journal, state, meta, directory, name)
             check_entry_version(state.words)
@@ -255,10 +255,10 @@ def restore(directory: Path, source: Path, name: str) -> int:
     """
     if directory.exists() and any(directory.iterdir()):
         raise DataInUse(f"{directory} is not empty; a snapshot is restored into an empty directory")
-    meta = copies.load(source)
+    meta = snapshot_files.load(source)
     if meta is None:
-        raise Damaged(f"{source} holds no snapshot: there is no {copies.META}")
-    copied = copies.verify_file(source, meta)
+        raise Damaged(f"{source} holds no snapshot: there is no {snapshot_files.META}")
+    copied = snapshot_files.verify_file(source, meta)
     made = directory.with_name(directory.name + ".restoring")
     for part in (made / STATE / "1", made / STATE, made / RAFT, made):
         remove_tree(part)
@@ -335,7 +335,7 @@ def _finish_snapshot_install(journal: Journal, state: State, meta: Meta, directo
         return
     if state.applied[0] < meta.index:
         log.warning("tables are at %d; installing the snapshot at %d", state.applied[0], meta.index)
-        state.install(copies.verify_file(directory / SNAPSHOTS, meta))
+        state.install(snapshot_files.verify_file(directory / SNAPSHOTS, meta))
     if state.applied == (meta.index, meta.term):
         log.warning("the journal begins after the snapshot at %d", meta.index)
         journal.clear()
@@ -358,4 +358,4 @@ def _reinstall(
         state.applied[0],
         base,
     )
-    state.install(copies.verify_file(directory / SNAPSHOTS, meta))
+    state.install(snapshot_files.verify_file(directory / SNAPSHOTS, meta))

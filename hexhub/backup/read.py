@@ -26,7 +26,7 @@ from hexhub.backup import (
     Header,
     InvalidBackup,
     Manifest,
-    secret as locked,
+    secret as backup_secret,
 )
 from hexhub.domain.core import settings
 from hexhub.errors import Malformed
@@ -153,7 +153,7 @@ def decrypt_root_secret(
         return None
     if passphrase is None:
         raise InvalidBackup("the secrets of this backup are encrypted: use --passphrase-file")
-    return locked.decrypt(secret, passphrase)
+    return backup_secret.decrypt(secret, passphrase)
 
 
 def check_supported(header: Header) -> Header:

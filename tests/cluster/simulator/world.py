@@ -21,7 +21,7 @@ from typing import Any
 import pysyncobj.node
 import pysyncobj.syncobj
 
-from cluster import log_entries, recovery, snapshots as copies
+from cluster import log_entries, recovery, snapshots as snapshot_files
 from cluster.configuration import ADD, REMOVE, MemberChange
 from cluster.errors import Damaged, LinkRefused
 from cluster.journal import Identity, Journal
@@ -185,7 +185,7 @@ class World:
         vars(state).pop("switch", None)
         if not len(journal):
             journal.begin(recovery.FIRST, disk.identity)
-        meta = copies.load(disk.path / recovery.SNAPSHOTS)
+        meta = snapshot_files.load(disk.path / recovery.SNAPSHOTS)
         try:
             recovery._ensure_consistent(journal, state, meta, disk.path)
         except Damaged as error:
