@@ -36,6 +36,7 @@ class Finding:
 
 
 def check_settings(config: Config) -> Iterator[Finding]:
+    """Check the listener settings, and whether backups are scheduled and include secrets."""
     try:
         check_listening(config)
     except CannotStart as error:

@@ -65,7 +65,7 @@ def boolean(value: str) -> bool:
 
 
 def number(low: int, high: int) -> Callable[[str], int]:
-    """A whole number from `low` to `high`."""
+    """Build a parser for a whole number from `low` to `high`."""
 
     def parse(value: str) -> int:
         # int() alone would take "1_000" and digits of other scripts.
@@ -130,7 +130,7 @@ def path(value: str) -> Path:
 
 
 def secret(least: int) -> Callable[[str], Secret]:
-    """A secret of at least `least` characters."""
+    """Build a parser for a secret of at least `least` characters."""
 
     def parse(value: str) -> Secret:
         if len(value) < least:

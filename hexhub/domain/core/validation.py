@@ -215,7 +215,7 @@ def check(checks: Mapping[str, str | Errors | None]) -> None:
 
 
 def strings(value: object, check_each: Callable[[str], str | None] | None = None) -> str | None:
-    """Return the first validation error in a list of strings, or None."""
+    """Check that `value` is a list of strings that pass `check_each`. Returns an error or None."""
     if not isinstance(value, list) or not all(isinstance(item, str) for item in value):
         return "expected type list(string)"
     if check_each is None:

@@ -171,7 +171,7 @@ async def accept(call: Call) -> StreamResponse:
 @routes.delete(ACCEPTED + "/{advisory}", allow=access.ORGANIZATION_ADMIN)
 @routes.delete(ACCEPTED_FOR_PROJECT + "/{advisory}", allow=ACCEPTER)
 async def revoke(call: Call) -> StreamResponse:
-    """Revoke an acceptance."""
+    """Revoke the acceptance of an advisory."""
     key = _authorize_acceptance(call)
     await call.hub.store.revoke(accepted_advisories.revoke, call.origin, *key, call.now)
     return responses.empty()

@@ -79,7 +79,7 @@ async def accept(call: Call) -> StreamResponse:
 
 @routes.delete("/accepted-advisories/{organization}/{advisory}", allow=OPERATOR)
 async def revoke(call: Call) -> StreamResponse:
-    """Revoke an acceptance."""
+    """Revoke the acceptance of an advisory."""
     key = _acceptance_key(call)
     await call.hub.store.revoke(accepted_advisories.revoke, audit.OPERATOR, *key, call.now)
     return json_response({"revoked": call.path["advisory"]})
