@@ -106,7 +106,7 @@ def test_what_it_makes_fits_kubernetes(tmp_path: Path, values: dict[str, Any]) -
 
 def test_the_plain_manifests_are_made_from_it() -> None:
     rendered({})
-    made = runpy.run_path(str(ROOT / "scripts/manifests.py"))["plain"]()
+    made = runpy.run_path(str(ROOT / "scripts/manifests.py"))["render_manifests"]()
     there = {path.name: path.read_text("utf-8") for path in (ROOT / "k8s").glob("*.yaml")}
     assert made == there, "run .venv/bin/python scripts/manifests.py"
 

@@ -72,4 +72,4 @@ async def test_search_links_to_sections_and_escapes_the_query(hub):
 async def test_provenance_build_type_redirects_to_trusted_publishing(hub):
     response = await Browser(hub).get("/help/ci")
     assert response.status == 302
-    assert response.headers["Location"] == "/help/manual/trusted-publishing"
+    assert response.location == "/help/manual/trusted-publishing"
