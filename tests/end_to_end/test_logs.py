@@ -48,7 +48,7 @@ def test_lines_are_json_and_hold_no_secret_and_spans_hold_none(tmp_path: Path) -
     assert {path for path, _ in came} == {"/v1/traces"}
     sent = b"".join(body for _, body in came)
     assert b"POST /api/publish" in sent
-    assert b"staging.publish" in sent
+    assert b"approvals.publish" in sent
     assert CANARY.encode() not in sent
 
 

@@ -56,7 +56,7 @@ from pathlib import Path
 root = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(root))
 from hexhub.config import load
-from hexhub.local.nodes import Running, announce
+from hexhub.local.nodes import RunningNode, announce
 
 assert sys.argv[1:] == ["serve"]
 if "FAKE_FAILS" in os.environ:
@@ -98,7 +98,7 @@ os.chdir(config.data_dir)
 Path("admin.sock").unlink(missing_ok=True)
 control = socketserver.UnixStreamServer("admin.sock", Control)
 threading.Thread(target=control.serve_forever, daemon=True).start()
-announcement = announce(root / "data", Running(
+announcement = announce(root / "data", RunningNode(
     config.node_name, os.getpid(), config.host, config.port, config.url, str(config.data_dir)))
 
 def stop(*_):

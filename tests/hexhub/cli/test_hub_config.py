@@ -153,7 +153,7 @@ async def test_files_are_read_as_people_mean_them(node: Node, tmp_path: Path) ->
         ("rules: [forbid x]\n", 5, "line 1: rule 'forbid x': kind must be allow, deny"),
         (f"hooks:\n  a:\n    url: {CHAT}\n", 5, "keep it out of the file"),
         ("hooks:\n  a:\n    url: {value: x}\n", 2, "line 3: literal secrets are not allowed"),
-        ("hooks:\n  a: {url: 'https://x.example', secret: abc}\n", 2, "write {env: NAME}"),
+        ("hooks:\n  a: {url: 'https://x.example', secret: abc}\n", 2, "use {env: NAME}"),
         ("hooks:\n  a: {url: 'https://x.example', active: maybe}\n", 2, "must be true or false"),
     ],
 )

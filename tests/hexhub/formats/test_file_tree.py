@@ -246,7 +246,7 @@ def test_a_link_through_a_later_link_is_refused() -> None:
         (extended(b"", b"L") + header("x"), "empty"),
         (extended(b"a\0b\0", b"L") + header("x"), "NUL"),
         (extended(record("size", "7")) + header("x"), "two sizes"),
-        (extended(record("path", "a") * 2) + header("x"), "twice"),
+        (extended(record("path", "a") * 2) + header("x"), "duplicate"),
         (extended(record("GNU.sparse.realsize", "99")) + header("x"), "sparse"),
         (extended(b"99 path=x\n") + header("x"), "malformed PAX"),
         (extended(b"3 path=x\n") + header("x"), "malformed PAX"),

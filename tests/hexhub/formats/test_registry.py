@@ -306,7 +306,7 @@ def test_an_optional_that_is_not_true_is_left_out_unless_given() -> None:
     "entry", [VersionsEntry("a", ("1.0.0",), (1,)), VersionsEntry("a", ("1.0.0",), (), (-1,))]
 )
 def test_a_position_outside_the_versions_is_malformed(entry: VersionsEntry) -> None:
-    with pytest.raises(Malformed, match="position"):
+    with pytest.raises(Malformed, match="index out of range"):
         decode_versions(encode_versions("acme", [entry]))
 
 

@@ -101,8 +101,8 @@ async def test_members_keep_telling(hub: TestHub, limits: list[Limits]) -> None:
     heard = asyncio.Event()
 
     class Hearing(Limits):
-        def take_counts(self, member: str, counts: MemberCounts) -> None:
-            super().take_counts(member, counts)
+        def update_peer_counts(self, member: str, counts: MemberCounts) -> None:
+            super().update_peer_counts(member, counts)
             if counts.counts:
                 heard.set()
 

@@ -21,8 +21,8 @@ NODE = RunningNode(
 PROCESS = """
 import os, sys
 from pathlib import Path
-from hexhub.local.nodes import Running, announce
-node = Running(sys.argv[2], os.getpid(), "127.0.0.1", 4000, "http://localhost:4000", "/d")
+from hexhub.local.nodes import RunningNode, announce
+node = RunningNode(sys.argv[2], os.getpid(), "127.0.0.1", 4000, "http://localhost:4000", "/d")
 announcement = announce(Path(sys.argv[1]), node)
 print("announced", flush=True)
 sys.stdin.read()

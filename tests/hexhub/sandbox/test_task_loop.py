@@ -19,7 +19,7 @@ while time.process_time() < until:
 VALUE = "whole"
 """
 PROCESS = """import sys
-from hexhub.sandbox.rendering import task_loop
+from hexhub.sandbox import task_loop
 
 def work():
     sys.path.insert(0, {folder!r})

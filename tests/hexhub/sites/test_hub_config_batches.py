@@ -72,7 +72,7 @@ async def test_nothing_happens_when_a_part_is_refused(hub: TestHub) -> None:
     assert (there(hub), left(hub)) == (OLD, 0)
 
 
-@pytest.mark.parametrize(("ends_at", "stays"), [("switch_on", OLD), ("step", SHOWN)])
+@pytest.mark.parametrize(("ends_at", "stays"), [("activate", OLD), ("apply_batch", SHOWN)])
 async def test_a_node_that_ends_leaves_the_old_or_the_new(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, ends_at: str, stays: object
 ) -> None:
@@ -84,7 +84,7 @@ async def test_a_node_that_ends_leaves_the_old_or_the_new(
     def killed(*args: Any, **kwargs: Any) -> Any:
         nonlocal calls
         calls += 1
-        if ends_at == "switch_on" or calls > 2:
+        if ends_at == "activate" or calls > 2:
             raise Killed
         return real(*args, **kwargs)
 
@@ -95,7 +95,7 @@ async def test_a_node_that_ends_leaves_the_old_or_the_new(
         with pytest.raises(Killed):
             await apply(hub, NEW)
         assert left(hub) > 0
-        if ends_at == "step":
+        if ends_at == "apply_batch":
             with pytest.raises(StateConflict):
                 await apply(hub, OLD)
     monkeypatch.undo()

@@ -32,7 +32,7 @@ async def sending(hub: TestHub, *hosts: str, offline: bool = False) -> AsyncIter
     """The leader at work; `hosts` are allowed although they are not public."""
     of = hub.hub
     sender = WebhookSender(
-        of.node, of.url, of.sealing_key, of.now, "HexHub test", hosts=hosts, offline=offline
+        of.node, of.url, of.keys.sealing_key, of.now, "HexHub test", hosts=hosts, offline=offline
     )
     task = asyncio.create_task(TaskRunner().run(sender.task()))
     try:
@@ -62,7 +62,9 @@ async def added(
     of = hub.hub
 
     def wrap(value: bytes) -> bytes:
-        return sealed.wrap(of.sealing_key, webhooks.PURPOSE, value, os.urandom(sealed.NONCE_SIZE))
+        return sealed.wrap(
+            of.keys.sealing_key, webhooks.PURPOSE, value, os.urandom(sealed.NONCE_SIZE)
+        )
 
     kept = (wrap(inbox.url.encode()), wrap(secret))
     return await of.store.transact(
@@ -120,7 +122,7 @@ async def test_two_secrets_sign_while_one_replaces_the_other(
 ) -> None:
     made = await added(hub, inbox)
     of, nonce = hub.hub, os.urandom(sealed.NONCE_SIZE)
-    kept = sealed.wrap(of.sealing_key, webhooks.PURPOSE, OTHER, nonce)
+    kept = sealed.wrap(of.keys.sealing_key, webhooks.PURPOSE, OTHER, nonce)
     await of.store.transact(webhooks.change, OPERATOR, "acme", made.id, of.now(), secret=kept)
     async with sending(hub, "127.0.0.1"):
         await publish(mara, "1.0.0")
@@ -306,7 +308,7 @@ async def test_an_exception_while_building_an_event_counts_as_an_attempt(
     def broken(*_):
         raise KeyError("field")
 
-    monkeypatch.setattr(webhooks_sender.hook_messages, "build_body", broken)
+    monkeypatch.setattr(webhooks_sender.webhooks_payloads, "build_body", broken)
     await added(hub, inbox, organization="")
     await mara.publish(tarball("acorn", "1.0.0", {"README.md": b"text"}))
     async with sending(hub):

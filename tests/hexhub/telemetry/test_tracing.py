@@ -68,7 +68,7 @@ async def test_a_publish_is_a_span_of_its_caller_with_the_transaction_inside(
         "http.route": "/api/publish",
         "http.response.status_code": 201,
     }
-    assert inside(named(exported, "staging.publish"), request)
+    assert inside(named(exported, "approvals.publish"), request)
 
 
 async def test_a_trace_that_is_no_trace_begins_a_new_one(
