@@ -47,7 +47,7 @@ SETTLE_S = 120.0
 DRAIN_S = 20.0
 ERLANG = "application/vnd.hex+erlang"
 JSON = "application/json"
-rendering.PATIENCE_S = SETTLE_S
+rendering.MAX_WAIT_S = SETTLE_S
 """Tests look at pages as they are once everything on them is drawn."""
 signing_key.load_private_key = functools.cache(signing_key.load_private_key)
 """All hubs of a test process bring the same key. To test its numbers was half of their start."""

@@ -20,7 +20,8 @@ PATIENCE_S = 120.0
 PATIENT = f"""
 import runpy
 import cluster.store
-cluster.store.SHOW_SECONDS = {PATIENCE_S}
+cluster.store.VISIBILITY_SECONDS = {PATIENCE_S}
+cluster.store.SHOW_SECONDS = {PATIENCE_S}  # its name in 0.1.0
 runpy.run_module("hexhub", run_name="__main__", alter_sys=True)
 """
 """A node whose writes wait for a slow member for as long as it takes. With the one second of a real

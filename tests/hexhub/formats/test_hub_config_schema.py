@@ -35,7 +35,7 @@ def fits(text: str) -> bool:
 
 async def test_the_hub_and_the_repository_have_the_same(hub: TestHub) -> None:
     served = await hub.nobody.get("/api/schema/hub.json")
-    made = ".venv/bin/python -c \"from hexhub.formats import hub_schema; print(hub_schema.text(), end='')\""
+    made = ".venv/bin/python -c \"from hexhub.formats import hub_config_schema; print(hub_config_schema.text(), end='')\""
     assert served.body.decode() == FILE.read_text("utf-8"), f"run {made} > {FILE.relative_to(ROOT)}"
 
 

@@ -166,13 +166,13 @@ async def test_a_readme_that_is_not_drawn_yet_is_shown_as_it_is_and_follows(
     hub: TestHub, mara: Person, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await publish(mara, "1.0.0", {"README.md": b"*soon*", "a.ex": b"def a"})
-    monkeypatch.setattr("hexhub.sandbox.rendering.PATIENCE_S", 0.0)
+    monkeypatch.setattr("hexhub.sandbox.rendering.MAX_WAIT_S", 0.0)
     first = (await page(hub.nobody, "/packages/evil")).body.decode()
     assert "data-follows" in first
     assert "*soon*" in first
     source = "/packages/evil/1.0.0/files/a.ex"
     assert b'data-follows=".code"' in (await page(hub.nobody, source)).body
-    monkeypatch.setattr("hexhub.sandbox.rendering.PATIENCE_S", 60.0)
+    monkeypatch.setattr("hexhub.sandbox.rendering.MAX_WAIT_S", 60.0)
     drawn = (await page(hub.nobody, "/packages/evil")).body.decode()
     assert "<em>soon</em>" in drawn
     assert "data-follows" not in drawn

@@ -86,7 +86,7 @@ async def upload(browser, lock, **changed):
     body, cookies = form(), "; ".join(map("=".join, browser.cookies.items()))
     headers = {"Cookie": cookies, "Content-Type": body.content_type, "Accept": "text/html"}
     response = await browser.hub.nobody.post(BASE, data=await body.as_bytes(), headers=headers)
-    browser._store_and_index(response)
+    browser._keep(response)
     return response
 
 
