@@ -28,7 +28,7 @@ use_memory() {
 options=()
 while :; do
   case ${1:-} in # the last -m overrides the one in pyproject.toml
-    --release) options+=(-m "release and not long") ;;
+    --release) options+=(-m "(release or hypothesis) and not long") ;;
     --long) options+=(-m "long or not long") ;;
     --cov) options+=(--cov=hexhub --cov=cluster --cov-branch --cov-report=term:skip-covered) ;;
     *) break ;;
