@@ -12,7 +12,7 @@ from bisect import bisect_left
 from collections.abc import Callable
 from functools import lru_cache
 from time import monotonic
-from typing import TYPE_CHECKING, TypeAlias
+from typing import TYPE_CHECKING, Any, TypeAlias
 from wsgiref.handlers import format_date_time
 
 from hexhub.derived.change_counters import NETWORKS
@@ -39,6 +39,8 @@ if TYPE_CHECKING:
     from hexhub.http.response_cache.address_rules import AddressFilter
 
 MEMO_MAX = 4096
+RELEARN_AFTER = 2048
+"""Requests with other headers after which the layout changes. This bounds the time spent compiling."""
 
 Hit: TypeAlias = tuple[CacheEntry, bytes, Grant | None, bytes, str, float]
 """Entry, response head, grant, request ID, client IP address, start time."""
@@ -83,15 +85,26 @@ class CacheLookup:
         self._lease_valid = lease_valid
         self._is_tracing = is_tracing
         self._now = now
+        self._layout, self._layout_groups = request_matcher.layout_of(b"GET / HTTP/1.1\r\n\r\n")
+        self._other_layouts = 0
         self._profiles: dict[tuple[bytes | None, ...], Profile] = {}
         self._clients: dict[tuple[int, str, bytes | None], tuple[str, bool]] = {}
 
     def find(self, data: bytes, peer: str) -> Hit | None:
         """The cached response, if `data` is exactly one request and its sender may read it."""
         began = monotonic()
-        if self.closing or len(data) > HEAD_SIZE_MAX or (match := match_request(data)) is None:
+        if self.closing or len(data) > HEAD_SIZE_MAX:
             return None
-        values = match.groups()
+        values: tuple[Any, ...]
+        if match := self._layout.fullmatch(data):
+            values = match.group(*self._layout_groups)
+        elif match := match_request(data):
+            values = match.groups()
+            self._other_layouts += 1
+            if self._other_layouts % RELEARN_AFTER == 0:
+                self._layout, self._layout_groups = request_matcher.layout_of(data)
+        else:
+            return None
         request, forwarded, request_id, tags, traceparent = values[:PROFILE_START]
         if traceparent and self.is_traced(traceparent):
             return None

@@ -17,6 +17,8 @@ HEADERS_MAX = 64
 """Both limits are below aiohttp's, so the cache never accepts a request that aiohttp rejects."""
 REQUEST_ID_LENGTHS = range(20, 201)
 
+_REQUEST_LINE = r"((?:GET|HEAD) /[!-~]*) HTTP/1\.1"
+_IGNORED = r"[\t -~\x80-\xff]*"
 _TEXT = r"([ -~]*)"
 CAPTURED_HEADERS = {
     # Values that change from request to request.
@@ -65,12 +67,30 @@ def _request_pattern() -> re.Pattern[bytes]:
         for group, (header, value) in enumerate(CAPTURED_HEADERS.items(), start=2)
     )
     known = "|".join(map(_name, (*CAPTURED_HEADERS, *BYPASS_HEADERS)))
-    other = rf"(?!{known})[-0-9A-Za-z_.]+:[\t -~\x80-\xff]*"
-    line = r"((?:GET|HEAD) /[!-~]*) HTTP/1\.1"
-    return re.compile(rf"{line}\r\n(?:(?:{captured}|{other})\r\n){{0,{HEADERS_MAX}}}\r\n".encode())
+    other = rf"(?!{known})[-0-9A-Za-z_.]+:{_IGNORED}"
+    return re.compile(
+        rf"{_REQUEST_LINE}\r\n(?:(?:{captured}|{other})\r\n){{0,{HEADERS_MAX}}}\r\n".encode()
+    )
 
 
 match_request = _request_pattern().fullmatch
+
+
+def layout_of(request: bytes) -> tuple[re.Pattern[bytes], tuple[int, ...]]:
+    """Specialize `match_request` to the header names and order of a request that it matched.
+
+    Without alternatives the pattern is three times as fast. `match.group(*groups)` equals the
+    general pattern's `match.groups()`.
+    """
+    names = [line.partition(b":")[0].decode() for line in request.split(b"\r\n")[1:-2]]
+    lines = "".join(
+        rf"{re.escape(name)}:{CAPTURED_HEADERS.get(name.lower(), _IGNORED)}\r\n" for name in names
+    )
+    captured = [name for name in map(str.lower, names) if name in CAPTURED_HEADERS]
+    pattern = re.compile(rf"{_REQUEST_LINE}\r\n{lines}\r\n|(?!)()".encode())
+    absent = pattern.groups  # the last group never matches
+    groups = (captured.index(name) + 2 if name in captured else absent for name in CAPTURED_HEADERS)
+    return pattern, (1, *groups)
 
 
 class Profile(NamedTuple):

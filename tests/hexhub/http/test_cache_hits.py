@@ -32,6 +32,7 @@ def hits(monkeypatch):
         actors.append(hit[2] and hit[2].actor)
         record(self, hit)
 
+    monkeypatch.setattr("hexhub.http.response_cache.lookup.RELEARN_AFTER", 1)
     monkeypatch.setattr(CacheLookup, "record", recording)
     return actors
 

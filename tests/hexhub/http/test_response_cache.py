@@ -17,6 +17,7 @@ from aiohttp.web import ServerRunner, TCPSite
 from hypothesis import given, settings, strategies as st
 
 from hexhub import config
+from hexhub.http.response_cache.request_matcher import layout_of, match_request
 from hexhub.metrics.page import Metrics
 from hexhub.node import app
 from tests.hexhub import hubs
@@ -348,3 +349,17 @@ async def test_a_request_hidden_in_a_header_is_none(faces: Faces) -> None:
     await faces.all(head("GET", "/packages/acorn"))
     start = b"GET /names HTTP/1.1\r\nHost: hub\r\nX-Odd: "
     await faces.all(start + head("GET", "/packages/acorn"), (len(start),))
+
+
+@settings(max_examples=400, deadline=None, derandomize=True)
+@given(st.lists(HEADERS, max_size=4), st.sampled_from([b"", b"1", b"\n", b"\r\nRange: 1", b"\xff"]))
+def test_a_layout_accepts_nothing_that_the_general_pattern_rejects(lines, inserted):
+    request = head("GET", "/names", *lines)
+    if match_request(request) is None:
+        return
+    pattern, groups = layout_of(request)
+    assert pattern.fullmatch(request)
+    for at in range(len(request) + 1):
+        changed = request[:at] + inserted + request[at:]
+        if match := pattern.fullmatch(changed):
+            assert match.group(*groups) == match_request(changed).groups()
