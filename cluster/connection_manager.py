@@ -45,7 +45,7 @@ class AddressBook:
             log.warning("%s cannot be read: members will be looked up again", path)
 
     def update(self, found: dict[str, Address]) -> None:
-        """Store these addresses."""
+        """Merge the member addresses that have a port, and save the file if any changed."""
         known = {member: where for member, where in found.items() if where[1]}
         if any(self.addresses.get(member) != where for member, where in known.items()):
             self.addresses |= known

@@ -32,9 +32,12 @@ class RaftState(Protocol):
     """The Raft state that partition detection reads."""
 
     @property
-    def others(self) -> frozenset[str]: ...
+    def others(self) -> frozenset[str]:
+        """The IDs of the other members."""
+
     @property
-    def members(self) -> frozenset[str]: ...
+    def members(self) -> frozenset[str]:
+        """The IDs of all members."""
 
 
 class Contact:
@@ -53,7 +56,7 @@ class Contact:
         """The expiry of the latest lease, on the local monotonic clock."""
 
     def update(self, heard: frozenset[str], *, led: bool, lease_until: float) -> None:
-        """Update the state. `heard` are the peers that this member or its leader can reach."""
+        """Record when a majority and a leader were last reachable. `heard` are the live peers."""
         now, facts = self._clock(), self._facts
         held_up, self._looked = now - self._looked, now
         if held_up > STALL_SECONDS:

@@ -104,6 +104,7 @@ class Environment:
             raise
 
     def leave(self, txn: lmdb.Transaction[bytes]) -> None:
+        """End a read transaction that `view` opened."""
         txn.abort()
         self._left()
 
@@ -115,6 +116,7 @@ class Environment:
 
     @contextmanager
     def reading(self) -> Iterator[lmdb.Transaction[bytes]]:
+        """Yield a read transaction, and end it after the block."""
         txn = self.view()
         try:
             yield txn
@@ -174,6 +176,7 @@ class Environment:
             return self._pages(), int(self._env.info()["map_size"])
 
     def sync(self) -> None:
+        """Flush committed transactions to disk."""
         with _writing():
             self._env.sync(True)
 
@@ -218,6 +221,7 @@ class RowReader:
         self._txn = env.view()
 
     def get(self, key: bytes) -> bytes | None:
+        """Return the stored bytes for a key, or None."""
         return self._txn.get(key, db=self._rows)
 
     def scan(
@@ -249,10 +253,12 @@ class RowReader:
         return len(changes), state_machine.changed_at(max(changes, default=None))
 
     def applied(self) -> int:
+        """The index of the last applied log entry."""
         value = self._txn.get(state_machine.APPLIED, db=self._meta)
         return int.from_bytes(value[:8], "big") if value else 0
 
     def schema_number(self) -> int:
+        """The schema number of the stored rows; 0 if none is recorded."""
         value = self._txn.get(state_machine.SCHEMA, db=self._meta)
         return int.from_bytes(value[:8], "big") if value else 0
 
@@ -266,6 +272,7 @@ class RowReader:
         return len(history) > 8 and self._txn.get(history[:8], db=self._recent) == history[8:]
 
     def leave(self) -> None:
+        """End this reader's read transaction."""
         self._env.leave(self._txn)
 
 
@@ -319,6 +326,7 @@ class Generation:
         self.applied = self.env.write(work)
 
     def discard(self) -> None:
+        """Close this generation and delete its directory."""
         self.env.close()
         remove_tree(self.env.path)
 
@@ -371,12 +379,13 @@ class State:
             """The version in which new entries are written."""
 
     def read(self) -> RowReader:
+        """Open a reader on the current rows. The caller must call its `leave`."""
         while True:
             with suppress(Retired):
                 return RowReader(self._env)
 
     def apply(self, index: int, term: int, entry: bytes) -> state_machine.Applied:
-        """Apply one entry and its index in the same transaction."""
+        """Apply a log entry and store its index in one transaction. Return the outcome."""
         done = self._env.write(
             lambda txn: state_machine.apply(index, term, entry, _RowWriter(txn, self._env))
         )
@@ -390,6 +399,7 @@ class State:
         self.applied = (index, term)
 
     def read_schema(self) -> tuple[int, bytes]:
+        """Return the stored schema number and index definitions."""
         with self._env.reading() as txn:
             return state_machine.schema_of(_RowWriter(txn, self._env))
 
@@ -402,6 +412,7 @@ class State:
         return lambda fd: self._env.copy(txn, fd)
 
     def size(self) -> int:
+        """The size of the allocated pages in bytes."""
         return self._env.size()
 
     def extent(self) -> tuple[int, int]:
@@ -411,6 +422,7 @@ class State:
                 return self._env.extent()
 
     def sync(self) -> None:
+        """Flush committed transactions to disk."""
         self._env.sync()
 
     def install(self, copied: Path) -> None:
@@ -452,6 +464,7 @@ class State:
             self._retiring.join()
 
     def close(self) -> None:
+        """Wait until replaced rows are deleted, then sync and close the database."""
         self.settle()
         self._env.sync()
         self._env.close()
@@ -534,6 +547,7 @@ class Log:
                     yield index, value
 
     def values(self) -> dict[bytes, bytes]:
+        """Return the log's metadata, such as the term and the commit index, by key."""
         with self._env.reading() as txn, txn.cursor(self._meta) as cursor:
             return dict(cursor.iternext())
 

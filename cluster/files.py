@@ -21,6 +21,7 @@ class Durations:
         self.seconds = 0.0
 
     def add(self, seconds: float) -> None:
+        """Add a duration to the histogram."""
         self.counts[bisect_left(self.BOUNDS, seconds)] += 1
         self.seconds += seconds
 

@@ -27,11 +27,18 @@ class FreshNode(Protocol):
     lacks: int
 
     @property
-    def address(self) -> Address: ...
+    def address(self) -> Address:
+        """The node's advertised cluster address."""
+
     @property
-    def has_cluster(self) -> bool: ...
-    async def join(self, target: Address) -> None: ...
-    async def begin(self) -> None: ...
+    def has_cluster(self) -> bool:
+        """Whether the node already belongs to a cluster."""
+
+    async def join(self, target: Address) -> None:
+        """Copy the data of the cluster at `target` in order to join it."""
+
+    async def begin(self) -> None:
+        """Start Raft, from copied data or as a new single-member cluster."""
 
 
 async def join_or_form(node: FreshNode, membership: Membership) -> None:

@@ -117,6 +117,7 @@ class Journal:
 
     @property
     def last_index(self) -> int:
+        """The index of the newest log entry."""
         return self.first_index + len(self._terms) - 1
 
     def term_at(self, index: int) -> int | None:
@@ -158,6 +159,7 @@ class Journal:
         return list(self._entries(first, stop))
 
     def add(self, command: bytes, idx: int, term: int) -> None:
+        """Append an entry, which is durable after `sync`. Raises Damaged if out of sequence."""
         if self._terms and idx != self.last_index + 1:
             raise Damaged(f"entry {idx} does not follow {self.last_index}")
         if not self._terms:
@@ -211,22 +213,25 @@ class Journal:
         self.changes = {}
 
     def setRaftCommitIndex(self, raftCommitIndex: int) -> None:
+        """Set the commit index, to be written with the next entries."""
         self._values[b"commit"] = raftCommitIndex.to_bytes(8, "big")
 
     def getRaftCommitIndex(self) -> int:
-        """Never before what is applied or the first entry, and never after the last one (C6)."""
+        """Return the stored commit index, clamped to `commit_floor` and the last entry (C6)."""
         return min(max(self._commit, self.commit_floor), self.last_index)
 
     def setCurrentTerm(self, term: int, votedForNodeId: str | None) -> None:
-        """Durable on return: otherwise a restarted member could vote twice in a term."""
+        """Store the term and vote durably, so that a restarted member cannot vote twice."""
         self._term, self._vote = term, votedForNodeId
         self._values[b"term"] = msgspec.msgpack.encode((term, votedForNodeId))
         self.sync()
 
     def getCurrentTerm(self) -> int:
+        """The current Raft term."""
         return self._term
 
     def getVotedForNodeId(self) -> str | None:
+        """The member that received this node's vote in the current term, or None."""
         return self._vote
 
     def onOneSecondTimer(self) -> None:
@@ -238,7 +243,7 @@ class Journal:
         self.sync()
 
     def sync(self) -> None:
-        """Make everything up to here durable."""
+        """Write pending entries, deletions and metadata to disk durably."""
         changed = self._unsynced or self._cut[1] or self._drop[1]
         if not changed and not self._values.keys() - {b"commit"}:
             return  # a new commit index alone can wait for the next entry
@@ -258,6 +263,7 @@ class Journal:
         self.close()
 
     def close(self) -> None:
+        """Sync pending changes and close the log."""
         try:
             self.sync()
         finally:

@@ -111,8 +111,10 @@ def decode(entry: bytes) -> tuple[Proposal, ...]:
 
 
 def encode_writes(writes: tuple[Write, ...]) -> bytes:
+    """Serialize a transaction's row writes."""
     return _encode(writes)
 
 
 def decode_writes(data: bytes) -> tuple[Write, ...]:
+    """Deserialize the row writes from `encode_writes`."""
     return _writes(data)

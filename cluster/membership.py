@@ -64,7 +64,9 @@ class LocalNode(Protocol):
     streams: Streams
 
     @property
-    def raft(self) -> Raft | None: ...
+    def raft(self) -> Raft | None:
+        """The node's Raft instance; None until it belongs to a cluster."""
+
     @property
     def name(self) -> str: ...
     @property
@@ -72,12 +74,17 @@ class LocalNode(Protocol):
     @property
     def schema_number(self) -> int: ...
     @property
-    def drained(self) -> bool: ...
+    def drained(self) -> bool:
+        """Whether the operator drained this node, so that it avoids leadership."""
+
     @property
     def words(self) -> int: ...
     @property
-    def addresses(self) -> dict[str, Address]: ...
-    async def snapshot(self) -> Path: ...
+    def addresses(self) -> dict[str, Address]:
+        """The known cluster address of each member."""
+
+    async def snapshot(self) -> Path:
+        """Take a snapshot and return its directory."""
 
 
 class Membership:

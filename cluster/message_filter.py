@@ -24,13 +24,20 @@ class RaftState(Protocol):
     """The Raft state that the filter reads."""
 
     @property
-    def term(self) -> int: ...
+    def term(self) -> int:
+        """The current Raft term."""
+
     @property
-    def commit(self) -> int: ...
+    def commit(self) -> int:
+        """The index of the last log entry known to be committed."""
+
     @property
-    def applied(self) -> int: ...
+    def applied(self) -> int:
+        """The index of the last applied log entry."""
+
     @property
-    def installing(self) -> bool: ...
+    def installing(self) -> bool:
+        """Whether a snapshot from another member is being installed."""
 
 
 class MessageFilter:

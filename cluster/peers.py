@@ -40,22 +40,39 @@ class RaftState(Protocol):
     """The Raft state that peer tracking reads."""
 
     @property
-    def leading(self) -> bool: ...
+    def leading(self) -> bool:
+        """Whether this member is the leader."""
+
     @property
-    def ready(self) -> bool: ...
+    def ready(self) -> bool:
+        """Whether this member leads and its first entry of this term is applied."""
+
     @property
-    def term(self) -> int: ...
+    def term(self) -> int:
+        """The current Raft term."""
+
     @property
-    def commit(self) -> int: ...
+    def commit(self) -> int:
+        """The index of the last log entry known to be committed."""
+
     @property
-    def applied(self) -> int: ...
+    def applied(self) -> int:
+        """The index of the last applied log entry."""
+
     @property
-    def leader(self) -> str | None: ...
+    def leader(self) -> str | None:
+        """The ID of the leader, or None if it is unknown."""
+
     @property
-    def others(self) -> frozenset[str]: ...
+    def others(self) -> frozenset[str]:
+        """The IDs of the other members."""
+
     @property
-    def known(self) -> frozenset[str]: ...
-    def unseat(self, member: str, term: int) -> None: ...
+    def known(self) -> frozenset[str]:
+        """All current members, and former ones whose entries are still in the log."""
+
+    def unseat(self, member: str, term: int) -> None:
+        """Another member has seen a later term: step down, without voting in it."""
 
 
 @dataclass(slots=True)

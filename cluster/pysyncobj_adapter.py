@@ -56,13 +56,26 @@ class Edges(Protocol):
     journal: Journal
 
     @property
-    def changing(self) -> bool: ...
-    def outgoing(self, member: str, message: Message) -> bool: ...
-    def has_wire(self, member: str) -> bool: ...
-    def drop_wire(self, member: str) -> None: ...
-    def announced(self) -> bool: ...
-    def apply(self, index: int, entry: bytes) -> Applied | None: ...
-    def reconfigured(self, request: tuple[str, str], *, reverse: bool) -> None: ...
+    def changing(self) -> bool:
+        """Whether a change of members is in progress."""
+
+    def outgoing(self, member: str, message: Message) -> bool:
+        """Send a message from PySyncObj. Returns whether it was queued."""
+
+    def has_wire(self, member: str) -> bool:
+        """Whether there is a connection to a member."""
+
+    def drop_wire(self, member: str) -> None:
+        """Close the connection to a member, if there is one."""
+
+    def announced(self) -> bool:
+        """Whether the followers were already sent the current commit index and all entries."""
+
+    def apply(self, index: int, entry: bytes) -> Applied | None:
+        """Sync the journal and apply a committed entry. Return its commands' outcome, if any."""
+
+    def reconfigured(self, request: tuple[str, str], *, reverse: bool) -> None:
+        """Handle a membership change, which takes effect when appended and not when committed."""
 
 
 class _Transport(Transport):  # type: ignore[misc]
@@ -156,6 +169,7 @@ class Core(SyncObj):  # type: ignore[misc]
 
     @property
     def leads(self) -> bool:
+        """Whether this member is the leader."""
         return bool(self._isLeader())
 
     @property
@@ -166,19 +180,23 @@ class Core(SyncObj):  # type: ignore[misc]
 
     @property
     def term(self) -> int:
+        """The current Raft term."""
         return int(self.raftCurrentTerm)
 
     @property
     def commit(self) -> int:
+        """The index of the last log entry known to be committed."""
         return int(self.raftCommitIndex)
 
     @property
     def leader(self) -> str | None:
+        """The ID of the leader, or None if it is unknown."""
         node = self._getLeader()
         return None if node is None else str(node.id)
 
     @property
     def others(self) -> frozenset[str]:
+        """The IDs of the other members."""
         return frozenset(str(node.id) for node in self.otherNodes)
 
     # Requests
@@ -215,12 +233,15 @@ class Core(SyncObj):  # type: ignore[misc]
     # Events
 
     def connected(self, member: str) -> None:
+        """Notify PySyncObj that a member has connected."""
         self.transport._onNodeConnected(Member(member))
 
     def ended(self, member: str) -> None:
+        """Notify PySyncObj that a member has disconnected."""
         self.transport._onNodeDisconnected(Member(member))
 
     def deliver(self, member: str, message: Message) -> None:
+        """Pass a member's message to PySyncObj."""
         self.transport._onMessageReceived(Member(member), message)
 
     # Triggers
@@ -234,6 +255,7 @@ class Core(SyncObj):  # type: ignore[misc]
         self._SyncObj__newAppendEntriesTime = 0
 
     def start_election(self) -> None:
+        """Expire the election timer, so that the next tick starts an election."""
         self._SyncObj__raftElectionDeadline = 0.0
 
     def election_due(self, now: float) -> bool:
@@ -241,10 +263,12 @@ class Core(SyncObj):  # type: ignore[misc]
         return not self.leads and self._SyncObj__raftElectionDeadline < now
 
     def postpone_election(self, until: float) -> None:
+        """Move the election deadline to `until`."""
         self._SyncObj__raftElectionDeadline = until
 
     @property
     def asked_to_lead(self) -> bool:
+        """Whether PySyncObj has a leadership transfer in progress."""
         return bool(self._SyncObj__transferInProgress)
 
     def compact(self, *, again: bool) -> None:

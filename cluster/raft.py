@@ -61,12 +61,23 @@ def crash(why: str) -> None:
 class Carrier(Protocol):
     """Sends frames to the other members."""
 
-    def send(self, member: str, content: bytes) -> bool: ...
-    def backlog(self, member: str) -> int: ...
-    def has(self, member: str) -> bool: ...
-    def drop(self, member: str) -> None: ...
-    def end_silent(self) -> None: ...
-    def close(self) -> None: ...
+    def send(self, member: str, content: bytes) -> bool:
+        """Queue a frame for a member. Return False if there is no open connection."""
+
+    def backlog(self, member: str) -> int:
+        """The number of bytes queued for a member that the kernel has not accepted yet."""
+
+    def has(self, member: str) -> bool:
+        """Whether there is a connection to a member."""
+
+    def drop(self, member: str) -> None:
+        """Close the connection to a member, if there is one."""
+
+    def end_silent(self) -> None:
+        """Close the connections that have received nothing for too long."""
+
+    def close(self) -> None:
+        """Close the connections to all members."""
 
 
 class Raft:
@@ -140,6 +151,7 @@ class Raft:
         self._thread = threading.Thread(target=self._run, name="raft", daemon=True)
 
     def start(self) -> None:
+        """Start the tick thread, which runs elections and replication."""
         self._thread.start()
 
     def stop(self) -> None:
@@ -150,7 +162,7 @@ class Raft:
         self.release()
 
     def release(self) -> None:
-        """Release everything but the journal and the rows; no tick may follow."""
+        """Wait for snapshot work and close all connections. No tick may follow."""
         self.snapshots.join()
         if self._compaction is not None:
             self._compaction.close()
@@ -163,6 +175,7 @@ class Raft:
 
     @property
     def leading(self) -> bool:
+        """Whether this member is the leader."""
         return self._core.leads
 
     @property
@@ -210,14 +223,17 @@ class Raft:
 
     @property
     def term(self) -> int:
+        """The current Raft term."""
         return self._core.term
 
     @property
     def commit(self) -> int:
+        """The index of the last log entry known to be committed."""
         return self._core.commit
 
     @property
     def applied(self) -> int:
+        """The index of the last applied log entry."""
         return self._state.applied[0]
 
     @property
@@ -347,11 +363,11 @@ class Raft:
         self._between_ticks()
 
     def connected(self, member: str) -> None:
-        """Handle a new connection. `member` may be a leader that is not in our log yet."""
+        """Notify PySyncObj of a new connection. `member` may be a leader not yet in our log."""
         self._core.connected(member)
 
     def ended(self, member: str) -> None:
-        """Handle a closed connection."""
+        """Notify PySyncObj that a member disconnected, and cancel its snapshot transfer."""
         self._core.ended(member)
         # a restarted transfer must begin with its first piece (M2)
         self.snapshots.cancelTransmisstion(Member(member))
@@ -396,7 +412,7 @@ class Raft:
         return told == (self.commit, self.journal.last_index)
 
     def apply(self, index: int, entry: bytes) -> Applied | None:
-        """Apply one committed entry."""
+        """Sync the journal and apply a committed entry. Return its commands' outcome, if any."""
         self.journal.sync()  # nothing is applied that could still be lost
         if self.leading and self.others and index == self.applied + 1 and self._told is None:
             self._core.send_entries()  # so that all members apply at about the same time

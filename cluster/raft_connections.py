@@ -36,10 +36,11 @@ KEPT_BYTES_MAX: Final = 1 << 20
 class Poller(Protocol):
     """Reports which sockets are ready."""
 
-    def subscribe(
-        self, descr: int, callback: Callable[[int, int], None], eventMask: int
-    ) -> None: ...
-    def unsubscribe(self, descr: int) -> None: ...
+    def subscribe(self, descr: int, callback: Callable[[int, int], None], eventMask: int) -> None:
+        """Register a callback for I/O events on a file descriptor."""
+
+    def unsubscribe(self, descr: int) -> None:
+        """Stop polling a file descriptor."""
 
 
 class RaftConnection:
@@ -205,18 +206,21 @@ class RaftConnections:
         self._connected(member)
 
     def send(self, member: str, content: bytes) -> bool:
+        """Queue a frame for a member. Return False if there is no open connection."""
         wire = self._wires.get(member)
         return wire is not None and wire.send(content)
 
     def backlog(self, member: str) -> int:
-        """Bytes that the kernel has not accepted yet."""
+        """The number of bytes queued for a member that the kernel has not accepted yet."""
         wire = self._wires.get(member)
         return 0 if wire is None else wire.backlog
 
     def has(self, member: str) -> bool:
+        """Whether there is a connection to a member."""
         return member in self._wires
 
     def drop(self, member: str) -> None:
+        """Close the connection to a member, if there is one."""
         if (wire := self._wires.get(member)) is not None:
             wire.end()
 
@@ -235,6 +239,7 @@ class RaftConnections:
                 wire.end()
 
     def close(self) -> None:
+        """Close the connections to all members."""
         for wire in list(self._wires.values()):
             wire.end()
 

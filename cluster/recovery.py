@@ -166,6 +166,7 @@ class JoinCopy:
         sync_directory(self._directory)
 
     def close(self) -> None:
+        """Close the snapshot file and the journal without marking the copy as complete."""
         self._file.close()
         if self._journal is not None:
             self._journal.close()

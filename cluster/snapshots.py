@@ -52,10 +52,12 @@ class Meta(msgspec.Struct, frozen=True):
 
     @property
     def index(self) -> int:
+        """The index of the last log entry in the snapshot."""
         return self.last[1]
 
     @property
     def term(self) -> int:
+        """The term of the last log entry in the snapshot."""
         return self.last[2]
 
 
@@ -202,6 +204,7 @@ class Snapshots:
 
     @property
     def idle(self) -> bool:
+        """Whether no snapshot is being taken."""
         return self._phase == IDLE
 
     def failed(self) -> bool:
@@ -240,10 +243,11 @@ class Snapshots:
 
     @property
     def sending(self) -> bool:
+        """Whether a snapshot is being sent to any member."""
         return bool(self._sending)
 
     def refill(self) -> bool:
-        """Allow the next tick to send again.
+        """Reset each snapshot transfer's chunk budget for the next tick.
 
         Returns whether a receiver could have taken more in this one.
         """

@@ -52,10 +52,15 @@ class Outcome(IntEnum):
 class Rows(Protocol):
     """Raw rows inside one write transaction."""
 
-    def get(self, space: Space, key: bytes) -> bytes | None: ...
-    def put(self, space: Space, key: bytes, value: bytes) -> None: ...
+    def get(self, space: Space, key: bytes) -> bytes | None:
+        """Return the stored bytes for a key, or None."""
+
+    def put(self, space: Space, key: bytes, value: bytes) -> None:
+        """Store a value under a key, replacing any previous value."""
+
     def delete(self, space: Space, key: bytes) -> None: ...
-    def scan(self, space: Space, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]: ...
+    def scan(self, space: Space, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]:
+        """Yield the (key, value) pairs with start <= key < stop, in key order."""
 
 
 class _CachedRows:
@@ -118,7 +123,7 @@ def apply(index: int, term: int, entry: bytes, rows: Rows) -> Applied:
 
 
 def mark(index: int, term: int, rows: Rows) -> None:
-    """Record that everything up to here is applied. An entry without commands does only this."""
+    """Store the index and term of the last applied entry, without changing any table."""
     rows.put(Space.META, APPLIED, _u64(index) + _u64(term))
 
 

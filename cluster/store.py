@@ -67,19 +67,33 @@ class Raft(Protocol):
     """The replicated log, as the store uses it."""
 
     @property
-    def ready(self) -> bool: ...
-    @property
-    def alone(self) -> bool: ...
-    @property
-    def lease_valid(self) -> bool: ...
-    @property
-    def lease_seconds(self) -> float: ...
-    @property
-    def cut_off(self) -> bool: ...
+    def ready(self) -> bool:
+        """Whether this member leads and its first entry of this term is applied."""
 
-    def propose(self, entry: bytes, answer: Callable[[Applied | None, bool], None]) -> None: ...
-    def read(self, answer: Callable[[int | None], None]) -> None: ...
-    def settle(self, index: int, answer: Callable[[int | None], None]) -> None: ...
+    @property
+    def alone(self) -> bool:
+        """Whether this member is the only one."""
+
+    @property
+    def lease_valid(self) -> bool:
+        """Whether this member has applied every revocation that was acknowledged before now."""
+
+    @property
+    def lease_seconds(self) -> float:
+        """The minimum remaining duration of the lease."""
+
+    @property
+    def cut_off(self) -> bool:
+        """Whether this member is partitioned or stalled, so that waiting for a leader is futile."""
+
+    def propose(self, entry: bytes, answer: Callable[[Applied | None, bool], None]) -> None:
+        """Propose an entry, from any thread. `answer` is called on the tick thread, or here."""
+
+    def read(self, answer: Callable[[int | None], None]) -> None:
+        """Call `answer` once all committed entries are applied here, or with None on failure."""
+
+    def settle(self, index: int, answer: Callable[[int | None], None]) -> None:
+        """Call `answer` once every member has applied `index` or has lost its lease."""
 
 
 class _DetachedRaft:

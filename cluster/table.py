@@ -106,9 +106,11 @@ class Table(Generic[R]):
         )
 
     def encode(self, record: R) -> bytes:
+        """Serialize a record for storage."""
         return self._encode(record)
 
     def decode(self, value: bytes) -> R:
+        """Deserialize stored bytes into a record of this table."""
         return self._decode(value)
 
 

@@ -16,16 +16,31 @@ from cluster.table import KEY_BYTES_MAX, R, Record, Schema, Table, after as key_
 class RowReader(Protocol):
     """A read transaction over raw rows."""
 
-    def get(self, key: bytes) -> bytes | None: ...
+    def get(self, key: bytes) -> bytes | None:
+        """Return the stored bytes for a key, or None."""
+
     def scan(
         self, start: bytes, stop: bytes, *, reverse: bool = False
-    ) -> Iterator[tuple[bytes, bytes]]: ...
-    def revision(self, start: bytes, stop: bytes) -> tuple[int, int]: ...
-    def applied(self) -> int: ...
-    def schema_number(self) -> int: ...
-    def history(self) -> bytes: ...
-    def follows(self, history: bytes) -> bool: ...
-    def leave(self) -> None: ...
+    ) -> Iterator[tuple[bytes, bytes]]:
+        """Rows with start <= key < stop, in key order or backwards."""
+
+    def revision(self, start: bytes, stop: bytes) -> tuple[int, int]:
+        """How many rows have start <= key < stop, and the index of their last change."""
+
+    def applied(self) -> int:
+        """The index of the last applied log entry."""
+
+    def schema_number(self) -> int:
+        """The schema number of the stored rows; 0 if none is recorded."""
+
+    def history(self) -> bytes:
+        """Index and proposal ids of the newest entry that changed something."""
+
+    def follows(self, history: bytes) -> bool:
+        """Whether `history` identifies one of the recently applied entries."""
+
+    def leave(self) -> None:
+        """End this reader's read transaction."""
 
 
 class View:
@@ -284,6 +299,7 @@ class Transaction(View):
         return False
 
     def writes(self) -> tuple[log_entries.Write, ...]:
+        """The buffered row writes of this transaction, with their index keys."""
         return tuple(
             log_entries.Write(key, put.value, put.index_keys)
             for key, put in self._writes.by_key.items()

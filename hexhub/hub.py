@@ -270,11 +270,12 @@ class Hub:
 
     @property
     def anonymous_read(self) -> str:
-        """`true`, `mirror` or `false`."""
+        """The setting for read access without credentials: `true`, `mirror` or `false`."""
         return self.access_settings.anonymous_read
 
     @property
     def admission_settings(self) -> admission.Settings:
+        """The dependency check and secret scan settings that apply to new releases."""
         return admission.Settings(self.dependency_check, self.access_settings.secret_scan)
 
     @property
@@ -289,23 +290,27 @@ class Hub:
 
     @property
     def basic_auth(self) -> bool:
+        """Whether the API accepts HTTP Basic authentication with a password."""
         return self.access_settings.basic_auth
 
     @property
     def password_sign_in(self) -> bool:
+        """Whether users may sign in with a password."""
         return self.access_settings.password_sign_in
 
     @property
     def require_two_factor(self) -> bool:
+        """Whether the hub requires two-factor authentication."""
         return self.access_settings.require_two_factor
 
     @property
     def confirm_addresses(self) -> bool:
+        """Whether users must verify their email addresses."""
         return self.access_settings.confirm_addresses
 
     @property
     def dependency_check(self) -> str:
-        """`own`, `upstream` or `off`."""
+        """The setting for validating dependencies on publish: `own`, `upstream` or `off`."""
         return self.access_settings.dependency_check
 
     @property
@@ -315,6 +320,7 @@ class Hub:
 
     @property
     def api_url(self) -> str:
+        """The public base URL of the HTTP API."""
         return f"{self.url}/api"
 
     def backup_source(self) -> Source:
@@ -336,7 +342,7 @@ class Hub:
         return secrets.token_hex(16)
 
     def new_mint(self) -> Mint:
-        """The random values and the key for a new pair of tokens."""
+        """Return the signing key and fresh random values for an access and refresh token pair."""
         return Mint(self.keys.token_key, secrets.token_urlsafe(16), secrets.token_urlsafe(16))
 
     def new_token(self) -> str:

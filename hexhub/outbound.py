@@ -59,6 +59,7 @@ class FilteringResolver(AbstractResolver):
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_UNSPEC
     ) -> list[ResolveResult]:
+        """Resolve a host to its allowed addresses. Raises OSError if there are none."""
         found = await self._resolver.resolve(host, port, family)
         public = [each for each in found if self._allowed(each["host"])]
         if not public:
@@ -181,6 +182,7 @@ class Client:
         return self._sessions[proxied]
 
     async def close(self) -> None:
+        """Close the outbound HTTP connections."""
         for session in self._sessions.values():
             await session.close()
 

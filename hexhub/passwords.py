@@ -38,7 +38,7 @@ class Passwords:
         return self._waiting
 
     async def hash(self, password: str) -> str:
-        """An argon2id PHC string."""
+        """Hash a password with Argon2id and return the PHC string."""
         return await self._run(self._hasher.hash, password)
 
     async def matches(self, stored: str | None, password: str) -> bool:
@@ -66,4 +66,5 @@ class Passwords:
             self._waiting -= 1
 
     def close(self) -> None:
+        """Cancel queued password operations and shut down the executor without waiting."""
         self._executor.shutdown(wait=False, cancel_futures=True)

@@ -55,10 +55,11 @@ class Fixed:
         self._peers = tuple(dict.fromkeys(peers))[:PEERS_MAX]
 
     async def peers(self) -> list[Peer]:
+        """Return the statically configured peers."""
         return list(self._peers)
 
     async def close(self) -> None:
-        pass
+        """Do nothing: this discovery method holds no resources."""
 
 
 class Several:
@@ -68,12 +69,14 @@ class Several:
         self._ways = tuple(ways)
 
     async def peers(self) -> list[Peer]:
+        """Return the distinct peers of all discovery methods, at most PEERS_MAX."""
         found: dict[Peer, None] = {}
         for way in self._ways:
             found |= dict.fromkeys(await way.peers())
         return list(found)[:PEERS_MAX]
 
     async def close(self) -> None:
+        """Close every discovery method."""
         for way in self._ways:
             await way.close()
 

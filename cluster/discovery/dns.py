@@ -38,6 +38,7 @@ class Dns:
         self._failing = False
 
     async def peers(self) -> list[Peer]:
+        """Query DNS for peers. If the query fails, return the previous result."""
         try:
             resolver = self._resolver or Resolver()
             self._last = await self._query(resolver)
@@ -49,7 +50,7 @@ class Dns:
         return list(self._last)
 
     async def close(self) -> None:
-        pass
+        """Do nothing: this discovery method holds no resources."""
 
     async def _query(self, resolver: Resolver) -> list[Peer]:
         is_service = self._hostname.startswith("_")

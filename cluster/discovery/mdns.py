@@ -49,6 +49,7 @@ class Mdns:
         return found
 
     async def peers(self) -> list[Peer]:
+        """Resolve the announced mDNS services and return their peers, sorted."""
         infos = [AsyncServiceInfo(self._service, name) for name in list(self._found)]
         answers = await asyncio.gather(*(self._query(info) for info in infos))
         return sorted({peer for peer in answers if peer is not None})
@@ -63,6 +64,7 @@ class Mdns:
             await asyncio.sleep(POLL_SECONDS)
 
     async def close(self) -> None:
+        """Stop browsing and withdraw this node's mDNS announcement."""
         await self._browser.async_cancel()
         await self._zeroconf.async_unregister_all_services()
         await self._zeroconf.async_close()

@@ -23,7 +23,7 @@ def mark(cluster_directory: Path) -> None:
 
 
 async def replicate(node: Node) -> None:
-    """Move the mark into the tables. On a full disk the file stays until the next start."""
+    """Replace the copy marker file with a replicated setting. On failure, the file stays."""
     path = node.settings.directory / NAME
     if path.exists():
         with suppress(ClusterError):

@@ -48,6 +48,7 @@ class VerifiedBackup:
 
     @property
     def objects(self) -> int:
+        """The number of storage objects in the backup."""
         return sum(name.startswith(OBJECTS) for name in self.manifest.members)
 
 
@@ -57,7 +58,7 @@ def verify(path: Path) -> VerifiedBackup:
 
 
 def walk(path: Path, take: Callable[[str, Iterator[bytes]], None]) -> VerifiedBackup:
-    """Pass each member of tables and objects to `take`, and check all of them.
+    """Stream a backup's table and object files to `take`, and return the verified backup.
 
     The data passed to `take` is valid only once this returns, because the manifest comes last.
     Objects are also checked against their names. Raises InvalidBackup.

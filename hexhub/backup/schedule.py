@@ -67,7 +67,7 @@ class Schedule:
         return path
 
     def task(self, source: write.Source, note: OutcomeCallback) -> Task:
-        """Create a backup on the leader whenever one is due. `note` receives each result."""
+        """Return the leader's task that creates due backups. `note` receives each result."""
 
         async def step() -> None:
             try:

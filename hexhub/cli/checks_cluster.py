@@ -11,7 +11,7 @@ from hexhub.cli.node import Failed, Options
 
 
 def check_membership(options: Options) -> Iterator[Finding]:
-    """Whether this node is in service, and whether all members run the same version."""
+    """Yield findings on this node's membership and on version differences between members."""
     try:
         state = read_state(options)
     except Failed:
@@ -31,7 +31,7 @@ def _versions(members: list[dict[str, Any]]) -> Finding:
 
 
 def check_background_tasks(options: Options) -> Iterator[Finding]:
-    """Each task that has failed since startup, and a summary of the others."""
+    """Yield a finding for each task that has failed since startup, and a summary of the others."""
     try:
         tasks = options.request("GET", "/tasks")
     except Failed as error:

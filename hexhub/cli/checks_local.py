@@ -57,6 +57,7 @@ def check_settings(config: Config) -> Iterator[Finding]:
 
 
 def check_disk(config: Config, data_dir: Path) -> Iterator[Finding]:
+    """Yield a finding on the free space of the data directory's disk."""
     folder = data_dir
     while not folder.exists():
         folder = folder.parent
@@ -77,6 +78,7 @@ def check_disk(config: Config, data_dir: Path) -> Iterator[Finding]:
 
 
 def check_file_limit() -> Iterator[Finding]:
+    """Yield a finding on whether the hard limit on open files is high enough."""
     import resource
 
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)  # a node raises its soft limit to this
@@ -90,6 +92,7 @@ def check_file_limit() -> Iterator[Finding]:
 
 
 def check_root_secret(config: Config) -> Iterator[Finding]:
+    """Yield a finding on the root secret's source and its file's permissions."""
     if config.secret_key_base is not None:
         yield Finding("secret", "ok", f"SECRET_KEY_BASE from {config.sources['secret_key_base']}")
         return

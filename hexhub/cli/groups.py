@@ -33,6 +33,7 @@ class CommandGroup(click.Group):
     group_class = type  # nested groups use this class too
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+        """Return the subcommand with this name or alias, or None."""
         return self.commands.get(cmd_name) or self.commands.get(ALIASES.get(cmd_name, ""))
 
     def sections(self) -> Mapping[str, Iterable[str]]:
@@ -40,6 +41,7 @@ class CommandGroup(click.Group):
         return {"Commands": sorted(self.commands)}
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write the subcommands and their summaries to the help, grouped by section."""
         width = max(map(len, self.commands))  # aligns the summaries across sections
         for heading, names in self.sections().items():
             rows = [

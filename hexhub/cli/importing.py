@@ -63,7 +63,7 @@ class Importer:
         return True
 
     def import_record(self, kind: str, name: str, body: dict[str, Any]) -> None:
-        """Send an owner or a retirement."""
+        """Import an owner or a retirement, unless in a dry run, and record the result."""
         if self.dry_run:
             self.report.counts[f"{kind} would be imported"] += 1
             return

@@ -255,6 +255,7 @@ def _sums(counts: dict[str, int]) -> str:
 
 
 def format_size(size: float) -> str:
+    """Format a byte count in decimal units, such as `1.5 MB`."""
     for unit in ("B", "kB", "MB", "GB"):
         if size < 1000 or unit == "GB":
             break

@@ -30,7 +30,7 @@ class Progress:
         self._shown = False
 
     def show(self, done: int, wanted: int, more: str = "") -> None:
-        """Report `done` of `wanted`, at most a few times a second."""
+        """Redraw the progress bar, or print a line without a terminal. Output is throttled."""
         said = f"{done}/{wanted} {self._what}{more}"
         Progress.reached = said
         now = self._clock()

@@ -17,7 +17,7 @@ _HEAD = """\
 
 
 def example() -> str:
-    """Return the example file as TOML, in declaration order."""
+    """Return an example TOML settings file that lists every setting with its default."""
     defaults = load({}, checkout=Path("/"))
     lines = [_HEAD]
     for name, about in declared().items():

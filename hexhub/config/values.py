@@ -37,6 +37,7 @@ class Secret:
         self._text = text
 
     def reveal(self) -> str:
+        """Return the secret as plain text."""
         return self._text
 
     def __repr__(self) -> str:
@@ -55,7 +56,7 @@ def text(value: str) -> str:
 
 
 def boolean(value: str) -> bool:
-    """`true` or `false`, also as on/off, yes/no, 1/0, in any case."""
+    """Parse `true` or `false`, also written as on/off, yes/no or 1/0, in any case."""
     word = value.lower()
     if word in _TRUE:
         return True
@@ -141,14 +142,14 @@ def secret(least: int) -> Callable[[str], Secret]:
 
 
 def credential(value: str) -> Secret:
-    """The value of an `Authorization` header: a bare key, or a scheme with its credentials."""
+    """Parse an `Authorization` value: a bare key, or a scheme with its credentials."""
     if not re.fullmatch("[ -~]+", value):
         raise ValueError("must be one line of ASCII characters")
     return Secret(value)
 
 
 def address(value: str) -> str:
-    """An IP address or a host name to bind or to dial, without a port."""
+    """Validate an IP address or host name, without a port."""
     try:
         return str(ipaddress.ip_address(value.strip("[]")))
     except ValueError:
@@ -156,19 +157,19 @@ def address(value: str) -> str:
 
 
 def host_name(value: str) -> str:
-    """A host name or IPv4 address, lower-cased, without scheme, port or path."""
+    """Validate and lowercase a host name or IPv4 address, without scheme, port or path."""
     if not _HOST_NAME.fullmatch(value):
         raise ValueError("must be a host name, without scheme, port or path")
     return value.lower()
 
 
 def host_names(value: str) -> tuple[str, ...]:
-    """Host names or IP addresses, separated by commas or spaces."""
+    """Parse host names or IP addresses, separated by commas or spaces."""
     return tuple(address(item) for item in _items(value))
 
 
 def host_and_port(value: str) -> str:
-    """`host` or `host:port`, lower-cased."""
+    """Validate and lowercase `host` or `host:port`."""
     host, colon, digits = value.partition(":")
     return host_name(host) + (f":{port(digits)}" if colon else "")
 
@@ -185,7 +186,7 @@ def is_ipv6_endpoint(value: str) -> bool:
 
 
 def node_name(value: str) -> str:
-    """A node's name: it also names a directory under `data/`."""
+    """Validate a node name, which is also used as a directory name under `data/`."""
     if not _NODE_NAME.fullmatch(value):
         raise ValueError(
             "must be 1 to 63 letters, digits, `_`, `-` or `.`, and start with a letter or digit"
@@ -202,7 +203,7 @@ def _split_url(value: str) -> SplitResult:
 
 
 def http_url(value: str) -> str:
-    """An http(s) URL without credentials, query or fragment; a trailing slash is dropped."""
+    """Validate an HTTP(S) URL without credentials, query or fragment. Drop a trailing slash."""
     try:
         parts = _split_url(value)
     except ValueError as error:
@@ -223,7 +224,7 @@ def issuer(value: str) -> str:
 
 
 def base_url(value: str) -> str:
-    """The URL of the root of a host: `http_url` without a path."""
+    """Validate a URL like `http_url`, and also reject a path."""
     url = http_url(value)
     if urlsplit(url).path:
         raise ValueError("must not have a path: HexHub is served at the root of its host")
@@ -231,7 +232,7 @@ def base_url(value: str) -> str:
 
 
 def smtp_url(value: str) -> Secret:
-    """`smtp://` or `smtps://` with optional credentials, which is why it is a secret."""
+    """Validate an `smtp://` or `smtps://` URL. It is a secret because it may hold credentials."""
     try:
         mail_server.parse(value)
     except Malformed as error:
@@ -240,7 +241,7 @@ def smtp_url(value: str) -> Secret:
 
 
 def mail_sender(value: str) -> str:
-    """One email address, with an optional display name."""
+    """Validate one email address, with an optional display name."""
     try:
         mail_server.parse_sender(value)
     except Malformed as error:
@@ -249,7 +250,7 @@ def mail_sender(value: str) -> str:
 
 
 def url_scheme(value: str) -> str:
-    """`http` or `https`; older deployments write `https://`."""
+    """Parse `http` or `https`. Also accepts `https://`, which older deployments use."""
     return Choice("http", "https")(value.removesuffix("://"))
 
 
@@ -258,7 +259,7 @@ def _items(value: str) -> list[str]:
 
 
 def networks(value: str) -> tuple[Network, ...]:
-    """Addresses or networks, separated by commas or spaces."""
+    """Parse IP addresses or networks, separated by commas or spaces."""
     try:
         return tuple(ipaddress.ip_network(item) for item in _items(value))
     except ValueError as error:
@@ -266,7 +267,7 @@ def networks(value: str) -> tuple[Network, ...]:
 
 
 def rate_limits(value: str) -> RateLimits:
-    """`true`, `false`, or requests per minute by caller type and route group."""
+    """Parse `true`, `false`, or requests per minute by caller type and route group."""
     try:
         return parse_rate_limits(value)
     except Malformed as error:
@@ -274,7 +275,7 @@ def rate_limits(value: str) -> RateLimits:
 
 
 def members(value: str) -> tuple[str, ...]:
-    """`name@host[:port]`, separated by commas or spaces; each name once. `[fd00::1]:5000` for IPv6."""
+    """Parse a comma- or space-separated list of unique `name@host[:port]`, IPv6 in brackets."""
     found = _items(value)
     for item in found:
         name, at, host = item.partition("@")

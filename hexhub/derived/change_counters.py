@@ -40,6 +40,7 @@ class ChangeCounters:
                 self.words[place] += 1
 
     def number(self, place: int) -> int:
+        """Return the current value of the counter in slot `place`."""
         return self.words[place]
 
     def stamp(self, places: Iterable[int]) -> Stamp:

@@ -118,7 +118,7 @@ class Memo(Generic[T]):
         self._kept: LRUCache[tuple[Topic, str], tuple[Stamp, T]] = LRUCache(KEPT_MAX)
 
     def get(self, topic: Topic, variant: str, make: Callable[[], T]) -> T:
-        """Return the cached value, or compute it synchronously with `make`."""
+        """Return the cached value. If it is missing or stale, call `make` and cache the result."""
         kept = self._kept.get((topic, variant))
         if kept is not None and self._topics.is_current(kept[0]):
             return kept[1]

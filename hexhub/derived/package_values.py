@@ -75,7 +75,7 @@ class PerPackage(Generic[T]):
         self._stale = set(self.values)
 
     async def refresh(self) -> None:
-        """Return once every value is up to date."""
+        """Recompute the values of all stale packages, yielding to the event loop between slices."""
         if self._scanned and not self._stale:
             return
         async with self._lock:

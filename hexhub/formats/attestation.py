@@ -87,6 +87,7 @@ def has_subject(found: dict[str, Any], checksum: bytes) -> bool:
 
 
 def file_checksum(data: bytes) -> bytes:
+    """Return the SHA-256 digest of a file's content."""
     return hashlib.sha256(data).digest()
 
 

@@ -17,7 +17,7 @@ BOOLEANS = (True, False, "yes", "no", "on", "off")
 
 @cache
 def text() -> str:
-    """Return the schema as formatted JSON."""
+    """Return the JSON Schema of hub.yaml as formatted text."""
     schema = _allow_shorthands(msgspec.json.schema(HubFile))
     del schema["$defs"]["Secret"]["properties"]["value"]  # allowed only in API requests
     schema = {"$schema": DRAFT, "title": "HexHub configuration", **schema}

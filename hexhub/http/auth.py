@@ -72,7 +72,7 @@ def unknown_credential_error(call: Call, refusal: Unauthenticated) -> Exception:
 
 
 def cache_grant(call: Call, actor: Actor, action: str, repository: str) -> Grant | None:
-    """Let the response cache reuse a passed permission check for the whole repository.
+    """Return a grant that lets the response cache reuse a repository-wide permission check.
 
     Call it right after the check, with no `await` in between.
     The grant expires with the credential, when a row that grants the permission changes, and within

@@ -49,6 +49,7 @@ class StreamedPart(Streamed):
         self.part = part
 
     async def send(self, request: BaseRequest) -> None:
+        """Send the file's byte range with sendfile, falling back to streaming chunks."""
         if not sendfile.is_supported(request):
             await super().send(request)
             return

@@ -62,7 +62,7 @@ _decoder = ThreadPoolExecutor(1, thread_name_prefix="body-decoder")
 
 
 def kind(request: BaseRequest) -> str | None:
-    """`json`, `erlang`, `form`, `multipart`, or None for a body that is not parsed."""
+    """Return the request body's format: `json`, `erlang`, `form`, `multipart`, or else None."""
     media = request.headers.get("Content-Type", "").partition(";")[0].strip().lower()
     if ignores_content_type(request):
         return None

@@ -27,6 +27,7 @@ class SharedSite:
         self._again: asyncio.TimerHandle | None = None
 
     async def start(self) -> None:
+        """Start accepting connections on the shared socket."""
         self._sock.setblocking(False)
         self._sock.listen(BACKLOG)
         self._listen()

@@ -78,7 +78,7 @@ def check_basic(call: Call, user: User) -> None:
 
 
 def matches(call: Call, factor: TwoFactor, code: str) -> bool:
-    """Whether the code is currently valid. Raises TooManyRequests after repeated failures."""
+    """Whether a TOTP code is valid. Counts failures, and raises TooManyRequests at the limit."""
     return verify_code(call, factor, code) is not None
 
 

@@ -41,6 +41,7 @@ class RequestLog:
 
     @property
     def enabled(self) -> bool:
+        """Whether the current log level includes requests."""
         return self._log is None or self._log.is_enabled_for(INFO)
 
     @staticmethod

@@ -177,7 +177,7 @@ class Encoded:
 
 
 def encode(value: object, format: str, modified: datetime | None) -> Encoded:
-    """Encode a resource."""
+    """Serialize an API resource, and return it with its ETag and modification time."""
     return _with_validators(negotiation.encode(value, format), modified)
 
 
@@ -188,13 +188,13 @@ def _with_validators(body: bytes, modified: datetime | None) -> Encoded:
 
 
 def encoded_list(parts: Sequence[bytes], format: str) -> Encoded:
-    """A list of encoded resources; it has no date."""
+    """Join serialized resources into one list body, with an ETag but no modification time."""
     body = negotiation.join(parts, format)
     return Encoded(body, f'"{hashlib.sha256(body).hexdigest()[:32]}"', None, None)
 
 
 def encoded(call: Call, value: Encoded, *, cache: str = "private") -> Response:
-    """An encoded resource, or 304 when the client's copy is current."""
+    """Build the response for a serialized resource, or a 304 if the client's copy is current."""
     headers = {"Cache-Control": f"{cache}, max-age=60", "Vary": VARY, "ETag": value.etag}
     if value.last_modified is not None:
         headers["Last-Modified"] = value.last_modified
@@ -206,7 +206,7 @@ def encoded(call: Call, value: Encoded, *, cache: str = "private") -> Response:
 
 
 def plain(call: Call, value: object, *, status: int = 200) -> Response:
-    """A value that is not a resource: never cached."""
+    """Build an uncacheable response that contains `value` in the negotiated format."""
     return Response(
         status=status,
         body=negotiation.encode(value, call.format),

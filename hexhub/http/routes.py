@@ -97,17 +97,21 @@ class Routes:
     def get(
         self, pattern: str, *, allow: Access, group: str | None = None
     ) -> Callable[[Handler], Handler]:
+        """Return a decorator that registers a GET handler."""
         return self.add("GET", pattern, allow=allow, group=group)
 
     def post(
         self, pattern: str, *, allow: Access, group: str | None = None
     ) -> Callable[[Handler], Handler]:
+        """Return a decorator that registers a POST handler."""
         return self.add("POST", pattern, allow=allow, group=group)
 
     def put(self, pattern: str, *, allow: Access) -> Callable[[Handler], Handler]:
+        """Return a decorator that registers a PUT handler."""
         return self.add("PUT", pattern, allow=allow)
 
     def delete(self, pattern: str, *, allow: Access) -> Callable[[Handler], Handler]:
+        """Return a decorator that registers a DELETE handler."""
         return self.add("DELETE", pattern, allow=allow)
 
     def under(self, prefix: str, *, when: Condition | None = None) -> Iterator[Route]:

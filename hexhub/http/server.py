@@ -33,9 +33,12 @@ class ReaderStatistics(Protocol):
     """Other processes that accept connections on the same port."""
 
     @property
-    def connections(self) -> int: ...
+    def connections(self) -> int:
+        """The number of open connections in all reader processes."""
+
     @property
-    def answered(self) -> int: ...
+    def answered(self) -> int:
+        """The number of requests that readers have served."""
 
 
 class ConnectionSource(Protocol):
@@ -105,6 +108,7 @@ class Connection(RequestHandler):
         """Sends the rest of a file; nothing is read meanwhile."""
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        """Record the peer's address and socket, and start the request header timeout."""
         super().connection_made(transport)
         peer = self.peername
         self._peer = str(peer[0]) if isinstance(peer, tuple) else ""
@@ -118,6 +122,7 @@ class Connection(RequestHandler):
             self.data_received(self._handed.data)
 
     def data_received(self, data: bytes) -> None:
+        """Serve a request from the response cache if possible, or pass the bytes to aiohttp."""
         cache = self._response_cache
         if cache is not None and data:
             idle = self._idle or self._is_idle()
@@ -152,7 +157,7 @@ class Connection(RequestHandler):
     async def finish_response(
         self, request: BaseRequest, resp: StreamResponse, start_time: float | None
     ) -> tuple[StreamResponse, bool]:
-        """Count responses: no state of aiohttp marks a request whose task has yet to start."""
+        """Send a response and count it: aiohttp does not track requests that have yet to start."""
         resp, reset = await super().finish_response(request, resp, start_time)
         if resp.keep_alive and not reset:
             self._completed += 1
@@ -293,6 +298,7 @@ class Connection(RequestHandler):
             os.close(fd)
 
     def connection_lost(self, exc: BaseException | None) -> None:
+        """Cancel the header timeout and any unfinished cached response."""
         self._head_timer.cancel()
         if self._rest is not None:
             self._rest.cancel()
@@ -327,7 +333,7 @@ class HttpServer(Server):
 
     @property
     def connected(self) -> int:
-        """Open connections."""
+        """The number of open HTTP connections."""
         return len(self.connections) + (self.readers.connections if self.readers else 0)
 
     @property

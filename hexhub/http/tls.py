@@ -72,7 +72,7 @@ class Certificates:
         return True
 
     def task(self) -> Task:
-        """Load a renewed certificate. The current one stays in use if the new one is invalid."""
+        """Return the task that loads a renewed certificate. An invalid one is not used."""
         return Task("tls_certificate", self._reload, RELOAD_INTERVAL_S, wake=self.look_now)
 
     async def _reload(self) -> None:

@@ -41,7 +41,7 @@ class LimitExchange:
         streams.serve(SERVICE, self._listen)
 
     def task(self) -> Task:
-        """Maintain one stream to every reachable member."""
+        """Return the task that exchanges rate limit counts with every reachable member."""
         return Task(
             "rate_limit_sync",
             self._connect,

@@ -51,7 +51,7 @@ class Failures:
         return [each for each in merge_failures([*known, *self._new]) if now - each.at < RETENTION]
 
     def task(self, node: Node) -> Task:
-        """Replicate new failures every few seconds."""
+        """Return the task that replicates new SSO failures every few seconds."""
         return Task("sso_failure_log", lambda: self.write(node), WRITTEN_EVERY_S)
 
     async def write(self, node: Node) -> None:

@@ -80,7 +80,7 @@ class Sender:
             self._wake.set()
 
     def task(self) -> Task:
-        """Send queued email."""
+        """Return the task that sends queued email."""
         return Task(
             "email",
             self.send_due,
@@ -91,7 +91,7 @@ class Sender:
         )
 
     def cleanup_task(self) -> Task:
-        """Delete email that is a month old."""
+        """Return the task that deletes month-old email."""
         return Task(
             "email_cleanup",
             self._delete_old,

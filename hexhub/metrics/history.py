@@ -79,7 +79,7 @@ class History:
         self.samples: deque[Sample] = deque(maxlen=int(SPAN_S / EVERY_S) + 1)
 
     def task(self, take: Callable[[], Sample]) -> Task:
-        """Take a sample every 30 seconds."""
+        """Return the task that samples the request counters every 30 seconds."""
 
         async def step() -> None:
             self.samples.append(take())

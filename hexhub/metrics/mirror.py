@@ -20,6 +20,7 @@ class MirrorCollector(Collector):
         self.mirror: Mirror | None = None
 
     def collect(self) -> Iterator[Metric]:
+        """Yield the mirror's Prometheus metrics; none if the mirror is disabled."""
         if self.mirror is None:
             return
         mirror = self.mirror

@@ -39,7 +39,7 @@ class ServerStats(Protocol):
 
     @property
     def connected(self) -> int:
-        """Open connections."""
+        """The number of open HTTP connections."""
         ...
 
     @property
@@ -83,6 +83,7 @@ class NodeCollector(Collector):
         return self._summed_at > float("-inf")
 
     def collect(self) -> Iterator[Metric]:
+        """Yield the node's Raft, task, disk, storage, queue and connection metrics."""
         if self.hub is None:
             return
         yield from _raft(self.hub)

@@ -58,6 +58,7 @@ def _sum(one: list[float], two: list[float]) -> list[float]:
 
 class RequestCounts(RequestCollector):
     def collect(self) -> Iterator[Metric]:
+        """Yield the Prometheus request counter by route, method and status."""
         family = CounterMetricFamily(
             "hexhub_http_requests", "Completed requests.", labels=("route", "method", "status")
         )
@@ -68,6 +69,7 @@ class RequestCounts(RequestCollector):
 
 class RequestDurations(RequestCollector):
     def collect(self) -> Iterator[Metric]:
+        """Yield the Prometheus histogram of request durations by route."""
         family = HistogramMetricFamily(
             "hexhub_http_request_duration_seconds",
             "Time from the request headers to the end of the response.",
@@ -87,11 +89,18 @@ class Processes(Protocol):
     """The pool of reader processes."""
 
     @property
-    def running(self) -> int: ...
+    def running(self) -> int:
+        """The number of running reader processes."""
+
     @property
-    def restarts(self) -> int: ...
-    async def collect(self) -> None: ...
-    def renew(self) -> None: ...
+    def restarts(self) -> int:
+        """The number of reader processes restarted after an unexpected exit."""
+
+    async def collect(self) -> None:
+        """Merge the readers' statistics into this process's, with a timeout."""
+
+    def renew(self) -> None:
+        """Drain every reader process so that it is replaced without losing a connection."""
 
 
 class ReaderCollector(Collector):
@@ -99,6 +108,7 @@ class ReaderCollector(Collector):
         self.readers: Processes | None = None
 
     def collect(self) -> Iterator[Metric]:
+        """Yield Prometheus metrics for running and restarted reader processes."""
         if self.readers is None:
             return
         yield GaugeMetricFamily("hexhub_readers", "Reader processes.", value=self.readers.running)
@@ -119,6 +129,7 @@ class CacheResults(Collector):
         self.counts = dict.fromkeys(self.REASONS, 0)
 
     def collect(self) -> Iterator[Metric]:
+        """Yield the Prometheus counter of response cache hits, misses and bypasses."""
         family = CounterMetricFamily(
             "hexhub_response_cache_requests",
             "Requests by response cache result: hit, miss, or the reason for a bypass.",

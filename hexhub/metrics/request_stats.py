@@ -37,7 +37,7 @@ class RequestStats:
         return times
 
     def add(self, route: str, method: str, status: int, seconds: float) -> None:
-        """Count a request."""
+        """Add a request's duration to the histogram for its route, method and status."""
         times = self.times(route, method, status)
         times[0 if seconds <= BOUNDS[0] else bisect_left(BOUNDS, seconds)] += 1
         times[-1] += seconds

@@ -12,7 +12,7 @@ from hexhub.task_runner import TaskRunner
 
 
 def task_metrics(runner: TaskRunner) -> Iterator[Metric]:
-    """One series per task in each family."""
+    """Build the Prometheus metrics of the background tasks, with one series per task."""
     last_success = GaugeMetricFamily(
         "hexhub_task_last_success_timestamp_seconds",
         "When a background task last succeeded on this node; 0: not since startup.",

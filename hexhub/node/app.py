@@ -378,6 +378,7 @@ def _has_tables(store: Store) -> bool:
 
 
 async def cancel_and_wait(task: asyncio.Task[object]) -> None:
+    """Cancel a task and wait for it to finish, ignoring its exception."""
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)
 

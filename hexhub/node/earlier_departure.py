@@ -10,7 +10,7 @@ from hexhub.schema import Key, Package
 
 
 def record(node: Node) -> None:
-    """Make the node a former member, unless it has been used as a hub since it left."""
+    """Record a departure under an older release: a lone, unused node becomes a former member."""
     if not node.departure_unrecorded:
         return
     alone = len(node.members()) == 1

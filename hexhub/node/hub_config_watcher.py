@@ -29,7 +29,7 @@ REPLACED = (
 
 
 def task(hub: Hub, *, shared: bool = False) -> Task:
-    """Apply the file at startup, after it changes, and after a settings reload."""
+    """Return the task that applies hub.yaml at startup, on change and after a settings reload."""
     return Task(
         "hub_config_file",
         _Watcher(hub, shared=shared).poll,

@@ -38,11 +38,12 @@ class LocalNodes:
         self._home = home
 
     async def peers(self) -> list[Peer]:
+        """Return the running nodes on this machine that have a cluster port."""
         found = await asyncio.to_thread(nodes.nodes, self._home)
         return [Peer(n.name, n.cluster_host, n.cluster_port) for n in found if n.cluster_port]
 
     async def close(self) -> None:
-        pass
+        """Do nothing: this discovery method holds no resources."""
 
 
 class PeerDiscovery:

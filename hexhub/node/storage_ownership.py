@@ -47,7 +47,7 @@ class _Tenant:
 
 
 def enforce(config: Config, node: Node, storage: Storage, now: Callable[[], datetime]) -> Ownership:
-    """Apply the ownership rules to every write and deletion in `storage`."""
+    """Install the ownership policy that guards writes and deletions in `storage`, and return it."""
     backend = backend_of(storage)
     ownership = Ownership(backend, _Tenant(node), now, private=is_private(config))
     backend.guard.policy = ownership

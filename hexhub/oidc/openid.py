@@ -305,6 +305,7 @@ class Issuers:
         return self._known[name]
 
     async def close(self) -> None:
+        """Close the outbound HTTP connections."""
         await self._client.close()
 
 

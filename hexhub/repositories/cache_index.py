@@ -181,6 +181,7 @@ class CacheIndex:
         return True
 
     async def close(self) -> None:
+        """Cancel the background flush and write the pending rows."""
         if self._flushing is not None:
             self._flushing.cancel()
             await asyncio.gather(self._flushing, return_exceptions=True)

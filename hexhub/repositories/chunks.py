@@ -41,6 +41,7 @@ class Chunk(msgspec.Struct, frozen=True, gc=False):
     versions: bytes
 
     def of(self, path: str) -> bytes:
+        """Return this package's encoded entry for the `names` or `versions` resource."""
         return self.names if path == "names" else self.versions
 
 
@@ -115,7 +116,7 @@ class Chunks:
             self._joined.pop((path, start), None)
 
     def seal(self, path: str, runs: list[tuple[str, bytes]], key: RSAPrivateKey) -> bytes:
-        """Compress and sign the runs.
+        """Build the signed, gzipped `names` or `versions` from runs of package entries.
 
         Slow for a large registry. Safe on a thread, because it touches only the compression cache.
         """

@@ -36,6 +36,7 @@ class Circuit:
 
     @property
     def state(self) -> State:
+        """The circuit breaker's state: `closed`, `open` or `half-open`."""
         if self._until is None:
             return "closed"
         return "open" if self._now() < self._until else "half-open"

@@ -139,7 +139,7 @@ class FileCache:
         find: Callable[[], Awaitable[CacheResult]],
         use: Callable[[CacheResult], Awaitable[T]],
     ) -> tuple[CacheResult, T]:
-        """Find a file and use it. If its object cannot be read, fetch it again and retry once.
+        """Return the file from `find` and the result of `use`. Refetch an unreadable file once.
 
         The row is never dropped: the storage may recover, and the upstream may not have the file.
         """
@@ -468,6 +468,7 @@ class FileCache:
         return max(timedelta(), self.now() - self.checked_at(row))
 
     async def close(self) -> None:
+        """Cancel running downloads and writes, and wait for them to stop."""
         tasks = list(self._tasks)
         for task in tasks:
             task.cancel()

@@ -165,6 +165,7 @@ class HostedRegistry:
         return attestation.sign(statement, self._key)
 
     def close(self) -> None:
+        """Shut down the executor after its pending work finishes."""
         self._executor.shutdown(wait=True)
 
 

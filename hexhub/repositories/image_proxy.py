@@ -149,6 +149,7 @@ class ImageProxy:
             return await _picture(response)
 
     async def close(self) -> None:
+        """Cancel running image downloads and close the HTTP client."""
         for task in self._fetching.values():
             task.cancel()
         await self._client.close()

@@ -144,7 +144,7 @@ class Mirror:
     # The registry
 
     async def listing(self, path: str) -> CacheResult:
-        """`names` or `versions` as the upstream signed it."""
+        """Return the upstream's signed `names` or `versions`, fetching and caching it if needed."""
         return await self.mirrored.get(path, self.verified.listing)
 
     async def entries(self, path: str) -> tuple[CacheResult, dict[str, bytes]]:
@@ -198,7 +198,7 @@ class Mirror:
         return package
 
     async def docs(self, name: str, version: str) -> CacheResult:
-        """The docs archive of a release."""
+        """Return a release's docs archive, fetching and caching it if needed."""
         self.require_public_name(name)
         return await self.mirrored.get(f"docs/{name}-{version}.tar.gz", self.verified.docs)
 
@@ -389,7 +389,7 @@ class Mirror:
             self.mirrored.evict(row.path)
 
     def tasks(self) -> Iterable[Task]:
-        """Load upstream removals, check for name collisions, and enforce the cache quota."""
+        """Return the tasks that load removals, check name collisions and enforce the quota."""
         interval_s = UPKEEP_EVERY_S * random.uniform(0.8, 1.2)  # members do not run in step
         yield Task("mirror_survey", self.copies.load_removed, interval_s, initial_delay_s=0)
         yield Task("mirror_names", self.check_names, interval_s)
@@ -400,6 +400,7 @@ class Mirror:
             self.evict(await self.files_to_evict(self.quota))
 
     async def close(self) -> None:
+        """Cancel downloads, flush the cache index and close the upstream connections."""
         await self.mirrored.close()
         await self.copies.close()
         await self.upstream.close()

@@ -45,7 +45,7 @@ class SettingsOverride:
         connections: int,
         quota: int,
     ) -> None:
-        """Change the configuration of this node; times in milliseconds.
+        """Apply this node's mirror timeouts, retries and limits. Times are in milliseconds.
 
         Cluster-wide settings still take precedence.
         """

@@ -107,10 +107,12 @@ class Fetched:
 
     @classmethod
     def small(cls, body: bytes, etag: str | None) -> Fetched:
+        """Wrap an in-memory response body, computing its size and SHA-256."""
         return cls(body, len(body), hashlib.sha256(body).digest(), etag)
 
     @classmethod
     def large(cls, spooled: Spooled, etag: str | None) -> Fetched:
+        """Wrap a spooled response body."""
         return cls(spooled, spooled.size, spooled.checksum, etag)
 
     def read(self) -> bytes:
@@ -375,6 +377,7 @@ class Upstream:
         return trust_store.client_context(self.settings.ca_file)
 
     async def close(self) -> None:
+        """Close the outbound HTTP connections."""
         if self._session is not None:
             await self._session.close()
 

@@ -185,6 +185,7 @@ class VerifiedFiles:
         )
 
     async def read_package(self, row: CachedFile) -> wire.RegistryPackage:
+        """Decode and validate a cached package registry file. The result is memoized."""
         known = self._decoded.get(row.checksum)
         if known is not None:
             return known
@@ -221,6 +222,7 @@ class VerifiedFiles:
         return await self.on_thread(work) if size > OFF_LOOP_SIZE else work()
 
     def close(self) -> None:
+        """Shut down the executor after its pending work finishes."""
         self._executor.shutdown(wait=True)
 
 

@@ -78,6 +78,7 @@ class PackageSummary(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def key(self) -> Name:
+        """The (repository, name) pair that identifies the package."""
         return self.repository, self.name
 
 
@@ -146,6 +147,7 @@ class Catalogue:
 
     @property
     def listed(self) -> dict[Name, PackageSummary]:
+        """The package summaries as of the last refresh."""
         return self._packages.values
 
     def _make(self, view: View, package: Package) -> PackageSummary:

@@ -136,7 +136,7 @@ class DocsSearch:
         await self._idle.wait()
 
     def task(self) -> Task:
-        """Index documentation after each change."""
+        """Return the task that indexes documentation after each change."""
         return Task("docs_index", self._index_changes, POLL_EVERY_S, wake=self._wake)
 
     async def _index_changes(self) -> None:

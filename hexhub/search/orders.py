@@ -89,7 +89,7 @@ class Recent(Generic[T]):
         return not self.complete and len(self.values) < RECENT_MIN
 
     def update(self, before: Sequence[T], after: Sequence[T]) -> None:
-        """Replace some values by others."""
+        """Replace the values `before` with `after`, retaining the newest RECENT_MAX."""
         oldest = None if self.complete or not self.values else self._moment(self.values[-1])
         gone = set(before)
         kept = [each for each in self.values if each not in gone]

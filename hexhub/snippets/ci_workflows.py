@@ -26,7 +26,7 @@ GITLAB_PUBLISH = f"publish:\n  image: {IMAGE}\n  rules:\n    - if: $CI_COMMIT_TA
 
 
 def token_exchange(target: Target) -> str:
-    """Exchange the ID token in HUB_TOKEN for an API key, or fail with the hub's response."""
+    """Return commands that exchange the ID token in HUB_TOKEN for an API key, or show the error."""
     return (
         "HEX_API_KEY=$(curl -sS -H 'Content-Type: application/json'"
         ' -d "{\\"jwt\\":\\"$HUB_TOKEN\\"}" \\\n'

@@ -36,20 +36,24 @@ def mix_repository(target: Target) -> str:
 
 
 def mix_publish(target: Target) -> str:
+    """The commands that publish a package to the hub with mix."""
     return _with_api(target, mix_task(target, "hex.publish") + " --yes")
 
 
 def mix_publish_docs(target: Target) -> str:
+    """The commands that publish only the documentation with mix."""
     return _with_api(target, mix_task(target, "hex.publish docs") + " --yes")
 
 
 def mix_revert(target: Target) -> str:
+    """The commands that revert the target release with mix."""
     return _with_api(
         target, mix_task(target, f"hex.publish --revert {quote_argument(target.version)}")
     )
 
 
 def mix_retire(target: Target) -> str:
+    """The commands that retire the target release with mix."""
     release = f"{quote_argument(target.package)} {quote_argument(target.version)}"
     task = f"hex.retire {release} invalid --message 'Use a later version'"
     return _with_api(target, mix_task(target, task))
@@ -68,6 +72,7 @@ def rebar3_environment(target: Target) -> str:
 
 
 def rebar3_publish(target: Target) -> str:
+    """The commands that publish a package to the hub with rebar3."""
     return _with_api(target, f"rebar3 hex publish --repo {target.repository} --yes")
 
 
@@ -103,7 +108,7 @@ def mirror_rebar3(target: Target) -> str:
 
 
 def lock_check(target: Target) -> str:
-    """The vulnerability gate. For an organization, the hub also stores the lock file."""
+    """The command that runs the vulnerability gate. An organization's lock file is also stored."""
     auth = ' -H "Authorization: $HUB_KEY"' if target.needs_key else ""
     if target.private:
         upload, path = "-T mix.lock", f"orgs/{target.repository}/projects/my_app/lock?ref=main&"

@@ -11,14 +11,17 @@ from hexhub.snippets.target import Target
 
 
 def mix_dependency(target: Target) -> str:
+    """The mix.exs dependency entry for the target package."""
     return dependencies.mix(target.repository, target.package, target.package, target.version)
 
 
 def gleam_dependency(target: Target) -> str:
+    """The gleam.toml path dependency for the target package."""
     return dependencies.gleam_path(target.package)
 
 
 def rebar3_dependency(target: Target) -> str:
+    """The rebar.config `deps` term for the target package."""
     return f"{{deps, [{dependencies.rebar(target.package, target.package, target.version)}]}}."
 
 
@@ -28,7 +31,7 @@ def rebar3_plugin(_target: Target) -> str:
 
 
 def rebar3_repository(target: Target) -> str:
-    """A single `hex` term: a second one for `doc` would hide the repository."""
+    """The rebar.config repository entry. It includes `doc`: a second `hex` term would hide it."""
     fields = {"name": target.repository, "api_url": f"{target.url}/api"}
     if target.private:
         fields |= {"api_repository": target.repository, "repo_url": target.repository_url}

@@ -26,6 +26,7 @@ class Target:
 
     @property
     def private(self) -> bool:
+        """Whether the target is an organization's repository rather than the public one."""
         return self.repository != PUBLIC
 
     @property
@@ -35,4 +36,5 @@ class Target:
 
     @property
     def repository_url(self) -> str:
+        """The base URL from which clients fetch the repository's registry and tarballs."""
         return f"{self.url}/repos/{self.repository}" if self.private else f"{self.url}/repo"

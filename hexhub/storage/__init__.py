@@ -110,7 +110,8 @@ class Storage(Protocol):
         """
         ...
 
-    async def close(self) -> None: ...
+    async def close(self) -> None:
+        """Release the backend's connections, threads and files."""
 
 
 async def open_referenced(storage: Storage, checksum: bytes) -> Blob:

@@ -62,6 +62,7 @@ class Backfill:
         self._wake.set()
 
     def task(self) -> Task:
+        """Return the task that fetches this node's missing objects from peers."""
         return Task(
             "storage_backfill",
             self._step,

@@ -28,12 +28,15 @@ class Damage:
 
     @property
     def missing(self) -> int:
+        """The number of objects recorded as missing."""
         return list(self._problems.values()).count("missing")
 
     def snapshot(self) -> dict[bytes, Problem]:
+        """Return a copy of the recorded problems, by object checksum."""
         return self._problems.copy()
 
     def record(self, checksum: bytes, problem: Problem) -> None:
+        """Record an object as missing or corrupt."""
         self._problems[checksum] = problem
 
     def mark_intact(self, checksum: bytes) -> None:

@@ -11,9 +11,11 @@ _scratch: ContextVar[bytes | None] = ContextVar("scratch_object", default=None)
 
 
 class Policy(Protocol):
-    async def register_writer(self) -> None: ...
+    async def register_writer(self) -> None:
+        """Record this cluster as a writer before it stores an object."""
 
-    async def require_exclusive(self) -> None: ...
+    async def require_exclusive(self) -> None:
+        """Raise DeletionRefused unless this cluster is the owner and the only writer."""
 
 
 class Guard:
@@ -26,14 +28,17 @@ class Guard:
         self.policy: Policy | None = None
 
     async def before_write(self, checksum: bytes) -> None:
+        """Register this cluster as a writer of the storage, except for a scratch object."""
         if self.policy is not None and checksum != _scratch.get():
             await self.policy.register_writer()
 
     async def before_erase(self, checksum: bytes) -> None:
+        """Like `before_sweep`, but always allow erasing a scratch object."""
         if checksum != _scratch.get():
             await self.before_sweep()
 
     async def before_sweep(self) -> None:
+        """Raise DeletionRefused if the ownership policy forbids deleting objects."""
         if self.policy is not None:
             await self.policy.require_exclusive()
 

@@ -39,18 +39,22 @@ class HybridStorage:
 
     @property
     def damaged(self) -> int:
+        """The number of damaged objects that have not been repaired."""
         return self.bucket.damaged + self._local.damaged
 
     @property
     def repaired(self) -> int:
+        """The number of objects repaired since this node started."""
         return self.bucket.repaired + self._local.repaired
 
     @property
     def behind(self) -> int:
+        """The number of objects awaiting replication: always 0, because the bucket is shared."""
         return 0
 
     @property
     def cached_bytes(self) -> int:
+        """The total size of the objects in the local cache."""
         return self._size
 
     async def put(self, spooled: Spooled) -> None:
@@ -59,9 +63,11 @@ class HybridStorage:
         await self._copy(spooled)
 
     async def keep(self, spooled: Spooled) -> None:
+        """Store an object. The same as `put`, because this backend has no quorum."""
         await self.put(spooled)
 
     async def open(self, checksum: bytes) -> Blob:
+        """Open an object from the local cache and mark it as used, or else from the bucket."""
         try:
             blob = await self._local.open(checksum)
         except (NotFound, Damaged):
@@ -120,15 +126,19 @@ class HybridStorage:
             await self._local.drop(checksum)
 
     async def redirect(self, checksum: bytes) -> str | None:
+        """Return a presigned download URL, or None if this node must serve the object."""
         return await self.bucket.redirect(checksum)
 
     async def missing(self, checksums: Iterable[bytes]) -> list[bytes]:
+        """Return the checksums that are not in the bucket."""
         return await self.bucket.missing(checksums)
 
     async def sweep(self, keep: Iterable[bytes], *, older_than_s: float, applied: int = 0) -> int:
+        """Delete objects not in `keep` and older than `older_than_s`. Return the count."""
         return await self.bucket.sweep(keep, older_than_s=older_than_s, applied=applied)
 
     async def erase(self, checksum: bytes) -> None:
+        """Permanently delete an object from the bucket and the local cache."""
         try:
             await self.bucket.erase(checksum)
         finally:
@@ -139,9 +149,11 @@ class HybridStorage:
         return self.bucket.names()
 
     async def writable(self) -> bool:
+        """Whether the bucket currently accepts writes."""
         return await self.bucket.writable()
 
     async def close(self) -> None:
+        """Cancel running downloads, and close the bucket and the local cache."""
         for task in list(self._fetching.values()):
             task.cancel()
         await asyncio.gather(*self._fetching.values(), return_exceptions=True)

@@ -60,9 +60,11 @@ class LocalBlob:
         self._run = run
 
     async def read(self) -> bytes:
+        """Read the whole object into memory. Use only for small objects."""
         return await self._run(self._file.read_bytes)
 
     async def chunks(self, start: int, end: int) -> AsyncIterator[bytes]:
+        """Stream the bytes in [start, end). Raises Damaged if the file is truncated."""
         descriptor = await self._run(os.open, self._file, os.O_RDONLY)
         try:
             while start < end:
@@ -127,13 +129,16 @@ class LocalStorage:
 
     @property
     def damaged(self) -> int:
+        """The number of damaged objects that have not been repaired."""
         return len(self.damage)
 
     @property
     def repaired(self) -> int:
+        """The number of objects repaired since this node started."""
         return self.damage.repaired
 
     async def put(self, spooled: Spooled) -> None:
+        """Store an object durably on the local disk. Raises StorageFull, Unavailable."""
         together, data = self._together, spooled.data
         try:
             await self.guard.before_write(spooled.checksum)
@@ -145,6 +150,7 @@ class LocalStorage:
             raise translate_write_error(error) from error
 
     async def keep(self, spooled: Spooled) -> None:
+        """Store an object. The same as `put`, because this backend has no quorum."""
         await self.put(spooled)
 
     async def renew(self, checksum: bytes, size: int) -> bool:
@@ -227,6 +233,7 @@ class LocalStorage:
         return True
 
     async def open(self, checksum: bytes) -> LocalBlob:
+        """Open and verify the object with this checksum. Raises NotFound, Damaged."""
         return await self._run(self._open, checksum)
 
     def _open(self, checksum: bytes) -> LocalBlob:
@@ -264,6 +271,7 @@ class LocalStorage:
         self._verified.add(checksum)
 
     async def sweep(self, keep: Iterable[bytes], *, older_than_s: float, applied: int = 0) -> int:
+        """Delete objects not in `keep` and older than `older_than_s`. Return the count."""
         await self.guard.before_sweep()
         return await self._run(lambda: self._sweep({name.hex() for name in keep}, older_than_s))
 
@@ -285,9 +293,11 @@ class LocalStorage:
         return deleted
 
     async def redirect(self, checksum: bytes) -> str | None:
+        """Return None: objects on a local disk have no presigned URL."""
         return None
 
     async def names(self) -> AsyncIterator[tuple[bytes, int, datetime]]:
+        """Yield the checksum, size in bytes and modification time of every object."""
         for folder in await self._run(lambda: list(self._folder.glob("??"))):
             for found in await self._run(self._names, folder):
                 yield found
@@ -304,22 +314,26 @@ class LocalStorage:
         return found
 
     async def is_empty(self) -> bool:
+        """Whether the storage holds no objects. Ownership markers do not count."""
         paths = self._folder.glob("??/*")
         return not await self._run(any, (OBJECT_NAME.fullmatch(path.name) for path in paths))
 
     async def list_markers(self) -> list[str]:
+        """Return the names of the ownership markers."""
         try:
             return await self._run(lambda: os.listdir(self._folder / MARKERS))
         except FileNotFoundError:
             return []
 
     async def read_marker(self, name: str) -> bytes | None:
+        """Return an ownership marker's content, or None if it does not exist."""
         try:
             return await self._run((self._folder / MARKERS / name).read_bytes)
         except FileNotFoundError:
             return None
 
     async def write_marker(self, name: str, content: bytes) -> None:
+        """Create or replace an ownership marker."""
         await self._run(self._write_marker, name, content)
 
     def _write_marker(self, name: str, content: bytes) -> None:
@@ -332,9 +346,11 @@ class LocalStorage:
         sync_folder(self._folder)
 
     async def delete_marker(self, name: str) -> None:
+        """Delete an ownership marker, if it exists."""
         await self._run((self._folder / MARKERS / name).unlink, missing_ok=True)
 
     async def erase(self, checksum: bytes) -> None:
+        """Delete an object's file and overwrite it in the journals. Raises DeletionRefused."""
         await self.guard.before_erase(checksum)
         if self._together is not None:
             await self._run(self._together.erase, checksum)
@@ -352,9 +368,11 @@ class LocalStorage:
             self.damage.discard(checksum)
 
     async def writable(self) -> bool:
+        """Whether the local disk is neither read-only nor full."""
         return not (is_read_only(self._folder) or _is_full(self._folder))
 
     async def close(self) -> None:
+        """Finish queued writes and stop the I/O threads."""
         together, self._together = self._together, None
         if together is not None:
             await asyncio.to_thread(together.close)

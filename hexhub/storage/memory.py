@@ -14,8 +14,10 @@ class SmallBlobs:
         self._kept: LRUCache[bytes, bytes] = LRUCache(size_max, len)
 
     def get(self, checksum: bytes) -> bytes | None:
+        """Return the cached content of an object, or None."""
         return self._kept.get(checksum)
 
     def put(self, checksum: bytes, body: bytes) -> None:
+        """Cache an object's content in memory, unless it is larger than the whole cache."""
         if len(body) <= self._kept.maxsize:
             self._kept[checksum] = body

@@ -83,7 +83,8 @@ class Tenant(Protocol):
         """The single-node cluster that this node dissolved by joining, until `set_predecessor(None)`."""
         ...
 
-    def set_predecessor(self, cluster: str | None) -> None: ...
+    def set_predecessor(self, cluster: str | None) -> None:
+        """Record the single-node cluster that this node dissolved, or clear it with None."""
 
 
 class Ownership:
@@ -197,6 +198,7 @@ class Ownership:
         return await self.refresh()
 
     def require_member(self) -> None:
+        """Raise DeletionRefused if this node is no longer a cluster member."""
         if not self._tenant.is_member():
             raise DeletionRefused(
                 "this node is no longer a cluster member: run the command on a member"

@@ -93,18 +93,22 @@ class PeerStorage:
 
     @property
     def local(self) -> LocalStorage:
+        """This node's own disk storage, without replication."""
         return self._local
 
     @property
     def damaged(self) -> int:
+        """The number of damaged objects that have not been repaired."""
         return self._local.damaged
 
     @property
     def repaired(self) -> int:
+        """The number of objects repaired since this node started."""
         return self._local.repaired
 
     @property
     def behind(self) -> int:
+        """The number of referenced objects that this node has not yet replicated."""
         return len(self.wanted)
 
     # writing
@@ -244,6 +248,7 @@ class PeerStorage:
         return self._local.names()
 
     async def redirect(self, checksum: bytes) -> str | None:
+        """Return None: objects on a local disk have no presigned URL."""
         return None
 
     # garbage collection
@@ -259,9 +264,11 @@ class PeerStorage:
         await self._local.erase(checksum)
 
     async def writable(self) -> bool:
+        """Whether the local disk is neither read-only nor full."""
         return await self._local.writable()
 
     async def close(self) -> None:
+        """Cancel transfers, and close the peer streams and the local storage."""
         self._closed = True
         tasks = [*self._sending, *self._fetching.values(), *self._serving]
         for task in tasks:

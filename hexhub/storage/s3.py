@@ -59,6 +59,7 @@ class S3Blob:
         self._checksum = checksum
 
     async def read(self) -> bytes:
+        """Read the whole object into memory. Use only for small objects."""
         return b"".join([chunk async for chunk in self.chunks(0, self.size)])
 
     async def chunks(self, start: int, end: int) -> AsyncIterator[bytes]:
@@ -164,10 +165,12 @@ class S3Storage:
 
     @property
     def damaged(self) -> int:
+        """The number of damaged objects that have not been repaired."""
         return len(self.damage)
 
     @property
     def repaired(self) -> int:
+        """The number of objects repaired since this node started."""
         return self.damage.repaired
 
     # writing
@@ -205,6 +208,7 @@ class S3Storage:
         self.damage.mark_intact(spooled.checksum)
 
     async def keep(self, spooled: Spooled) -> None:
+        """Store an object. The same as `put`, because this backend has no quorum."""
         await self.put(spooled)
 
     async def _put_whole(self, spooled: Spooled) -> None:
@@ -274,6 +278,7 @@ class S3Storage:
     # reading
 
     async def open(self, checksum: bytes) -> S3Blob:
+        """Look up an object with HEAD and return a handle for reading it. Raises NotFound."""
         await self._fail_fast_during_outage()
         head = await self._head(checksum)
         if head is None:
@@ -332,6 +337,7 @@ class S3Storage:
         return [each for each in checksums if await self._head(each) is None]
 
     async def names(self) -> AsyncGenerator[tuple[bytes, int, datetime]]:
+        """Yield the checksum, size in bytes and modification time of every object."""
         async with aclosing(self._list(self._prefix)) as items:
             async for item in items:
                 name = item["Key"].rpartition("/")[2]
@@ -339,6 +345,7 @@ class S3Storage:
                     yield bytes.fromhex(name), item["Size"], item["LastModified"]
 
     async def is_empty(self) -> bool:
+        """Whether the storage holds no objects. Ownership markers do not count."""
         async with aclosing(self.names()) as names:
             return await anext(names, None) is None
 
@@ -359,11 +366,13 @@ class S3Storage:
     # ownership markers
 
     async def list_markers(self) -> list[str]:
+        """Return the names of the ownership markers."""
         prefix = self._marker_key("")
         names = [item["Key"].removeprefix(prefix) async for item in self._list(prefix)]
         return [name for name in names if name != WRITE_PROBE]
 
     async def read_marker(self, name: str) -> bytes | None:
+        """Return an ownership marker's content, or None if it does not exist."""
         try:
             found = await self._client.get_object(**self._named(self._marker_key(name)))
             return bytes(await found["Body"].read())
@@ -373,6 +382,7 @@ class S3Storage:
             raise self._error(error) from error
 
     async def write_marker(self, name: str, content: bytes) -> None:
+        """Create or replace an ownership marker."""
         named = self._named(self._marker_key(name))
         await self._request(
             lambda: self._client.put_object(
@@ -381,6 +391,7 @@ class S3Storage:
         )
 
     async def delete_marker(self, name: str) -> None:
+        """Delete an ownership marker, if it exists."""
         await self._request(
             lambda: self._client.delete_object(**self._named(self._marker_key(name)))
         )
@@ -391,6 +402,7 @@ class S3Storage:
     # deleting
 
     async def sweep(self, keep: Iterable[bytes], *, older_than_s: float, applied: int = 0) -> int:
+        """Delete objects not in `keep` and older than `older_than_s`. Return the count."""
         if not self.may_sweep(applied):
             return 0
         kept = set(keep)

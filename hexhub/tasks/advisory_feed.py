@@ -46,7 +46,7 @@ class AdvisoryFeed:
         self._ca_file = ca_file
 
     def task(self) -> Task:
-        """Fetch the feed at startup and then daily."""
+        """Return the task that fetches the advisory feed at startup and then daily."""
         return Task(
             "advisory_feed",
             self._refresh,

@@ -28,5 +28,5 @@ async def seal_waiting(store: Store) -> int:
 
 
 def task(store: Store) -> Task:
-    """Extend the chain on the leader only: concurrent writers would conflict."""
+    """Return the task that extends the audit chain. Leader only: two writers would conflict."""
     return Task("audit_chain", lambda: seal_waiting(store), SEAL_EVERY_S, leader_only=True)

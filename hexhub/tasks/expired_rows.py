@@ -41,7 +41,7 @@ async def delete_expired(store: Store, now: datetime) -> int:
 
 
 def task(store: Store, now: Callable[[], datetime]) -> Task:
-    """Delete expired credentials, staged releases and expired releases."""
+    """Return the task that deletes expired credentials, staged releases and expired releases."""
 
     async def step() -> None:
         with Batch() as batch:

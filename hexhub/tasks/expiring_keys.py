@@ -40,7 +40,7 @@ async def send_reminders(store: Store, now: datetime) -> int:
 
 
 def task(store: Store, now: Callable[[], datetime]) -> Task:
-    """Send expiry reminders every hour."""
+    """Return the hourly task that sends API key expiry reminders."""
     return Task(
         "key_expiry_reminders",
         lambda: send_reminders(store, now()),

@@ -68,6 +68,7 @@ class GarbageCollector:
         return None
 
     async def plan(self, older_than_s: float) -> Plan:
+        """Find the unreferenced objects older than `older_than_s`, without deleting them."""
         cutoff = time.time() - older_than_s
         keep = await table_scans.referenced_objects(self._node.store)
         applied = self._node.store.applied
@@ -106,6 +107,7 @@ class GarbageCollector:
         return deleted
 
     async def run_scheduled(self) -> None:
+        """Delete unreferenced objects past the grace period. A refusal is only logged."""
         try:
             await self.sweep(GRACE_S, scheduled=True)
         except DeletionRefused as refusal:  # reported as the ownership state, not as a task failure

@@ -59,7 +59,7 @@ async def notify_operators(store: Store, operator: str | None, now: datetime) ->
 
 
 def task(store: Store, operator: str | None, now: Callable[[], datetime]) -> Task:
-    """Check for missing administrators every five minutes."""
+    """Return the task that checks for missing administrators every five minutes."""
     return Task(
         "missing_administrators",
         lambda: notify_operators(store, operator, now()),

@@ -55,7 +55,8 @@ class LockChecker(Protocol):
         may_see: Callable[[str], bool],
         organization: str,
         project: str,
-    ) -> list[CheckedRelease]: ...
+    ) -> list[CheckedRelease]:
+        """Return each release with its findings, applying the project's accepted advisories."""
 
 
 class ProjectChecks:
@@ -74,7 +75,7 @@ class ProjectChecks:
         self._wake = asyncio.Event()
 
     def tasks(self) -> Iterator[Task]:
-        """Recheck projects after relevant changes and daily, and delete stale branches."""
+        """Return the tasks that recheck projects on change and daily, and delete stale branches."""
         # Followers run this task too: they collect changes in case they become the leader.
         yield Task(
             "project_checks",

@@ -68,7 +68,7 @@ class Eraser:
         return len(wanted)
 
     def task(self) -> Task:
-        """Erase objects at startup and after each removal."""
+        """Return the task that erases removed objects at startup and after each removal."""
         return Task(
             "removed_objects", self.erase_removed, LOOK_EVERY_S, initial_delay_s=0, wake=self._wake
         )

@@ -95,7 +95,7 @@ async def apply(store: Store, row: Retention, now: datetime) -> Gone:
 
 
 def task(store: Store, now: Callable[[], datetime]) -> Task:
-    """Apply the retention policies that are due."""
+    """Return the task that applies the retention policies that are due."""
 
     async def step() -> None:
         with store.view() as view:

@@ -30,7 +30,7 @@ BATCH_LENGTH_MAX = 100_000
 async def apply(
     store: Store, username: str, groups: Collection[str], source: str, now: datetime
 ) -> list[str]:
-    """Apply a user's groups. Returns the organizations that had no free seat."""
+    """Update a user's roles from SSO groups. Return the organizations that had no free seat."""
     full = await apply_to_each(store, {username: groups}, source, now)
     return full.get(username, [])
 
@@ -107,7 +107,7 @@ def _batches(names: Iterable[str], length: Callable[[str], int] = len) -> Iterat
 
 
 def task(store: Store, now: Callable[[], datetime]) -> Task:
-    """Reconcile roles periodically: an update may have been interrupted, or a seat become free."""
+    """Return the task that reconciles roles, in case an update was interrupted or a seat freed."""
 
     async def step() -> None:
         await apply_to_all(store, now())

@@ -131,7 +131,7 @@ async def _check_user(
 
 
 async def exclude(store: Store, settings: ProviderSettings, row: Identity, now: datetime) -> None:
-    """Handle a user outside the required group. Call it before the user's groups are updated.
+    """Suspend a user outside the required group. Call before the user's groups are updated.
 
     A former member is suspended immediately. Other users get the grace period, because a new or
     misspelled setting would otherwise suspend everyone.
@@ -185,7 +185,7 @@ async def suspend_overdue(store: Store, provider: Provider, now: datetime) -> No
 
 
 async def run_once(store: Store, provider: Provider, root: bytes, now: datetime) -> None:
-    """Run one round. Only the leader may do so, because refresh tokens are single-use."""
+    """Recheck due users and suspend overdue ones. Leader only: refresh tokens are single-use."""
     with store.view() as view:
         if not encryption.is_current(view, root):
             return  # Until the restart, no token can be stored and no user can sign in again.
@@ -196,7 +196,7 @@ async def run_once(store: Store, provider: Provider, root: bytes, now: datetime)
 
 
 def task(store: Store, provider: Provider, root: bytes, now: Callable[[], datetime]) -> Task:
-    """Run a round every minute on the leader."""
+    """Return the leader's task that rechecks users with the SSO provider every minute."""
     return Task(
         "sso_rechecks", lambda: run_once(store, provider, root, now()), EVERY_S, leader_only=True
     )

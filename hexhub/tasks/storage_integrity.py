@@ -107,7 +107,7 @@ class StorageIntegrity:
         await self._resolve(_sample(self._damage.snapshot(), REPAIR_MAX), Report(), repair=True)
 
     async def probe(self) -> None:
-        """Detect that the storage, or a missing object, is available again."""
+        """Update `writable`, and recheck a sample of the missing objects to detect recovery."""
         self.writable = await self._storage.writable()
         if not self.writable:
             return

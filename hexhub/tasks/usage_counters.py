@@ -83,7 +83,7 @@ class UsageCounters:
             )
 
     def task(self) -> Task:
-        """Flush periodically. A flush is shielded: canceling it would count its batch twice."""
+        """Return the periodic flush task. It is shielded: canceling would count a batch twice."""
         return Task("usage_counters", lambda: asyncio.shield(self._flush()), FLUSH_EVERY_S)
 
     async def flush(self) -> None:

@@ -99,7 +99,7 @@ class WebhookSender:
         self._backoffs: dict[HookKey, tuple[float, float]] = {}
 
     def task(self) -> Task:
-        """Deliver queued events."""
+        """Return the task that delivers queued webhook events."""
         return Task(
             "webhooks",
             self._dispatch,
@@ -112,7 +112,7 @@ class WebhookSender:
         )
 
     def cleanup_task(self) -> Task:
-        """Delete old deliveries."""
+        """Return the task that deletes old webhook deliveries."""
         return Task("webhook_cleanup", self._delete_old, FORGET_EVERY_S, leader_only=True)
 
     async def _dispatch(self) -> None:

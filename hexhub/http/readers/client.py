@@ -23,9 +23,14 @@ class Host(Protocol):
     cache_lookup: CacheLookup
     begin: ReaderSettings
 
-    def watch(self, client: Client, events: int) -> None: ...
-    def hand_over(self, client: Client, data: bytes) -> None: ...
-    def forget(self, client: Client) -> None: ...
+    def watch(self, client: Client, events: int) -> None:
+        """Set the epoll events to wait for on a client's socket."""
+
+    def hand_over(self, client: Client, data: bytes) -> None:
+        """Transfer a connection and the bytes already read to the main process."""
+
+    def forget(self, client: Client) -> None:
+        """Stop tracking and polling a client, without closing its socket."""
 
 
 class Client:
@@ -46,7 +51,7 @@ class Client:
         self.sending: socket_io.FileTransfer | None = None
 
     def ready(self, events: int) -> None:
-        """Handle an epoll event."""
+        """Resume a pending response or read the next request. Close the socket on an error."""
         try:
             if self.hit is not None:
                 self._resume_send()
@@ -114,6 +119,7 @@ class Client:
         return now - self.since > (begin.keepalive_s if self.asked else begin.head_s)
 
     def close(self) -> None:
+        """Unregister this client, and close its socket and any file being sent."""
         self.reader.forget(self)
         if self.sending is not None:
             self.sending.close()

@@ -188,6 +188,7 @@ class ReaderProcess:
         await event.wait()
 
     def close(self) -> None:
+        """Close the channel to the reader, discard queued messages and wake all waiters."""
         self._discard_outbox()
         self._loop.remove_reader(self._channel.fileno())
         self._channel.close()

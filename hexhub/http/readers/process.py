@@ -238,6 +238,7 @@ class Reader:
             self.hand_over(client, b"")
 
     def watch(self, client: Client, events: int) -> None:
+        """Set the epoll events to wait for on a client's socket."""
         self._epoll.modify(client.sock.fileno(), events)
 
     def hand_over(self, client: Client, data: bytes) -> None:
@@ -247,6 +248,7 @@ class Reader:
         self._send(messages.encode(Handover(client.peer, data, waited_s)), client)
 
     def forget(self, client: Client) -> None:
+        """Stop tracking and polling a client, without closing its socket."""
         fd = client.sock.fileno()
         if self._clients.pop(fd, None) is not None:
             del self._ready[fd]

@@ -57,10 +57,12 @@ class Readers:
 
     @property
     def running(self) -> int:
+        """The number of running reader processes."""
         return len(self._readers)
 
     @property
     def pids(self) -> list[int]:
+        """The process IDs of the readers."""
         return [reader.process.pid for reader in self._readers]
 
     @property
@@ -70,6 +72,7 @@ class Readers:
 
     @property
     def connections(self) -> int:
+        """The number of open connections in all reader processes."""
         return sum(reader.connections for reader in self._readers)
 
     async def collect(self) -> None:
@@ -80,7 +83,7 @@ class Readers:
                     await reader.collect_counts(next(self._numbers))
 
     def renew(self) -> None:
-        """Replace every process without losing a connection."""
+        """Drain every reader process so that it is replaced without losing a connection."""
         for reader in list(self._readers):
             if reader in self._readers and not reader.draining:
                 reader.draining = True

@@ -83,6 +83,7 @@ class CacheEntry:
 
     @property
     def cost(self) -> int:
+        """The approximate memory use of this entry in bytes."""
         return len(self.body) + len(self.response.request) + len(self.response.variant) + OVERHEAD
 
 
@@ -114,6 +115,7 @@ class ResponseCache:
         return True
 
     def remove(self, response: CachedResponse) -> None:
+        """Evict a response from the cache, if it is present."""
         entry = self.entries.pop((response.request, response.variant), None)
         if entry is not None:
             self._bytes -= entry.cost

@@ -167,7 +167,7 @@ class CacheLookup:
         return self._is_tracing() and request_matcher.is_sampled(traceparent)
 
     def profile(self, values: tuple[bytes | None, ...]) -> Profile:
-        """`request_matcher.profile`, memoized."""
+        """Return the memoized cache variant and credential for a request's header values."""
         profile = self._profiles.get(values)
         if profile is None:
             if len(self._profiles) >= MEMO_MAX:

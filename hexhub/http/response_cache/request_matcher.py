@@ -105,7 +105,7 @@ class Profile(NamedTuple):
 
 
 def profile(values: tuple[bytes | None, ...], docs_host: bytes | None) -> Profile:
-    """Derive the profile from the groups of a match, starting at PROFILE_START."""
+    """Derive a request's cache variant and credential from the match groups at PROFILE_START."""
     host, agent, authorization, accept, encoding, cookie, origin, *_ = values
     accept = (accept or b"").strip()
     flags = (

@@ -30,6 +30,7 @@ class Endpoints:
         """How far the provider's clock was ahead of this node's in its last response."""
 
     async def close(self) -> None:
+        """Close the outbound HTTP connections."""
         await self._client.close()
 
     async def request_tokens(

@@ -58,6 +58,7 @@ class Provider:
         self._endpoints = Endpoints(client, issuers.now)
 
     async def close(self) -> None:
+        """Close the outbound HTTP connections."""
         await self._endpoints.close()
 
     async def authorization_url(self, attempt: AuthorizationRequest, *, again: bool) -> str:
@@ -156,7 +157,7 @@ class Provider:
     async def confirm(
         self, renewed: RefreshedTokens, subject: str, *, ask_groups: bool
     ) -> ProviderUser:
-        """Return a user's claims after a refresh.
+        """Return the user's identity from refreshed tokens, fetching userinfo if needed.
 
         Raises RequestRejected, BadToken, IssuerUnavailable.
         """

@@ -22,7 +22,7 @@ class KeyCandidates:
         self._count = 0
 
     def collect(self, path: str, text: bytes, first_line: int) -> None:
-        """Add the candidates in one part of a file."""
+        """Record possible API keys in `text`, with their line numbers, in `by_file`."""
         mask = text.translate(_MASK) + b"\0"
         line, counted, end = first_line, 0, 0
         while not self.overflowed and (start := mask.find(_RUN, end)) >= 0:

@@ -57,7 +57,7 @@ class FileScanner:
         self._parts: list[_Part] = []
 
     def scan_file(self, path: str, pieces: Iterable[bytes | memoryview]) -> None:
-        """Scan a file, given as chunks."""
+        """Feed a file's chunks to the secret scanner. `finish` returns the findings."""
         for rule in () if self._keys_only else FILES:
             if rule.path.fullmatch(path):
                 self.found.add(Match(path, 0, rule.kind))

@@ -52,10 +52,12 @@ class PackedFile(msgspec.Struct, array_like=True, frozen=True):
 
     @property
     def etag(self) -> str:
+        """The file's digest as a quoted HTTP ETag."""
         return f'"{self.digest}"'
 
     @property
     def executable(self) -> bool:
+        """Whether this is a regular file with an execute bit set."""
         return bool(self.mode & 0o111) and not self.link
 
 
