@@ -57,18 +57,22 @@ class User(Record, kw_only=True):
 
     @property
     def verified_addresses(self) -> tuple[str, ...]:
+        """The user's verified email addresses."""
         return tuple(email.address for email in self.emails if email.verified)
 
     @property
     def primary(self) -> Email | None:
+        """The user's primary email address record, or None."""
         return next((email for email in self.emails if email.primary), None)
 
     @property
     def public_address(self) -> str | None:
+        """The email address that the user has made public, or None."""
         return next((email.address for email in self.emails if email.public), None)
 
     @property
     def verified(self) -> bool:
+        """Whether the user's primary email address is verified."""
         return self.primary is not None and self.primary.verified
 
 
@@ -457,14 +461,17 @@ class ScimUser(Record, kw_only=True):
 
     @property
     def is_active(self) -> bool:
+        """Whether the SCIM user is active. An omitted `active` counts as true."""
         return self.active is not False
 
     @property
     def named(self) -> str:
+        """Index value: the hash of the case-folded `userName`."""
         return digest(self.user_name.casefold())
 
     @property
     def external(self) -> str | None:
+        """Sparse index value: the hash of `externalId`, or None without one."""
         return None if self.external_id is None else digest(self.external_id)
 
 
@@ -481,10 +488,12 @@ class ScimGroup(Record, kw_only=True):
 
     @property
     def named(self) -> str:
+        """Index value: the hash of the case-folded `displayName`."""
         return digest(self.display_name.casefold())
 
     @property
     def external(self) -> str | None:
+        """Sparse index value: the hash of `externalId`, or None without one."""
         return None if self.external_id is None else digest(self.external_id)
 
 
@@ -755,10 +764,12 @@ class AuditRecord(Record, kw_only=True):
 
     @property
     def unsealed(self) -> str | None:
+        """Sparse index value: set until the record is appended to the hash chain."""
         return "yes" if self.place is None else None
 
     @property
     def link(self) -> str | None:
+        """Sparse index value: the zero-padded position in the hash chain, or None."""
         return None if self.place is None else f"{self.place:012d}"
 
 
@@ -833,6 +844,7 @@ class Advisory(Record, kw_only=True):
 
     @property
     def packages(self) -> tuple[str, ...]:
+        """Index values: `repository/package` of each affected package."""
         return tuple(f"{one.repository}/{one.package}" for one in self.affected)
 
 
@@ -894,6 +906,7 @@ class ProjectRelease(Record, kw_only=True):
 
     @property
     def used(self) -> str:
+        """Index value: `repository/package` of the locked release."""
         return f"{self.repository}/{self.package}"
 
 

@@ -54,7 +54,10 @@ async def live(call: Call) -> StreamResponse:
 
 @routes.get("/health/read", allow=ANYONE)
 async def read(call: Call) -> StreamResponse:
-    """This node serves reads; with `max_stale`, from data at most that many seconds old."""
+    """Read health check: return 200 if this node serves reads, or else 503.
+
+    With `max_stale`, the node's data must be at most that many seconds old.
+    """
     reason = cluster_members.out_of_service(call.hub)
     if (max_stale := call.query.get("max_stale")) is not None:
         if not re.fullmatch(r"[0-9]{1,9}", max_stale):

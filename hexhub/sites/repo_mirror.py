@@ -113,12 +113,12 @@ async def docs_archive(call: Call, mirror: Mirror, path: str, scope: str) -> Str
 
 
 async def install(call: Call, mirror: Mirror, file: str) -> StreamResponse:
-    """A file below `installs/`."""
+    """Serve a mirrored Hex or rebar3 installer file from the upstream's `installs/`."""
     return await _serve(call, mirror, lambda: mirror.installer_file(file), "public", FOR_A_MINUTE)
 
 
 async def build(call: Call, mirror: Mirror, file: str) -> StreamResponse:
-    """A file below `builds/`."""
+    """Serve a mirrored Elixir or OTP build file from the upstream's `builds/`."""
     return await _serve(
         call, mirror, lambda: builds.get(mirror.verified, file), "public", FOR_A_MINUTE
     )

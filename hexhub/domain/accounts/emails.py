@@ -28,7 +28,10 @@ def add(
     *,
     verified: bool,
 ) -> User:
-    """Add an address. Raises Invalid (field `email`)."""
+    """Add an email address to an account, notify the user, and return the updated user.
+
+    Raises NotFound, Invalid (field `email`).
+    """
     user = users.find(tx, username)
     address = address.strip().lower() if isinstance(address, str) else address
     validation.check({"email": validation.address(address)})

@@ -29,11 +29,12 @@ class Grant:
 
     @property
     def label(self) -> str:
+        """The grant's kind and name for display, such as `key "deploy"`."""
         return f'{self.kind} "{self.name}"'
 
 
 def of_organization(view: View, organization: str, now: datetime) -> Iterator[Grant]:
-    """The active grants that an organization (or `HUB`) owns."""
+    """Yield the active keys, trusted publishers and webhooks of an organization (or `HUB`)."""
     for key in organization_keys.live(view, organization, now):
         if key.provenance is None:  # a CI job's key is covered by its publisher
             yield from_key(key)

@@ -26,6 +26,7 @@ class Report:
 
     @property
     def key_names(self) -> list[str]:
+        """The names of the API keys that the offboarded user created and that still work."""
         return [grant.name for grant in self.remaining if grant.kind == "key"]
 
 

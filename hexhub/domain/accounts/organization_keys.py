@@ -33,7 +33,7 @@ UNKNOWN = ""
 
 
 def creator_of(origin: Origin) -> str:
-    """The `made_by` of a new key."""
+    """Return the creator to record on a new key, or `UNKNOWN` if it is an organization."""
     return UNKNOWN if origin.creator.startswith("org:") else origin.creator
 
 
@@ -80,7 +80,7 @@ class AuditReader:
         """The last administrative use of a token, by owner. The log does not name its key."""
 
     def read(self, records: Iterable[AuditRecord]) -> None:
-        """Process the next batch of audit records."""
+        """Collect key creations and administrative key uses from a batch of audit records."""
         for row in records:
             if row.by.startswith("org:") and row.action.startswith(ADMINISTRATION):
                 self._record_use(row)
@@ -123,7 +123,7 @@ class AuditReader:
 
 
 def record_history(tx: Transaction, past: dict[str, KeyHistory], now: datetime) -> list[Key]:
-    """Store each key's history once. Audits and returns the keys that lost administration."""
+    """Backfill each key's creator. Audits and returns the keys that lost administration."""
     limited = []
     for lookup, known in past.items():
         key = tx.get(Key, lookup)

@@ -233,7 +233,11 @@ def has_role(view: View, actor: Actor, organization: str, role: str) -> bool:
 
 
 def require_access(view: View, actor: Actor, repository: str, role: str = "read") -> None:
-    """Enforce the *org-access* rule: raise NotFound unless the actor has the role."""
+    """Raise NotFound unless the actor has `role` in the repository (rule *org-access*).
+
+    Raises Forbidden instead for the organization's own key, and for any role above `read` in the
+    public repository.
+    """
     if repository == PUBLIC:
         if role != "read":
             raise Forbidden(NOT_ALLOWED)
@@ -295,7 +299,10 @@ def _owns(view: View, actor: Actor, owner: Owner, level: str, role: str) -> bool
 
 
 def require_owner(view: View, actor: Actor, repository: str, package: str, level: str) -> None:
-    """Enforce the *package-owner* rule. A new package requires permission to create it."""
+    """Raise Forbidden or NotFound unless the actor owns the package at `level`.
+
+    This is the *package-owner* rule. A new package requires permission to create it.
+    """
     _require_unrevoked(view, actor)
     if repository != PUBLIC:
         require_access(view, actor, repository)

@@ -22,7 +22,10 @@ PROJECT = "project:"
 
 
 def row_lookup(lookup: str, position: int) -> str:
-    """The lookup of a job's key row. Earlier releases find only the first row."""
+    """Return the table key of a CI job's key row: `lookup`, then `lookup.001` and so on.
+
+    Earlier releases find only the first row.
+    """
     return f"{lookup}.{position:03d}" if position else lookup
 
 
@@ -38,7 +41,7 @@ def rows_of_secret(view: View, lookup: str) -> list[Key]:
 
 
 def reference(row: Publisher) -> str:
-    """A publisher as `Key.publishers` names it."""
+    """Return a trusted publisher's `repository/package/id`, as stored in `Key.publishers`."""
     return f"{row.repository}/{row.package}/{row.id}"
 
 

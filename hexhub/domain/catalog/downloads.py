@@ -16,7 +16,7 @@ WINDOWS = {"day": 1, "week": 7, "recent": 90}
 
 
 def add(tx: Transaction, counts: Counts) -> None:
-    """Add new counts; those of deleted releases are dropped."""
+    """Increment the daily download counts of releases, skipping deleted releases."""
     for (repository, package, version, day), count in counts.items():
         if tx.get(Release, repository, package, version) is None:
             continue
@@ -52,7 +52,7 @@ def of_package(view: View, repository: str, name: str, today: date) -> dict[str,
 
 
 def of_release(view: View, release: Release, today: date) -> int:
-    """All downloads of a release before today."""
+    """Return a release's total download count, excluding today."""
     rows = view.scan(Downloads, release.repository, release.package, release.version)
     return totals_by_period(rows, today).get("all", 0)
 

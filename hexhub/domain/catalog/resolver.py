@@ -47,7 +47,10 @@ def is_clean(candidate: Candidate) -> bool:
 
 
 def is_published(_: Candidate) -> bool:
-    """Accept every version: the selection once cooldowns expire and rules are lifted."""
+    """Return True for every version.
+
+    This filter gives the selection that applies once cooldowns expire and rules are lifted.
+    """
     return True
 
 

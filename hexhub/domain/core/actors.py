@@ -39,6 +39,7 @@ class Actor:
 
     @property
     def is_job(self) -> bool:
+        """Whether the actor is a CI job that authenticated through trusted publishing."""
         return bool(self.job)
 
     @property
@@ -70,10 +71,12 @@ class Actor:
 
     @property
     def anonymous(self) -> bool:
+        """Whether the actor is neither a user nor an organization."""
         return self.user is None and self.organization is None
 
     @property
     def name(self) -> str | None:
+        """The username or organization name, or None for an anonymous actor."""
         return self.user.username if self.user else self.organization
 
 

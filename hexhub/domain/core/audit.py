@@ -54,7 +54,7 @@ class Origin:
 
     @property
     def by(self) -> str:
-        """`user:NAME`, `org:NAME`, `operator` or `nobody`."""
+        """The author of the change: `user:NAME`, `org:NAME`, `operator` or `nobody`."""
         if self.actor.user is not None:
             return f"user:{self.actor.user.username}"
         if self.operator:

@@ -190,7 +190,7 @@ def matching(pattern: str) -> list[str]:
 
 
 def delivery(hook: Hook, record: AuditRecord, announcement: Announcement | None = None) -> Delivery:
-    """A delivery of a record. IDs sort by time."""
+    """Build an unsaved webhook delivery for an audit record. Delivery IDs sort by time."""
     digits = "".join(filter(str.isdigit, record.moment))
     # `n` comes first, so that the events of one transaction are delivered in their order.
     unique = record.n[:6] + hashlib.sha256(f"{record.by}\0{record.n}".encode()).hexdigest()[:6]

@@ -29,7 +29,7 @@ def checksums_of(record: Record | None) -> tuple[bytes, ...]:
 
 
 def describe(record: Record, checksum: bytes) -> str:
-    """Name the use of an object in a record, for an operator."""
+    """Return a label for an object that a row references, such as `acme/core 2.1.0 docs`."""
     if isinstance(record, CachedFile):
         return f"mirror {record.path}"
     release = getattr(record, "release", record)

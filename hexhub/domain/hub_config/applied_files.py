@@ -16,19 +16,25 @@ KEPT_MAX = 1000
 
 
 def latest(view: View) -> AppliedFile | None:
-    """Return the most recently applied content."""
+    """Return the record of the most recently applied configuration file, or None."""
     return max(view.scan(AppliedFile), key=lambda row: row.applied_at, default=None)
 
 
 def may_apply(view: View, digest: str, previous: AppliedFile | None) -> bool:
-    """Whether a content is new or a revert. `previous` is what the node's file last matched."""
+    """Whether the configuration file with this digest is new or a deliberate revert.
+
+    `previous` is the record that this node's file last matched.
+    """
     return view.get(AppliedFile, digest) is None or previous == latest(view)
 
 
 def record_applied(
     tx: Transaction, digest: str, node: str, now: datetime, previous: AppliedFile | None = None
 ) -> None:
-    """Record a content as the latest. Raises StateConflict when it may not be applied."""
+    """Record a configuration file's digest as the latest applied, and prune old records.
+
+    Raises StateConflict if `may_apply` is false.
+    """
     if not may_apply(tx, digest, previous):
         raise StateConflict("another node has applied it")
     rows = sorted(tx.scan(AppliedFile), key=lambda row: row.applied_at, reverse=True)

@@ -70,7 +70,7 @@ def in_progress(view: View) -> SetUpChange | None:
 
 
 def activate(tx: Transaction, row: SetUpChange) -> None:
-    """Commit to applying a staged configuration. Raises StateConflict."""
+    """Mark a staged configuration as in progress. Raises StateConflict if another one is."""
     require_none(tx)
     tx.put(row)
 

@@ -347,7 +347,10 @@ def _publishing(field: str, default: object, *, of_package: bool = False) -> Kin
 
 
 def kind_of(field: str, *, of_package: bool = False) -> str:
-    """Return the kind that holds a field of `publishing` or of an entry in `packages`."""
+    """Return the item kind for a hub.yaml field: `secret scan` for `secret_scan`.
+
+    The field belongs to `publishing` or, with `of_package`, to an entry in `packages`.
+    """
     return ("package " if of_package else "") + field.replace("_", " ")
 
 

@@ -239,7 +239,10 @@ def apply_lazily(
     *,
     prune: bool,
 ) -> Iterator[Change]:
-    """Make the changes lazily: the caller may stop after any of them and resume later."""
+    """Write the wanted configuration items one at a time, yielding each change.
+
+    The caller may stop after any change and resume later.
+    """
     count = 0
     hooks_ = webhooks_items.resolve_all(tx, wanted[HOOK], box, now)
     wanted = wanted | {"member": config_items.resolve_members(tx, wanted["member"])}

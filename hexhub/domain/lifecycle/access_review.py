@@ -116,7 +116,10 @@ def _invitations(view: View, now: datetime) -> Iterator[Grant]:
 
 
 def concerns(view: View, now: datetime) -> list[Concern]:
-    """The grants that their creator could not give today."""
+    """Return the grants that their creator is no longer permitted to create, with reasons.
+
+    Grants are organization keys, trusted publishers, webhooks and invitations.
+    """
     found: list[tuple[Grant, str | None]] = []
     for key in _organization_keys(view, now):
         grant = grants.from_key(key)

@@ -24,7 +24,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 def outcomes(view: View) -> dict[str, Outcome]:
-    """Results by the name of the node."""
+    """Return each node's latest backup result, by node name."""
     stored = settings.get(view, BACKUPS)
     return msgspec.json.decode(stored, type=dict[str, Outcome]) if stored else {}
 

@@ -47,7 +47,7 @@ def newest_docs(view: View, name: str) -> tuple[str, CachedFile] | None:
 
 
 def write(tx: Transaction, rows: Mapping[str, CachedFile | None]) -> None:
-    """Put rows by path, and delete those that are None."""
+    """Store mirror cache rows by path. None deletes the path's row and its access time."""
     for path, row in rows.items():
         old = tx.get(CachedFile, path)
         if row is not None:

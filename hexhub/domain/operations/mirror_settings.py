@@ -45,7 +45,7 @@ NO_OVERRIDES = MirrorSettings()
 
 
 def current(view: View) -> MirrorSettings:
-    """Return the stored overrides."""
+    """Return the stored overrides of the mirror's settings, or `NO_OVERRIDES`."""
     stored = settings.get(view, MIRROR)
     return msgspec.json.decode(stored, type=MirrorSettings) if stored else NO_OVERRIDES
 

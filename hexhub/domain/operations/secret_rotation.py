@@ -34,9 +34,11 @@ class EncryptedTable:
     derived_key: bool = True
 
     def encryption_key(self, root: bytes) -> bytes:
+        """Return the key for this table's values: the root secret, or a key derived from it."""
         return sealed.derive_key(root, SECOND_FACTORS) if self.derived_key else root
 
     def values(self, row: Record) -> Iterator[bytes]:
+        """Yield every encrypted value in a row."""
         for field in self.fields:
             value = getattr(row, field)
             if value is not None:

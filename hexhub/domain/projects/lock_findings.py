@@ -74,6 +74,7 @@ class CheckedRelease:
 
     @property
     def worst(self) -> str | None:
+        """The highest severity among the findings, or None without findings."""
         return self.findings[0].severity if self.findings else None
 
 
@@ -85,7 +86,7 @@ def rank(severity: str | None) -> int:
 def of_release(
     locked: LockedRelease, package: RegistryPackage, release: RegistryRelease
 ) -> list[Finding]:
-    """The findings that follow from the registry entry of a release."""
+    """Return a locked release's advisory, checksum mismatch and retirement findings."""
     listed = package.advisories
     found = of_advisories([listed[i] for i in release.advisory_indexes if i < len(listed)])
     if any(index >= len(listed) for index in release.advisory_indexes):
@@ -177,8 +178,9 @@ def clean_version(
     locked: Mapping[tuple[str, str], str],
     accepted: Mapping[str, AcceptedAdvisory],
 ) -> tuple[str | None, tuple[str, ...]]:
-    """Return `clean` and `held_by` of a `CheckedRelease`.
+    """Find the lowest unblocked upgrade that fits the lock file and has no unaccepted findings.
 
+    Returns that version, or None and the conflicting locked releases (`CheckedRelease.held_by`).
     `needed` maps each requirement on this package to the locked releases that have it. `locked`
     has the version of every repository and package in the lock. An optional dependency
     constrains a package once that is locked.

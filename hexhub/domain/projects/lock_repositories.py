@@ -11,8 +11,9 @@ from hexhub.schema import PUBLIC, AllowedName, CachedFile, Package, Release, Rem
 
 
 def infer(view: View, locked: LockedRelease, organizations: Sequence[str]) -> LockedRelease:
-    """Match by checksum, then by name unless a public package has it. Earlier organizations win.
+    """Return a rebar.lock entry with its inferred private repository, or else unchanged.
 
+    Matches by checksum, then by name unless a public package has it. Earlier organizations win.
     Matching by name lets the check report a removed release or a wrong checksum.
     """
     name, version = locked.name, locked.version

@@ -321,7 +321,7 @@ def stale_branches(view: View, now: datetime) -> list[tuple[str, str, str]]:
 
 
 def leftovers(view: View, now: datetime) -> list[ProjectLeftover]:
-    """Return the uploads that are ready for cleanup."""
+    """Return the cleanup markers of obsolete lock file uploads that can now be deleted."""
     return [row for row in view.scan(ProjectLeftover) if row.since + ABANDONED_AFTER <= now]
 
 

@@ -151,7 +151,10 @@ def _stage(
 
 
 def current(view: View, row: StagedRelease) -> StagedRelease:
-    """The row with only the approvals that still count, and any increase of the required number."""
+    """Return an unsaved copy of a staged release with only the approvals that still count.
+
+    The required number of approvals is raised if the rules now demand more.
+    """
     return msgspec.structs.replace(
         row,
         approvals=approvals_eligibility.still_valid(

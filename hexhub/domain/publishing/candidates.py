@@ -44,8 +44,9 @@ class Candidate:
 
 
 def check(tarball: Tarball, repository: str, *, new: bool) -> Candidate:
-    """Validate a tarball's metadata without reading any table. Raises Invalid.
+    """Validate a tarball's metadata and return it as a `Candidate`. Raises Invalid.
 
+    Reads no tables.
     `new`: its package does not exist yet, so its name must not be reserved.
     """
     metadata = tarball.metadata

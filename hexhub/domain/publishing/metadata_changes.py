@@ -19,7 +19,10 @@ class Change:
 
 
 def compare(package: Package | None, baseline: Release | None, row: StagedRelease) -> list[Change]:
-    """Compare with the package's current metadata and a baseline release, dependencies first."""
+    """List how a staged release's metadata differs from `baseline` and from its package.
+
+    Dependency changes come first.
+    """
     if row.docs_only:
         return []
     return [

@@ -22,7 +22,7 @@ from hexhub.schema import Identity, PendingSignUp, ScimAccount, ScimUser, User
 
 
 def id_of(issuer: str, subject: str) -> str:
-    """Return the key of an identity."""
+    """Return an SSO identity's primary key: the SHA-256 of its issuer and subject."""
     return hashlib.sha256(f"{issuer}\0{subject}".encode()).hexdigest()
 
 

@@ -110,7 +110,10 @@ def lapse(
 def reject_token(
     tx: Transaction, checked: Identity, provider: str, grace: timedelta, now: datetime
 ) -> None:
-    """Handle a rejected refresh token, unless a previous leader has replaced it in the meantime."""
+    """Start the grace period (`lapse`) of a user whose refresh token the provider rejected.
+
+    Does nothing if a previous leader has replaced the token in the meantime.
+    """
     row = tx.get(Identity, checked.id)
     if row is not None and row.refresh_token == checked.refresh_token:
         lapse(tx, checked, provider, grace, now)
@@ -119,7 +122,10 @@ def reject_token(
 def exclude(
     tx: Transaction, checked: Identity, provider: str, grace: timedelta, now: datetime
 ) -> None:
-    """Handle a user outside the required group. Without `grace`, suspend the user immediately."""
+    """Start the grace period (`lapse`) of a user who is outside the required group.
+
+    Without `grace`, also suspends the account immediately.
+    """
     lapse(tx, checked, provider, grace, now)
     if not grace:
         suspend(tx, checked, now)

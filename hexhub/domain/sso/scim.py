@@ -62,7 +62,7 @@ def find_group(view: View, id: str) -> ScimGroup:
 
 
 def look_up(view: View, record: type[R], index: str, value: str) -> list[R]:
-    """Rows by `name`, `external` id or `id`."""
+    """Return the SCIM users or groups whose `index` (`name`, `external`, `id`) has `value`."""
     if index == "id":
         row = view.get(record, value)
         return [] if row is None else [row]
@@ -254,7 +254,10 @@ def change_members(
     remove: Iterable[str],
     now: datetime,
 ) -> dict[str, list[str]]:
-    """Add and remove members; returns as `apply_groups` does. Raises NotFound, Invalid."""
+    """Add and remove a SCIM group's members and update their roles. Raises NotFound, Invalid.
+
+    Returns the organizations without a free seat, by username.
+    """
     find_group(tx, group)
     changed = []
     for id in add:

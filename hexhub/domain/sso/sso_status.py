@@ -30,7 +30,10 @@ class Status:
 
 
 def status(view: View, issuer: str, root: bytes, *, rechecks: bool) -> Status:
-    """Build the report. It reads whole tables, so call it on a thread."""
+    """Report the users whom SSO re-checks or SCIM would fail to deprovision.
+
+    This reads whole tables, so call it on a thread.
+    """
     found = (
         _unchecked(view, issuer, root) if rechecks else (),
         _unmatched(view, issuer),

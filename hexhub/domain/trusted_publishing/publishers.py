@@ -424,7 +424,10 @@ def _owner(view: View, repository: str, package: str) -> str:
 
 
 def with_current_owner(view: View, row: Publisher) -> Publisher:
-    """Update `acts_for` if the public package was since created or transferred."""
+    """Return a trusted publisher with `acts_for` set to the current owner, without saving it.
+
+    The owner changes when the public package is created or transferred.
+    """
     kind, _, name = row.acts_for.partition(":")
     owner = None
     if kind == "user" and (user := view.get(User, name)) and not user.disabled:

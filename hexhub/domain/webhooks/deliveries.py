@@ -44,6 +44,7 @@ class Outcome:
 
     @property
     def good(self) -> bool:
+        """Whether the receiver responded with a 2xx status."""
         return self.status is not None and 200 <= self.status < 300
 
 

@@ -44,7 +44,7 @@ async def show(call: Call) -> StreamResponse:
 @routes.post(PATH, allow=access.DOCS_PUBLISHER, group=PUBLISH)
 @routes.post("/repos/{repository}" + PATH, allow=access.DOCS_PUBLISHER, group=PUBLISH)
 async def publish(call: Call) -> StreamResponse:
-    """Check an archive, and store it byte for byte."""
+    """Validate a release's docs archive, and publish it unmodified or stage it for approval."""
     hub, path = call.hub, call.path
     with hub.store.view() as view:
         permissions.require_owner(view, call.actor, repository(call), path["name"], "maintainer")

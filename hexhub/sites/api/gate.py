@@ -33,7 +33,10 @@ class GateOptions:
 
 
 def parse_options(call: Call) -> GateOptions:
-    """Raises BadRequest or Invalid, also for a mistake that would switch the gate off."""
+    """Parse the vulnerability gate's options from the query string.
+
+    Raises BadRequest or Invalid, also for a mistake that would disable the gate.
+    """
     parameters.reject_near_misses(call, "fail", "allow_incomplete", "third_party", known=("file",))
     format, threshold = call.query.get("format") or "json", call.query.get("fail")
     if format not in FORMATS:
@@ -58,7 +61,10 @@ def parse_options(call: Call) -> GateOptions:
 async def respond(
     call: Call, options: GateOptions, report: Report, extra: dict[str, Any] | None = None
 ) -> Response:
-    """With a threshold, a failed check is a 422 and an incomplete one a 403 or 503."""
+    """Return a lock file report as a JSON, text or SARIF response.
+
+    With a threshold, a failed check is a 422 and an incomplete one a 403 or 503.
+    """
     outcome = report.outcome(options.threshold)
     status, message = 200, ""
     if options.threshold and outcome == "failed":

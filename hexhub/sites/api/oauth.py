@@ -47,7 +47,7 @@ def _oauth(handler: Handler) -> Handler:
 
 
 def error_response(call: Call, error: OauthRefused) -> Response:
-    """The error object, in the negotiated format."""
+    """Build an OAuth error response in the negotiated format."""
     response = responses.plain(
         call,
         {"error": error.code, "error_description": str(error)},

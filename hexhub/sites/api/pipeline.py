@@ -20,7 +20,10 @@ INDEX = "/api"
 
 
 async def api(call: Call, handler: Handler) -> StreamResponse:
-    """Negotiate, authenticate, authorize and handle. Errors use the negotiated format."""
+    """Authenticate, rate-limit and authorize an API request, then run its handler.
+
+    Errors become responses in the negotiated format.
+    """
     call.format = negotiation.choose_format(
         call.request.headers.get("Accept"), call.body.get("_format") or call.query.get("_format")
     )
@@ -127,7 +130,10 @@ def _is_for_project(call: Call) -> bool:
 
 
 def known_package(call: Call, name: str) -> str | None:
-    """`repository/name` of a package that exists: a key for one package cannot create it."""
+    """Return `repository/name` if the package exists, or else None.
+
+    This prevents a key that is limited to one package from creating that package.
+    """
     with call.hub.store.view() as view:
         package = view.get(Package, repository(call), name)
     return f"{package.repository}/{package.name}" if package else None

@@ -134,11 +134,13 @@ def package_url(hub: Hub, repository: str, name: str) -> str:
 
 
 def package_html_url(hub: Hub, repository: str, name: str) -> str:
+    """Return the absolute URL of a package's web page."""
     prefix = "" if repository == PUBLIC else f"/{repository}"
     return f"{hub.url}/packages{prefix}/{name}"
 
 
 def docs_html_url(hub: Hub, repository: str, name: str) -> str:
+    """Return the absolute URL of a package's latest documentation."""
     prefix = "" if repository == PUBLIC else f"/repos/{repository}"
     return f"{hub.url}{prefix}/docs/{name}/"
 

@@ -25,7 +25,7 @@ def _code() -> str:
 
 @routes.post("/short_url", allow=access.VISITOR)
 async def create(call: Call) -> StreamResponse:
-    """A short URL for a page of this hub or of hex.pm's hosts."""
+    """Create or reuse a short URL for a page of this hub or of hex.pm's hosts."""
     hub = call.hub
     own = [urlsplit(hub.url).netloc.lower()] + ([hub.docs_host] if hub.docs_host else [])
     row = await hub.store.transact(

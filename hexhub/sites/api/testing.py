@@ -33,7 +33,7 @@ routes = Routes(_testing)
 
 @routes.post("/repo", allow=access.OPEN)
 async def create_repository(call: Call) -> StreamResponse:
-    """An organization with the caller as its admin."""
+    """Create an organization and its repository, with the caller as administrator."""
     permissions.require_credentials(call.actor)
     if call.actor.user is None:
         raise NotFound
@@ -74,7 +74,7 @@ async def put_client(call: Call) -> StreamResponse:
 
 @routes.post("/oauth_token", allow=access.OPEN)
 async def make_token(call: Call) -> StreamResponse:
-    """Tokens for a user, as if a device had been authorized."""
+    """Create an OAuth session for a user and return its tokens, skipping the device flow."""
     hub = call.hub
     with hub.store.view() as view:
         user = _user(call)

@@ -39,7 +39,7 @@ class UploadedPackage:
         return None if self._inspected is None else self._inspected.scanned
 
     async def metadata(self) -> Tarball:
-        """Parse at least the metadata."""
+        """Return the tarball with at least its metadata parsed. Raises Invalid."""
         inspected = await self._inspect()
         if inspected is None:
             return await parse_in_thread(self._call, self._spooled, tarball.read_metadata)

@@ -99,7 +99,7 @@ async def reset(call: Call) -> StreamResponse:
 
 @routes.get("/users/{who}/test", allow=access.ACCOUNT, group=AUTH)
 async def test(call: Call) -> StreamResponse:
-    """As `show`, for clients that test a credential."""
+    """Return the user in the path, like `show`. Clients call this to test a credential."""
     return await _show(call)
 
 

@@ -99,7 +99,10 @@ def token_actor(call: Call, place: DocsTarget, text: str) -> Actor:
 
 
 def cache_terms(call: Call, place: DocsTarget, text: str) -> CacheTerms | None:
-    """Terms for a response at a URL with this token: valid while the token grants access."""
+    """Return the response cache's expiry and invalidation stamp for a URL with this token.
+
+    They hold while the token grants access. Returns None for an invalid token.
+    """
     session = _session(call, place, text)
     if session is None:
         return None

@@ -93,7 +93,7 @@ def cache_scope(call: Call, place: DocsTarget) -> str:
 async def serve_file(
     call: Call, place: DocsTarget, pack: Pack, entry: PackedFile, release: Release
 ) -> StreamResponse:
-    """A file of an archive, or 304."""
+    """Serve a docs archive's file, or 304. Pages get rewritten links and any storage shim."""
     suffix = PurePosixPath(entry.path).suffix.lower().lstrip(".")
     content_type = TYPES.get(suffix, OCTETS)
     is_page = content_type.startswith("text/html")

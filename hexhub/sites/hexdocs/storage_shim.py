@@ -39,7 +39,10 @@ _SCRIPT = (
 
 
 def script(base: str, theme: str) -> bytes:
-    """Return the shim for pages under `base`, initialized with the hub's color theme."""
+    """Return the script that replaces `localStorage` in sandboxed pages under `base`.
+
+    It is initialized with the hub's color theme.
+    """
     return _script(base, theme if theme in THEMES else "")
 
 

@@ -22,6 +22,6 @@ async def user_access(call: Call) -> StreamResponse:
 
 @routes.get("/grants/review", allow=OPERATOR)
 async def grants_to_review(call: Call) -> StreamResponse:
-    """The grants that their creator could not give today."""
+    """List the keys and other grants that their creator is no longer permitted to create."""
     found = await access_review.concerns(call)
     return json_response([asdict(each.grant) | {"reason": each.reason} for each in found])

@@ -23,7 +23,7 @@ _NAMES = {
 
 
 def explain_error(call: Call, error: HubError) -> HubError:
-    """Return the error with added detail, where available."""
+    """Return a more specific error, naming the missing resource or explaining invalid fields."""
     if isinstance(error, NotFound) and str(error) == _WITHOUT_NAME:
         with call.hub.store.view() as view:
             return NotFound(next(_missing(call, view), _WITHOUT_NAME))

@@ -112,7 +112,7 @@ async def _fetch_docs(mirror: Mirror, name: str, version: str) -> dict[str, obje
 
 @routes.post("/mirror/lists", allow=OPERATOR)
 async def fetch_lists(call: Call) -> StreamResponse:
-    """Fetch `names` and `versions`."""
+    """Prefetch the upstream's `names` and `versions` into the cache, with a result for each."""
     mirror, results = require_mirror(call), []
     for path in ("names", "versions"):
         try:

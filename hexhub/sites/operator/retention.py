@@ -98,7 +98,7 @@ async def remove(call: Call) -> StreamResponse:
 
 @routes.post("/retention/{repository}/run", allow=OPERATOR)
 async def run(call: Call) -> StreamResponse:
-    """Run the policy now."""
+    """Run a retention policy now, and report the releases that it expired."""
     store, where = call.hub.store, _place(call)
     with store.view() as view:
         row = retention.find(view, *where)

@@ -17,7 +17,7 @@ routes = Routes(operator_pipeline)
 
 @routes.post("/sso/scim-token", allow=OPERATOR)
 async def renew(call: Call) -> StreamResponse:
-    """Replace the SCIM token, or only revoke it if `remove` is set."""
+    """Replace the SCIM token and return the new one, or only revoke it if `remove` is set."""
     hub = call.hub
     if parameters.flag(call, "remove"):
         await hub.store.revoke(settings.set_scim_token, BY_OPERATOR, None, call.now)

@@ -97,7 +97,10 @@ async def status(call: Call) -> StreamResponse:
 
 @routes.post("/storage/claim", allow=OPERATOR)
 async def claim(call: Call) -> StreamResponse:
-    """Make this cluster the owner; `dry_run` only reports the effect."""
+    """Make this cluster the owner of the object storage, and report the displaced clusters.
+
+    `dry_run` only reports the effect.
+    """
     hub, dry_run = call.hub, parameters.dry_run(call)
     ownership = hub.files.collector.ownership
     await hub.store.barrier()  # a partitioned node may have been removed from its cluster

@@ -36,7 +36,10 @@ MANAGER_OR_STRING = re.compile(rf"(?<![^\s(])(manager(?:\.value)? eq )?{_STRING}
 
 
 def handle_request(asked: WorkerRequest) -> WorkerResponse:
-    """Handle a request. Raises HubError or ClusterError if the database is unavailable."""
+    """Execute a SCIM request and return its response, including SCIM error responses.
+
+    Raises HubError or ClusterError if the database is unavailable.
+    """
     bounded_json.check_size(asked.body, JSON_VALUES_MAX)
     service = _service(asked.hub.url)
     request = ScimRequest(

@@ -85,6 +85,7 @@ class Tables(ScimStorage):
         *,
         response_parameters: ResponseParameters[Any] | None = None,
     ) -> Resource[Any]:
+        """Return a SCIM user or group by ID. Members are loaded unless they are excluded."""
         if resource_type.name == "User":
             return resources.user(self._do(self._read(scim.find_user, resource_id)))
         row = self._do(self._read(scim.find_group, resource_id))
@@ -147,6 +148,7 @@ class Tables(ScimStorage):
     # Changes
 
     def create(self, resource_type: ResourceType, resource: Resource[Any]) -> Resource[Any]:
+        """Store a new SCIM user, or a group and its members, and return it with its ID."""
         now, id = self._asked.hub.now(), uuid4().hex
         if isinstance(resource, User):
             new = resources.user_row(resource, id, 0, now, now)
@@ -165,6 +167,7 @@ class Tables(ScimStorage):
         *,
         expected_version: str | None = None,
     ) -> Resource[Any]:
+        """Replace a SCIM user or group, update the affected accounts, and return it."""
         assert resource.id is not None
         id, now = resource.id, self._asked.hub.now()
         version = resources.parse_version(expected_version)
@@ -193,6 +196,7 @@ class Tables(ScimStorage):
         *,
         expected_version: str | None = None,
     ) -> None:
+        """Delete a SCIM user and suspend the account, or delete a group and its memberships."""
         asked = self._asked
         if resource_type.name == "User":
             delete = scim.delete_user

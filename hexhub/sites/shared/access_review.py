@@ -19,7 +19,7 @@ async def of_user(call: Call, username: str) -> dict[str, Any]:
 
 
 async def concerns(call: Call) -> list[access_review.Concern]:
-    """The grants that need review."""
+    """Return the keys and other grants that their creator is no longer permitted to create."""
     return await _read(call, lambda view: access_review.concerns(view, call.now))
 
 

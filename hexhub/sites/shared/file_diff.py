@@ -48,10 +48,12 @@ class FileDiff:
 
     @property
     def added(self) -> int:
+        """The number of added lines."""
         return self._signs("+")
 
     @property
     def removed(self) -> int:
+        """The number of removed lines."""
         return self._signs("-")
 
     @property

@@ -177,5 +177,5 @@ async def resume(hub: Hub, *, at_start: bool = False) -> None:
 
 
 def task(hub: Hub) -> Task:
-    """Resume a large configuration change that was interrupted."""
+    """Build the leader's background task that resumes interrupted configuration changes."""
     return Task("hub_config_resume", lambda: resume(hub), POLL_INTERVAL_S, leader_only=True)

@@ -57,10 +57,12 @@ class Report:
 
     @property
     def incomplete(self) -> bool:
+        """Whether an upstream outage or missing permissions left any release unchecked."""
         return bool(self.unavailable or self.inaccessible)
 
     @property
     def worst(self) -> str | None:
+        """The highest severity in the report, or None without findings."""
         return self.found[0].worst if self.found else None
 
     def outcome(self, threshold: str | None = None) -> str:
@@ -157,7 +159,7 @@ def name(each: CheckedRelease) -> str:
 
 
 def remedy(each: CheckedRelease) -> str:
-    """The suggested next step."""
+    """Return advice for resolving a release's findings, such as `update to 1.4.1`."""
     if any(one.kind == "checksum" for one in each.findings):
         return "find out whether the release or the lock file was changed, then lock it again"
     if each.clean:

@@ -64,8 +64,9 @@ async def offload(call: Call, size: int, work: Callable[[], T]) -> T:
 async def rewrite(
     call: Call, release: Release, page: bytes, syntax: re.Pattern[bytes]
 ) -> tuple[bytes, str]:
-    """Return the rewritten page, and a description of the link targets for its ETag.
+    """Point a page's hex.pm and hexdocs.pm links at this hub, for packages hosted here.
 
+    Returns the rewritten page, and a description of the link targets for its ETag.
     Adds the linked packages to the call's cache terms.
     """
 
@@ -81,7 +82,7 @@ async def rewrite(
 
 
 async def rewrite_markdown(call: Call, release: Release, text: str) -> str:
-    """Rewrite the links in Markdown text."""
+    """Return Markdown whose hex.pm and hexdocs.pm links to hosted packages point at this hub."""
     page, _ = await rewrite(call, release, text.encode(), MARKDOWN)
     return page.decode()
 

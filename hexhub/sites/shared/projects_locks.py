@@ -51,7 +51,10 @@ class ParserThread:
         self._room = pending_max
 
     async def parse(self, name: str, data: bytes) -> Lock:
-        """Raises Malformed, and Unavailable when the queue is full."""
+        """Parse a lock file on the parser thread.
+
+        Raises Malformed, and Unavailable when the queue is full.
+        """
         if self._room == 0:
             raise Unavailable("too many lock files are being checked; retry shortly")
         self._room -= 1
@@ -163,7 +166,7 @@ async def _with_repositories(
 
 
 def visibility(call: Call) -> Callable[[str], bool]:
-    """Whether the caller may know of the packages of a repository; looked up once for each."""
+    """Return a cached predicate that tests whether the caller may see a repository."""
 
     @cache
     def may_see(repository: str) -> bool:

@@ -29,7 +29,10 @@ TITLES = {
 
 
 def render(report: Report, path: str, hub_url: str) -> bytes:
-    """`path` is the lock file's path in its source repository."""
+    """Encode a lock file report as SARIF 2.1.0 JSON.
+
+    `path` is the lock file's path in its source repository.
+    """
     rules: dict[str, dict[str, Any]] = {}
     uri = quote(path)
     results = [

@@ -58,7 +58,11 @@ class ScannedUpload:
         self.search = RunningScan(row) if self._mode != "off" else None
 
     async def store(self) -> bool:
-        """Store the tarball. Returns whether the scan changed `search`. Raises Invalid."""
+        """Store the tarball and run any pending secret scan.
+
+        Returns whether the scan result in `search` changed. Raises Invalid if the scan blocks the
+        upload.
+        """
         put = self._hub.storage.put
         if self.search is None or self._known:
             self._refuse_secrets()
@@ -97,7 +101,7 @@ class ScannedUpload:
         search.row = with_result(search.row, said, search.row.scanned_at)
 
     def message(self) -> str | None:
-        """Return a warning for the publisher, if any."""
+        """Return the publisher's warning about possible secrets or a skipped scan, or None."""
         row = self.search.row if self.search is not None else None
         if row is None or not (row.found or row.why_not):
             return None

@@ -10,7 +10,10 @@ from hexhub.hub import Hub
 
 
 async def load(hub: Hub) -> Status:
-    """Build the report off the event loop. It is empty without SSO."""
+    """Report the users whom SSO re-checks or SCIM would fail to deprovision.
+
+    The report is built off the event loop. It is empty without SSO.
+    """
     settings = hub.auth.sso.settings
     if settings is None:
         return Status([], [], [])

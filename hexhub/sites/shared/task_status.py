@@ -8,7 +8,7 @@ from hexhub.task_runner import TaskRunner, TaskStatus
 
 
 def report(runner: TaskRunner) -> list[dict[str, object]]:
-    """Every task by name, failing tasks first."""
+    """Return each background task's state, last success and failures, failing tasks first."""
     statuses = sorted(
         runner.statuses.values(), key=lambda each: (not each.consecutive_failures, each.name)
     )

@@ -52,6 +52,7 @@ class VisiblePackage:
 
     @property
     def ours(self) -> bool:
+        """Whether the package is hosted on this hub rather than mirrored from the upstream."""
         return self.signed is None
 
     def release(self, version: str | None) -> Release:
@@ -113,7 +114,7 @@ def release_path(repository: str, name: str, version: str) -> str:
 
 
 def docs_path(repository: str, name: str, version: str | None = None) -> str:
-    """The path of documentation."""
+    """Return the URL path of a package's documentation, for `version` or else the latest."""
     base = f"/docs/{name}/" if repository == PUBLIC else f"/repos/{repository}/docs/{name}/"
     return f"{base}{quote_segment(version)}/" if version else base
 
@@ -130,7 +131,7 @@ def diff_path(repository: str, name: str, old: str, new: str) -> str:
 
 
 def package_address(each: object) -> str:
-    """The path of the package of a search result, list entry or publish."""
+    """Return the package page's URL path for a search result, list entry or recent release."""
     return package_path(_repository(each), _name(each))
 
 
@@ -141,12 +142,12 @@ def full_name(each: object) -> str:
 
 
 def release_address(each: object) -> str:
-    """The path of the release of a search result or publish."""
+    """Return the release page's URL path for a search result or recent release."""
     return release_path(_repository(each), _name(each), str(getattr(each, "version", "")))
 
 
 def docs_address(each: object) -> str:
-    """The path of the newest documentation of a list entry or publish."""
+    """Return the latest documentation's URL path for a list entry or recent release."""
     return docs_path(_repository(each), _name(each))
 
 

@@ -38,10 +38,12 @@ class Row:
 
     @property
     def kind(self) -> str:
+        """The type of the key's owner: `user` or `org`."""
         return self.key.owner.partition(":")[0]
 
     @property
     def owner(self) -> str:
+        """The name of the user or organization that owns the key."""
         return self.key.owner.partition(":")[2]
 
     @property

@@ -42,6 +42,7 @@ class CachedPackage:
     """Versions that the upstream removed."""
 
     def add(self, row: CachedFile) -> None:
+        """Add a cached file to this package's counts and total size."""
         self.files += 1
         self.size += row.size
         self.versions += row.path.startswith("tarballs/")

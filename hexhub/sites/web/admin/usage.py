@@ -25,6 +25,7 @@ class Sum:
     size: int = 0
 
     def add(self, size: int) -> None:
+        """Count one more file of `size` bytes."""
         self.count += 1
         self.size += size
 
@@ -40,10 +41,12 @@ class Sums:
 
     @property
     def releases(self) -> Sum:
+        """The number and total size of the releases published on this hub."""
         return _combine(self.own)
 
     @property
     def files(self) -> Sum:
+        """The number and total size of the files in the mirror cache."""
         return _combine(self.kept)
 
     @property
@@ -66,7 +69,7 @@ class Usage:
         self._turn = asyncio.Lock()
 
     async def sums(self, hub: Hub) -> Sums:
-        """Return the totals, recomputing them if the cache has expired."""
+        """Return the storage usage totals, recomputing them if the cache has expired."""
         async with self._turn:
             if time.monotonic() - self._at > CACHE_TTL_S:
                 self._sums, self._at = await _read(hub), time.monotonic()

@@ -44,6 +44,7 @@ class Filter:
 
     @classmethod
     def of(cls, call: Call) -> Filter:
+        """Build an audit log filter from the request's query parameters."""
         names = ("q", "actor", "action", "since", "until")
         return cls(*(call.query.get(name, "").strip().lower()[:200] for name in names))
 
@@ -122,7 +123,10 @@ def _key(record: AuditRecord) -> tuple[str, str, str]:
 
 
 async def search(call: Call, scope: Scope) -> Results:
-    """The requested page of records. The caller must have authorized `scope`."""
+    """Return one page of the audit records that match the request's filter.
+
+    The caller must have authorized `scope`.
+    """
     wanted, before = Filter.of(call), call.query.get("before", "")[:300]
     cursor = tuple(before.split(" ")) if before.count(" ") == 2 else ()
     skip = (pages.page_number(call) - 1) * audit.PER_PAGE

@@ -56,7 +56,7 @@ MESSAGES = {
 
 
 def attach_default(call: Call, response: StreamResponse) -> None:
-    """Confirm a signed-in user's form, unless the handler chose a message."""
+    """Attach the default success message to a form's redirect, unless the handler set one."""
     pattern = call.route.pattern
     completed = response.status == 303 and not pattern.startswith(INTERMEDIATE_STEPS)
     if completed and COOKIE not in response.cookies:
@@ -78,7 +78,7 @@ def attach(call: Call, response: StreamResponse, message: str) -> None:
 
 
 def read(call: Call | None) -> str:
-    """The message for the requested page, or an empty string."""
+    """Return this page's flash message from the signed cookie, or an empty string."""
     if call is None or call.request.method != "GET":
         return ""
     cookie = call.request.cookies.get(COOKIE, "")

@@ -23,7 +23,7 @@ class History:
 
 
 def read(call: Call, find: Callable[[int], list[AuditRecord]]) -> History:
-    """Load the requested page. `find` returns the records for a page number."""
+    """Load the requested page of an audit log. `find` returns the records for a page number."""
     page = min(pages.page_number(call), PAGE_MAX)
     rows = find(page)
     older = len(rows) == audit.PER_PAGE and page < PAGE_MAX and bool(find(page + 1))

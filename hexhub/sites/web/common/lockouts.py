@@ -29,7 +29,7 @@ class ConfirmationRequired(Exception):
 
 
 def confirmation_page(call: Call, warning: ConfirmationRequired, back: str) -> Response:
-    """The warning, with a form that repeats the submission."""
+    """Render a lockout warning (422) with a form that resubmits the change as confirmed."""
     fields = {name: value for name, value in call.body.items() if isinstance(value, str)}
     return pages.page(
         "common/lockout.html",
@@ -65,7 +65,10 @@ def _warn_of_few_approvers(call: Call, required: int, eligible: set[str]) -> Non
 
 
 def check_approvals(call: Call, repository: str, package: str, required: object) -> None:
-    """Warn before requiring so many approvals that the approvers cannot publish or undo it."""
+    """Warn before requiring so many approvals that the approvers cannot publish or undo it.
+
+    The warning is raised as ConfirmationRequired, unless the user has already confirmed it.
+    """
     with call.hub.store.view() as view:
         if not isinstance(required, int) or not _manages(view, call, repository, package):
             return
@@ -79,7 +82,10 @@ def check_approvals(call: Call, repository: str, package: str, required: object)
 def check_member_role(
     call: Call, organization: str, username: str, role: str, *, can_undo: bool = False
 ) -> None:
-    """Warn before an administrator is demoted, or removed (empty `role`). Authorize first."""
+    """Warn before an administrator is demoted, or removed (empty `role`). Authorize first.
+
+    The warning is raised as ConfirmationRequired, unless the user has already confirmed it.
+    """
     with call.hub.store.view() as view:
         if role == "admin" or organizations.role_of(view, organization, username) != "admin":
             return
@@ -96,7 +102,10 @@ def check_member_role(
 
 
 def check_owner_level(call: Call, repository: str, package: str, username: str, level: str) -> None:
-    """Warn before a full owner is demoted, or removed (empty `level`)."""
+    """Warn before a full owner is demoted, or removed (empty `level`).
+
+    The warning is raised as ConfirmationRequired, unless the user has already confirmed it.
+    """
     with call.hub.store.view() as view:
         owner = view.get(Owner, repository, package, username)
         if level == "full" or owner is None or owner.level != "full":
@@ -117,7 +126,10 @@ def check_owner_level(call: Call, repository: str, package: str, username: str, 
 
 
 def check_publisher_removal(call: Call, repository: str, package: str, id: str) -> None:
-    """Warn before removing the last publisher of a package that accepts no other releases."""
+    """Warn before removing the last publisher of a package that accepts no other releases.
+
+    The warning is raised as ConfirmationRequired, unless the user has already confirmed it.
+    """
     with call.hub.store.view() as view:
         if (
             _manages(view, call, repository, package)
@@ -132,7 +144,10 @@ def check_publisher_removal(call: Call, repository: str, package: str, id: str) 
 
 
 def check_group_removal(call: Call, group: str, organization: str) -> None:
-    """Warn before removing the only group mapping that makes the caller a hub administrator."""
+    """Warn before removing the only group mapping that makes the caller a hub administrator.
+
+    The warning is raised as ConfirmationRequired, unless the user has already confirmed it.
+    """
     if organization != memberships.HUB:
         return
     with call.hub.store.view() as view:
@@ -146,7 +161,10 @@ def check_group_removal(call: Call, group: str, organization: str) -> None:
 
 
 def check_quota(call: Call, repository: str, size: int | None) -> None:
-    """Warn before setting a storage quota that is already used up. Authorize first."""
+    """Warn before setting a storage quota that is already used up. Authorize first.
+
+    The warning is raised as ConfirmationRequired, unless the user has already confirmed it.
+    """
     with call.hub.store.view() as view:
         used, _ = quotas.count_usage(view, repository)
     if size and size <= used:

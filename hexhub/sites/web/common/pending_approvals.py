@@ -47,7 +47,10 @@ async def visible(call: Call, *prefix: str) -> list[Pending]:
 
 
 def confirmation(rules: PublishingRules) -> str:
-    """The message after saving, which must not suggest that a mere vote took effect."""
+    """Return the flash message after saving publishing rules, with any votes still needed.
+
+    The message must not suggest that a mere vote took effect.
+    """
     if rules.lower_to is None:
         return flash.DEFAULT
     missing = pluralize(rules.approvals + 1 - len(rules.agreed), "more approver")

@@ -26,19 +26,19 @@ class Step:
 
 
 def target_of(hub: Hub, repository: str, read_key: str = snippets.KEY_PLACEHOLDER) -> Target:
-    """The snippet values for a repository of this hub."""
+    """Return the hub URL, repository and keys that are substituted into setup snippets."""
     public_key = hub.keys.public_key_pem.decode()
     anonymous_read = hub.anonymous_read == "true"
     return Target(hub.url, repository, hub.keys.fingerprint, public_key, anonymous_read, read_key)
 
 
 def snippet(name: str, hub: Hub, repository: str = PUBLIC, policy: str = "POLICY") -> str:
-    """Render a snippet; templates call this."""
+    """Render the named client setup snippet for a repository. Templates call this."""
     return snippets.render(name, replace(target_of(hub, repository), policy=policy))
 
 
 def gate(url: str, repository: str, *, closed: bool = False) -> Step:
-    """The step that checks a lock file in CI."""
+    """Build the setup instruction for failing a CI build on a vulnerable lock file."""
     target = Target(url, repository, anonymous_read=not closed)
     return Step(
         "Fail the build on a critical advisory",
@@ -48,7 +48,7 @@ def gate(url: str, repository: str, *, closed: bool = False) -> Step:
 
 
 def tools(target: Target) -> dict[str, list[Step]]:
-    """The steps for each tool."""
+    """Return the setup instructions and snippets for a repository, by tool (such as `mix`)."""
 
     def step(name: str, action: str, note: str = "") -> Step:
         file = snippets.CATALOG[name].file

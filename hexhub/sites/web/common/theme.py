@@ -15,7 +15,7 @@ A_YEAR_S = 365 * 86_400
 
 @routes.post("/theme", allow=pages.ANYONE)
 async def choose(call: Call) -> StreamResponse:
-    """Store the choice and return to the page."""
+    """Store the selected color theme in a cookie, and redirect back to the page."""
     response = pages.redirect(browser_sessions.local_path(call.body.get("back"), "/"))
     chosen = str(call.body.get("theme") or "")
     if chosen in pages.THEMES:
