@@ -1,1 +1,1 @@
-"""Measurements, paired side by side in one run; `python -m bench.NAME` prints a table."""
+"""Benchmarks with paired comparisons. `python -m bench.NAME` prints a table."""

@@ -1,4 +1,4 @@
-"""Figures of several members on one machine.
+"""Benchmark a cluster whose members run on one machine.
 
     python -m bench.cluster [PART …] [--failovers 30]
 
@@ -8,9 +8,9 @@
     visible   from the request of a publish until every node shows the package
     reads     requests a second of one, two and three nodes (needs `wrk`)
 
-Members are processes on the loopback, data in a temporary folder. In the first three parts load
-comes from inside a member, so no HTTP is in the figures; the others ask whole nodes. Read them as
-ratios: members and load share the processors.
+Members are processes on loopback, with data in a temporary directory. The first three parts
+generate load inside a member, without HTTP; the others send requests to full nodes. Read the
+results as ratios, because members and load generators share the CPUs.
 """
 
 from __future__ import annotations
@@ -46,7 +46,7 @@ FILL_BYTES = 400_000
 
 
 async def writes() -> Rows:
-    """Durable writes a second, and how long each takes, by members and writers."""
+    """Measure durable write throughput and latency, by number of members and writers."""
     for count in (1, 3):
         with tempfile.TemporaryDirectory() as root:
             async with fleet(Path(root), count, snapshot_entries=100_000) as members:
@@ -72,7 +72,7 @@ async def writes() -> Rows:
 
 
 async def failover(times: int) -> Rows:
-    """From kill -9 of the leader to the next acknowledged write, at another member."""
+    """Measure the time from killing the leader to the next acknowledged write."""
     took: list[float] = []
     with tempfile.TemporaryDirectory() as root:
         async with fleet(Path(root)) as members:
@@ -91,7 +91,7 @@ async def failover(times: int) -> Rows:
 
 
 async def snapshot() -> Rows:
-    """A member without data joins a large cluster under load: how long, how much, who stalls."""
+    """Measure the duration and cost of joining an empty member to a large cluster under load."""
     with tempfile.TemporaryDirectory() as root:
         async with fleet(Path(root), 3, snapshot_entries=2000) as members:
             leader = await members.leader()
@@ -127,7 +127,7 @@ async def snapshot() -> Rows:
 
 
 async def visible() -> Rows:
-    """Publish by one node after the other; every node is asked until it has the package."""
+    """Publish through each node in turn, and time until every node serves the package."""
     with tempfile.TemporaryDirectory() as root:
         nodes = hubs(Path(root), 3)
         try:
@@ -168,7 +168,7 @@ async def until_shown(session: ClientSession, url: str) -> None:
 
 
 async def reads() -> Rows:
-    """The same registry resource at one, two and three nodes at once."""
+    """Measure read throughput of one registry resource on one, two and three nodes."""
     for count in (1, 2, 3):
         with tempfile.TemporaryDirectory() as root:
             nodes = hubs(Path(root), count)
@@ -190,7 +190,7 @@ async def reads() -> Rows:
 
 
 def hubs(root: Path, count: int) -> Members:
-    # as installed: those of the tests wait longer for a slow member
+    # Use production timeouts: the test defaults wait longer for a slow member.
     MemberNode.program, MemberNode.show_seconds = RunningNode.program, 0.0
     nodes = start(root, count, together=count > 1, CLUSTER_EXPECT=str(count))
     nodes.wait_until_healthy()

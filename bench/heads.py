@@ -1,4 +1,4 @@
-"""HEAD requests on some connections for some seconds: prints how many a second, and the p99 in ms.
+"""Generate HEAD load, and print requests per second and p99 latency in milliseconds.
 
 python -m bench.heads URL CONNECTIONS SECONDS
 """

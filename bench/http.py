@@ -1,12 +1,12 @@
-"""Requests per second of a node beside nginx serving the same bytes as files, in one run.
+"""Compare a node's throughput with nginx serving the same bytes as static files.
 
     python -m bench.http [--seconds 2] [--rounds 5] [--only WORDS]
 
-Needs `nginx` and `wrk` (both in Debian). Runs alternate, so that a slow minute of the machine meets
-both sides; figures are medians. Both log each request to a file: the node as it is installed, nginx
-through a buffer. One process stands against one: nginx has one worker, the node one process. The
-rows of two processes stand against the same node with `WORKERS=1`; where they share their processors
-with the load, requests per second of processor time are what they can be judged by.
+Requires `nginx` and `wrk` (both in Debian). Runs alternate so that machine noise affects both
+servers, and results are medians. Both log every request to a file: the node with its defaults,
+nginx through a buffer. Each has one worker process. Two-process rows use the same node with
+`WORKERS=1` as their baseline. If the load generator shares their CPUs, compare them by requests
+per CPU second.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ DOCS = b"<!doctype html><title>small</title><body>" + b"<p>A paragraph of docume
 
 @dataclass(frozen=True)
 class Asked:
-    """What is asked of the node; `proof` names a credential. `file` is where nginx has the same."""
+    """A request to benchmark. `proof` names its credential, and `file` its nginx equivalent."""
 
     path: str
     file: str
@@ -54,7 +54,7 @@ PRIVATE = "/repos/acme/packages/small"
 
 @dataclass(frozen=True)
 class Case:
-    """One row; with `two`, two processes are measured beside one."""
+    """One row of the report. `two` compares two processes with one."""
 
     name: str
     asked: Asked
@@ -87,14 +87,14 @@ CASES = (
 
 @dataclass(frozen=True)
 class Server:
-    """A node or nginx, and the credentials that it takes."""
+    """A node or nginx, and the credentials that it accepts."""
 
     member: BenchNode
     proofs: Mapping[str, str]
     files: bool = False
 
     def run(self, case: Case, seconds: int) -> Found:
-        """Load for some seconds."""
+        """Generate load on this server and return the measurements."""
         asked = case.asked
         url = self.member.url + (f"/{asked.file}" if self.files else asked.path)
         headers: tuple[str, ...] = (
@@ -115,7 +115,7 @@ def incompressible(size: int) -> bytes:
 
 
 def set_up(member: BenchNode) -> Server:
-    """Publish what is measured, and get a key and a token for it."""
+    """Publish the benchmark packages, and obtain an API key and an access token."""
     key = member.key()
     member.run("org", "create", "acme", "--admin", "bench")
     for repository in ("", "/repos/acme"):
@@ -136,7 +136,7 @@ def set_up(member: BenchNode) -> Server:
 
 
 def copy(server: Server, files: Path) -> None:
-    """Give nginx the same bytes."""
+    """Save the node's responses as files for nginx to serve."""
     files.mkdir()
     for asked in {case.asked for case in CASES}:
         headers = {"Accept": asked.accept}
@@ -146,7 +146,7 @@ def copy(server: Server, files: Path) -> None:
 
 
 def row(case: Case, rounds: list[tuple[Found, Found]]) -> list[str]:
-    """A line of the report: medians, and the medians of the ratios of single rounds."""
+    """Build a report row of medians and median per-round ratios."""
     ours, theirs = zip(*rounds, strict=True)
     ratio = statistics.median(one.rate / other.rate for one, other in rounds)
     per_cpu = statistics.median(
@@ -180,7 +180,7 @@ def main() -> None:
             member.wait_for("/health/ready")
         single, double = set_up(one), set_up(two)
         copy(single, folder / "files")
-        # It asks for a credential too, though it need not look it up.
+        # nginx also requires a credential, although it does not validate it.
         private = 'location /private { if ($http_authorization = "") { return 401; } }'
         files = stack.enter_context(
             nginx.serving(folder / "nginx", f"root {folder}/files; {private}")

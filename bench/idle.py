@@ -1,9 +1,9 @@
-"""What thousands of idle kept-alive connections cost: memory, and the slowest of active requests.
+"""Measure the effect of idle keep-alive connections on memory and tail latency.
 
     python -m bench.idle [--connections 10000] [--seconds 4]
 
-The descriptor limit is raised as far as it may be; what was reached is printed. Clients are in
-processes of their own, each with its own address of the loopback, so ports suffice.
+The open file limit is raised to its maximum and printed. Each client process uses its own
+loopback address to avoid running out of ports.
 """
 
 from __future__ import annotations
@@ -28,14 +28,14 @@ REQUEST = b"GET /packages/small HTTP/1.1\r\nHost: bench\r\nUser-Agent: bench\r\n
 
 
 def raise_limit() -> int:
-    """As many descriptors as this process may have; its children inherit it."""
+    """Raise the open file limit to its maximum. Child processes inherit it."""
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     return hard
 
 
 def hold(port: int, count: int) -> None:
-    """Open connections, ask once on each, say so, and keep them until stdin ends."""
+    """Open connections, send one request on each, report readiness and wait for stdin to close."""
     held = []
     for number in range(count):
         sock = socket.socket()
@@ -50,7 +50,7 @@ def hold(port: int, count: int) -> None:
 
 
 def measure(member: BenchNode, connections: int, seconds: int) -> None:
-    """Active requests without, with, and again without idle connections, and memory for each."""
+    """Measure requests and memory before, during and after holding idle connections."""
     url = f"{member.url}/packages/small"
     wrk.run(url, 32, 1)
     before = wrk.run(url, 32, seconds), member.memory()[0]

@@ -1,10 +1,10 @@
-"""Make a hub of a given size in a data directory, quickly, through the same transactions.
+"""Generate a hub of a given size in a data directory, using ordinary store transactions.
 
     python -m bench.load DIR --packages 20000 --releases 250000
 
-Made up from a fixed seed, in the shape of hex.pm: few packages have hundreds of releases and most
-have five or fewer, a release asks for what the one before it asked for, a few names are asked for by
-thousands. Releases share a small number of tarballs of 20 KB, since what is measured is the registry.
+The data is seeded and resembles hex.pm: a few packages have hundreds of releases and most have
+five or fewer, releases inherit their predecessor's dependencies, and a few packages have thousands
+of dependents. Releases share a few 20 KB tarballs, because the benchmarks measure the registry.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ def names(random_: random.Random, count: int) -> list[str]:
 
 
 def release_counts(random_: random.Random, package_count: int, release_count: int) -> list[int]:
-    """How many releases each package has: log-normal, all together `release_count`."""
+    """Return log-normal release counts per package that add up to `release_count`."""
     weights = [random_.lognormvariate(0, 1.35) for _ in range(package_count)]
     scale = (release_count - package_count) / sum(weights)
     counts = [min(RELEASES_MAX, 1 + int(weight * scale)) for weight in weights]
@@ -74,7 +74,7 @@ def release_counts(random_: random.Random, package_count: int, release_count: in
 
 
 def versions(random_: random.Random, count: int) -> Iterator[str]:
-    """The versions of one package in the order in which they came."""
+    """Generate one package's versions in publication order."""
     major, minor, patch = random_.choice(((0, 0, 1), (0, 1, 0), (0, 1, 0), (1, 0, 0)))
     left = count
     while left:
@@ -94,7 +94,7 @@ def versions(random_: random.Random, count: int) -> Iterator[str]:
 
 
 class Registry:
-    """The rows of a registry, one package after the other."""
+    """A generator of synthetic registry rows."""
 
     def __init__(
         self, package_count: int, release_count: int, stored: list[tuple[bytes, int]], today: date
@@ -107,7 +107,7 @@ class Registry:
         self._popularity = list(accumulate(1 / (rank + 5) for rank in range(package_count)))
 
     def rows(self) -> Iterator[Record]:
-        """People, then each package with its owners and releases."""
+        """Yield the users, then each package with its owners and releases."""
         for number in range(PEOPLE):
             yield User(username=f"person{number}", emails=(), created_at=START, updated_at=START)
         for rank, (name, count) in enumerate(zip(self.names, self._counts, strict=True)):
@@ -185,7 +185,7 @@ def _put_all(tx: Transaction, batch: list[Record]) -> None:
 
 
 async def put_all(store: Store, batch: list[Record]) -> None:
-    """Write rows; again when a busy disk took too long to tell, which changes nothing."""
+    """Write rows, retrying if a slow disk causes a timeout. The write is idempotent."""
     while True:
         with suppress(OutcomeUnknown, NoQuorum):
             await store.transact(_put_all, batch)
@@ -193,7 +193,7 @@ async def put_all(store: Store, batch: list[Record]) -> None:
 
 
 async def _store_tarballs(hub: Hub) -> list[tuple[bytes, int]]:
-    """Checksum and size of the tarballs that releases point to."""
+    """Store the shared tarballs, and return the checksum and size of each."""
     random_ = random.Random(SEED)
     stored = []
     for number in range(TARBALLS):
@@ -211,7 +211,7 @@ async def _store_tarballs(hub: Hub) -> list[tuple[bytes, int]]:
 
 
 async def fill(hub: Hub, package_count: int, release_count: int) -> list[str]:
-    """Put a registry of this size into a hub; its package names, popular ones first."""
+    """Populate a hub with a synthetic registry. Return its package names, popular ones first."""
     email = Email(address="bench@example.org", verified=True, primary=True)
     owner = User(username="bench", emails=(email,), created_at=START, updated_at=START)
     await put_all(hub.store, [owner])
@@ -228,11 +228,11 @@ async def fill(hub: Hub, package_count: int, release_count: int) -> list[str]:
 
 
 async def load(folder: Path, package_count: int, release_count: int) -> None:
-    """Make the data directory."""
+    """Create and populate the data directory."""
     loaded = config.load({"DATA_DIR": str(folder)}, checkout=config.find_checkout())
     async with app.open_hub(loaded) as hub:
         await fill(hub, package_count, release_count)
-        # Now, and not when the node starts that is measured.
+        # Do this now, so that it does not count toward the measured startup.
         await hub.node.snapshot()
 
 

@@ -1,8 +1,8 @@
-"""How long lock files take to judge on a hub of the size of hex.pm, in milliseconds of processor time.
+"""Measure the CPU milliseconds of lock file checks on a hub the size of hex.pm.
 
     python -m bench.locks [--packages 20000] [--releases 250000] [--locked 300] [--projects 2000]
 
-Each project has a lock file of its own; then an advisory about one package comes, which few use.
+Each project has its own lock file. An advisory is then added for a package that few projects use.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ PUT = "/api/orgs/acme/projects/{}/lock"
 
 
 async def fill(hub: hubs.TestHub, count: int, locks: list[list[LockedRelease]]) -> None:
-    """Write projects as uploads would, without judging them."""
+    """Store projects as uploads would, without checking their lock files."""
     now = hub.hub.now()
     for n in range(count):
         found = locks[n % len(locks)]
@@ -56,7 +56,7 @@ async def fill(hub: hubs.TestHub, count: int, locks: list[list[LockedRelease]]) 
 
 
 def chosen(releases: list[Release], count: int) -> list[LockedRelease]:
-    """One release each of some packages."""
+    """Select packages for a lock file, with one release each."""
     by_name = {row.package: row for row in releases}
     rows = random.sample(sorted(by_name.values(), key=lambda row: row.package), count)
     return [LockedRelease(row.package, row.version, PUBLIC, None, ()) for row in rows]

@@ -1,11 +1,11 @@
-"""What the mirror costs: cold beside direct, warm beside nginx, many misses at once, a large registry.
+"""Benchmark the mirror: cold cache, warm cache, concurrent misses and a large registry.
 
     python -m bench.mirror [--rounds 5] [--seconds 3] [--only registry|cold|misses|warm] [--alone]
 
-Needs `nginx` and `wrk` (both in Debian). An upstream node stands behind a proxy that holds each
-request back for 50 ms; clients are eight connections that fetch 60 packages, registry and tarball.
-Rounds alternate, so that a slow minute of the machine meets all sides; figures are medians.
-With `--alone` (for root) other work of the machine waits during each cold round of about a second.
+Requires `nginx` and `wrk` (both in Debian). A proxy delays each request to the upstream node by
+50 ms. Eight client connections fetch the registry files and tarballs of 60 packages.
+Rounds alternate so that machine noise affects all sides, and results are medians.
+`--alone` (root only) uses real-time priority during each cold round, which takes about a second.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ REGISTRY_PACKAGES, REGISTRY_RELEASES = 20_000, 250_000
 
 
 def fill(upstream: BenchNode) -> None:
-    """Publish what is fetched later."""
+    """Publish the benchmark packages to the upstream."""
     key = upstream.key()
     for number in range(PACKAGES):
         size = random.Random(number).choice((2_000, 20_000, 90_000))
@@ -51,7 +51,7 @@ def fill(upstream: BenchNode) -> None:
 
 
 async def _serve_slowly(target: str, port: int) -> None:
-    """A proxy that holds each request back, and counts those for tarballs."""
+    """Run a proxy that delays each request and counts tarball requests."""
     tarballs = 0
     async with ClientSession(auto_decompress=False, connector=TCPConnector(limit=0)) as session:
 
@@ -73,7 +73,7 @@ async def _serve_slowly(target: str, port: int) -> None:
 
 
 async def _get_all(url: str) -> float:
-    """Seconds for all packages over a few connections, as a client resolves and fetches."""
+    """Fetch all packages over a few connections, as a client would. Return the seconds taken."""
     names = asyncio.Queue[int]()
     for number in range(PACKAGES):
         names.put_nowait(number)
@@ -107,7 +107,7 @@ async def _misses(url: str) -> None:
 
 
 def peak_mb(pid: int) -> float:
-    """The most memory that a process has held so far, in MB."""
+    """Return a process's peak memory use in MB."""
     for line in Path(f"/proc/{pid}/status").read_text().splitlines():
         if line.startswith("VmHWM"):
             return int(line.split()[1]) / 1000
@@ -116,7 +116,7 @@ def peak_mb(pid: int) -> float:
 
 @contextmanager
 def alone(*pids: int) -> Iterator[None]:
-    """Nothing but these processes and this one runs where they want to; no pids: as ever."""
+    """Give `pids` and this process real-time priority for a block. Does nothing without `pids`."""
     threads = [
         int(each.name)
         for pid in (*pids, os.getpid())
@@ -136,7 +136,7 @@ def alone(*pids: int) -> Iterator[None]:
 def cold(
     folder: Path, slow: str, mirroring: dict[str, str], rounds: int, pids: tuple[int, ...]
 ) -> str:
-    """Direct and through an empty mirror, in turn; with `pids` alone with those and the mirror."""
+    """Compare direct fetches with an empty mirror. `pids` enables real-time priority."""
     found: list[tuple[float, float]] = []
     for number in range(rounds):
         with nodes.node(folder / f"cold{number}", **mirroring) as member:
@@ -161,7 +161,7 @@ CACHED = {
 def warm(
     folder: Path, slow: str, mirroring: dict[str, str], rounds: int, seconds: int
 ) -> Iterator[tuple[str, str]]:
-    """A mirror that has everything beside nginx that has everything."""
+    """Compare a fully cached mirror with nginx serving the same files."""
     cache = f"proxy_cache_path {folder}/cache keys_zone=hex:10m;"
     kept = "proxy_cache hex; proxy_cache_valid 200 1h; proxy_ignore_headers Cache-Control;"
     with (
@@ -184,7 +184,7 @@ def warm(
 
 
 def stampede(folder: Path, slow: BenchNode, mirroring: dict[str, str]) -> str:
-    """Many misses of one tarball at one time."""
+    """Measure concurrent cache misses for one tarball."""
     before = int(slow.get("/count"))
     with nodes.node(folder / "stampede", **mirroring) as member:
         member.wait_for("/packages/large")
@@ -198,7 +198,7 @@ def stampede(folder: Path, slow: BenchNode, mirroring: dict[str, str]) -> str:
 
 
 def registry() -> tuple[str, str]:
-    """Processor time for a large `versions`: taking a new one in, building the shelf's."""
+    """Measure the CPU time to verify a large `versions`, and to merge and sign it."""
     random_ = random.Random(1)
     key = rsa.generate_private_key(65537, 2048)
     counts = [1] * REGISTRY_PACKAGES
@@ -264,7 +264,7 @@ def main() -> None:
 
 
 def beside_upstream(options: argparse.Namespace) -> Iterator[tuple[str, str]]:
-    """The rows that need an upstream."""
+    """Run the benchmarks that require an upstream node."""
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
         folder.chmod(0o755)

@@ -1,4 +1,4 @@
-"""nginx with one worker, as the server to compare with: its log is buffered, as busy sites have it."""
+"""The baseline server: nginx with one worker and a buffered access log."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from bench.nodes import BenchNode
 
 
 def needed() -> None:
-    """End with a message where nginx or wrk is missing."""
+    """Exit with a message if nginx or wrk is not installed."""
     missing = [tool for tool in ("nginx", "wrk") if shutil.which(tool) is None]
     if missing:
         sys.exit(f"not installed: {', '.join(missing)}")
@@ -23,7 +23,7 @@ def needed() -> None:
 
 @contextmanager
 def serving(folder: Path, server: str, http: str = "") -> Iterator[BenchNode]:
-    """nginx with these directives for its server; its files lie in `folder`."""
+    """Run nginx with these server directives, storing its files in `folder`."""
     folder.mkdir(exist_ok=True)
     port = nodes.free_port()
     user = "user root;" if os.geteuid() == 0 else ""  # the folder is nobody else's to read

@@ -1,4 +1,4 @@
-"""Real nodes for measurements: started, asked, and looked at from outside."""
+"""Start node processes for benchmarks, send them requests and read their resource use."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ START_S = 120.0
 
 @dataclass(frozen=True)
 class BenchNode:
-    """A node of a measurement; `started` is when its process was, on the monotonic clock."""
+    """A server under test. `started` is its process's start time on the monotonic clock."""
 
     url: str
     port: int
@@ -31,11 +31,11 @@ class BenchNode:
     def of(
         cls, port: int, environment: Mapping[str, str], process: subprocess.Popen[bytes]
     ) -> BenchNode:
-        """A server on a port of this machine that was started just now."""
+        """Wrap a server process that was just started on a local port."""
         return cls(f"http://127.0.0.1:{port}", port, environment, process, time.monotonic())
 
     def processes(self) -> list[int]:
-        """The process and all it has started."""
+        """Return the server process and its descendants."""
         found = [self.process.pid]
         for pid in found:
             for children in Path(f"/proc/{pid}/task").glob("*/children"):
@@ -43,7 +43,7 @@ class BenchNode:
         return found
 
     def memory(self) -> tuple[int, int]:
-        """Resident bytes of all processes: their own, and pages of files (LMDB, programs)."""
+        """Return the anonymous and file-backed resident bytes of all processes."""
         own = files = 0
         for pid in self.processes():
             fields = _status(pid)
@@ -52,15 +52,15 @@ class BenchNode:
         return own * 1024, files * 1024
 
     def cpu_s(self) -> float:
-        """Processor seconds of all processes so far."""
+        """Return the total CPU seconds used by all processes."""
         return sum(_cpu_s(pid) for pid in self.processes())
 
     def descriptors(self) -> int:
-        """Open files and sockets of the main process."""
+        """Count the open files and sockets of the main process."""
         return len(os.listdir(f"/proc/{self.process.pid}/fd"))
 
     def run(self, *command: str) -> str:
-        """What a command of `hexhub` printed."""
+        """Run a `hexhub` command and return its output."""
         done = subprocess.run(
             [sys.executable, "-m", "hexhub", *command],
             env=dict(self.environment),
@@ -71,14 +71,14 @@ class BenchNode:
         return done.stdout.strip()
 
     def key(self, user: str = "bench") -> str:
-        """A key of a user that is made unless it is there."""
+        """Return an API key for a user, creating the user if needed."""
         if user not in self.run("user", "list", "--json"):
             self.run("user", "create", user, "--email", f"{user}@example.org")
         wanted = ("--permission", "api", "--permission", "repositories")
         return self.run("key", "create", f"bench{time.time_ns()}", "--user", user, *wanted)
 
     def get(self, path: str, headers: Mapping[str, str] | None = None) -> bytes:
-        """The body of an answer; urllib's errors for any other status than 200."""
+        """GET a path and return the response body. Raises urllib's errors on failure."""
         request = urllib.request.Request(
             self.url + path, headers={"User-Agent": "bench", "Accept": "*/*", **(headers or {})}
         )
@@ -87,13 +87,13 @@ class BenchNode:
             return body
 
     def publish(self, key: str, data: bytes) -> None:
-        """Publish a package; urllib's errors when it is refused."""
+        """Publish a package. Raises urllib's errors if it is rejected."""
         self.post("/api/publish", data, key)
 
     def post(
         self, path: str, data: bytes, key: str = "", kind: str = "application/octet-stream"
     ) -> bytes:
-        """The body of an answer; urllib's errors when it is refused."""
+        """POST to a path and return the response body. Raises urllib's errors on failure."""
         headers = {"User-Agent": "bench", "Content-Type": kind, "Accept": "application/json"}
         if key:
             headers["Authorization"] = key
@@ -103,7 +103,7 @@ class BenchNode:
             return body
 
     def wait_for(self, path: str) -> float:
-        """Seconds from the start of the process until this path answers 200."""
+        """Poll a path until it returns 200. Return the seconds since the process started."""
         while time.monotonic() - self.started < START_S:
             try:
                 self.get(path)
@@ -113,7 +113,7 @@ class BenchNode:
         sys.exit(f"{self.url}{path} does not answer")
 
     def wait_until_it_listens(self) -> None:
-        """For servers that have no answer for every path."""
+        """Wait until the port accepts connections, for servers with no path to poll."""
         while time.monotonic() - self.started < START_S:
             try:
                 socket.create_connection(("127.0.0.1", self.port)).close()
@@ -141,7 +141,7 @@ def _cpu_s(pid: int) -> float:
 
 
 def free_port() -> int:
-    """A port that nobody listens on at this moment."""
+    """Return a TCP port that is currently unused."""
     with socket.socket() as sock:
         sock.bind(("127.0.0.1", 0))
         return int(sock.getsockname()[1])
@@ -149,7 +149,7 @@ def free_port() -> int:
 
 @contextmanager
 def node(folder: Path, **settings: str) -> Iterator[BenchNode]:
-    """A node over a data directory, not yet ready; ended afterwards."""
+    """Start a node on a data directory without waiting for readiness. Stop it after the block."""
     port = free_port()
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     log = {} if "BENCH_SHOW" in os.environ else {"HEXHUB_LOG_FILE": str(folder / "hexhub.log")}
@@ -172,7 +172,7 @@ def node(folder: Path, **settings: str) -> Iterator[BenchNode]:
 
 @contextmanager
 def ended(process: subprocess.Popen[bytes]) -> Iterator[subprocess.Popen[bytes]]:
-    """A process that is told to stop afterwards."""
+    """Yield a process, and terminate it after the block."""
     try:
         yield process
     finally:

@@ -1,4 +1,4 @@
-"""What the search for secrets adds to a publish: nodes with and without it, in turn.
+"""Compare publish latency with and without secret scanning.
 
     python -m bench.secrets [DIR] [--rounds 60] [--size 100000]
 

@@ -1,10 +1,10 @@
-"""Mixed load at 70 % of capacity for minutes: do memory, descriptors and the slowest answers stay flat?
+"""Soak test: check that memory, open files and tail latency stay flat under mixed load.
 
     python -m bench.soak --minutes 60 [--dir DIR] [--workers 1]
 
-A publish comes every half second. First the capacity beside it is found with as many requests as
-the readers can make; then the same mix comes at 70 % of that pace. A row is printed for each tenth
-of the time, and at the end what was gained from the first row to the last.
+A release is published every half second. Unthrottled readers first establish the capacity, and
+the same mix then runs at 70% of that rate. The report has a row for each tenth of the run,
+followed by the growth between the first and last rows.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ MIX: tuple[tuple[int, str, str], ...] = (
 
 @dataclass(frozen=True)
 class Row:
-    """A tenth of the time."""
+    """The measurements for one tenth of the run."""
 
     minutes: float
     rate: float
@@ -65,7 +65,7 @@ class Row:
 
 
 class Load:
-    """Readers and one publisher, and what they saw since the last row."""
+    """The readers and the publisher, with their statistics since the last row."""
 
     def __init__(self, port: int, key: str, names: list[str]) -> None:
         self._port = port
@@ -82,7 +82,7 @@ class Load:
 
     def _request(self) -> bytes:
         ((_, path, accept),) = self._random.choices(MIX, self._weights)
-        # A few names are asked for most of the time, as everywhere.
+        # Most requests are for a few popular packages.
         name = self._names[int(len(self._names) * self._random.random() ** 4)]
         target = path.format(name=name, page=self._random.randint(1, 5))
         return (
@@ -90,7 +90,7 @@ class Load:
         ).encode()
 
     async def reader(self) -> None:
-        """Ask for ever on one connection."""
+        """Send requests on one connection until canceled."""
         async with _connection(self._port) as (reader, writer):
             while True:
                 if self.pace:
@@ -104,7 +104,7 @@ class Load:
                 self.took.append(time.perf_counter() - began)
 
     async def publisher(self) -> None:
-        """Publish new releases of few packages for ever."""
+        """Publish new releases of a few packages until canceled."""
         async with _connection(self._port) as (reader, writer):
             for number in count(1):
                 body = os.urandom(15_000)
@@ -135,7 +135,7 @@ async def _connection(
 
 
 async def _answer(reader: asyncio.StreamReader) -> int:
-    """The status of an answer that is read to its end."""
+    """Read a complete response and return its status."""
     head = (await reader.readuntil(b"\r\n\r\n")).lower()
     if b"\r\ntransfer-encoding: chunked" in head:
         while size := int(await reader.readline(), 16):
@@ -148,7 +148,7 @@ async def _answer(reader: asyncio.StreamReader) -> int:
 
 
 async def soak(member: BenchNode, seconds: float, names: list[str]) -> list[Row]:
-    """Load a node and look at it; a row for each tenth of the time."""
+    """Generate load on a node, and record a row for each tenth of the run."""
     load = Load(member.port, member.key(), names)
     work = [asyncio.create_task(load.reader()) for _ in range(CONNECTIONS)]
     work.append(asyncio.create_task(load.publisher()))
@@ -169,7 +169,7 @@ async def soak(member: BenchNode, seconds: float, names: list[str]) -> list[Row]
                 if task.done():
                     await task
             spent = time.monotonic() - before
-            # A tenth in which nothing was answered is a row too.
+            # An interval without responses still gets a row.
             quantiles = statistics.quantiles([*load.took, *[spent] * (2 - len(load.took))], n=100)
             rows.append(
                 Row(
@@ -195,7 +195,7 @@ HEAD = ("minute", "a second", "median ms", "p99 ms", "publish ms", "memory MB", 
 
 
 def cells(row: Row) -> tuple[str, ...]:
-    """A row as it is printed, below `HEAD`, processors in use and errors."""
+    """Format a row for the `HEAD` columns, followed by CPU use and errors."""
     return (
         f"{row.minutes:.1f}",
         f"{row.rate:,.0f}",
@@ -209,7 +209,7 @@ def cells(row: Row) -> tuple[str, ...]:
 
 
 def prepare(member: BenchNode) -> list[str]:
-    """Packages to ask for, where there are none yet."""
+    """Create the benchmark packages, unless they already exist."""
     key = member.key()
     names = [f"seed{number}" for number in range(200)]
     for name in names:
@@ -219,7 +219,7 @@ def prepare(member: BenchNode) -> list[str]:
 
 
 def run(folder: Path, minutes: float, workers: int) -> list[Row]:
-    """A node over a data directory under load; its rows, printed as they come."""
+    """Start a node on a data directory and run the soak test, printing each row."""
     with nodes.node(folder, WORKERS=str(workers)) as member:
         member.wait_for("/health/ready")
         names = prepare(member)

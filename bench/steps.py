@@ -1,9 +1,10 @@
-"""The longest hold of the event loop by one request, for answers that grow with a hub or a person.
+"""Measure the longest event loop stall of requests whose responses grow with the data.
 
     python -m bench.steps [--packages 20000] [--releases 250000] [--only TEXT]
 
-Processor time of the event loop's own thread, so that it holds on a busy machine; the client runs on
-another thread. Whoever asks owns every package, 3,000 keys and 3,000 organizations, one with 5,000 members.
+Results are CPU time of the event loop thread, so they are valid on a busy machine. The client
+runs on another thread. Its user owns every package, 3,000 keys and 3,000 organizations, one of
+which has 5,000 members.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ PASSWORD = "correct horse battery"
 
 
 class Steps:
-    """Notes the longest step of this thread's event loop."""
+    """Records the longest step of this thread's event loop."""
 
     def __init__(self) -> None:
         self.longest = 0.0
@@ -57,7 +58,7 @@ class Steps:
 
 
 def rows(hub: hubs.TestHub) -> Iterator[Record]:
-    """What one busy person has, and one large organization."""
+    """Generate the rows of one very active user and one large organization."""
     now = hub.hub.now()
     for number in range(MANY):
         lookup, name = f"{number:032x}", f"team{number}"
@@ -84,7 +85,7 @@ def rows(hub: hubs.TestHub) -> Iterator[Record]:
 
 
 async def fill(hub: hubs.TestHub, packages: int, releases: int) -> hubs.Person:
-    """Fill the hub; returns who has so much."""
+    """Populate the hub and return the user who owns the data."""
     store = hub.hub.store
     await load.fill(hub.hub, packages, releases)
     mara = await hub.user("mara", password=PASSWORD, admin=True)
@@ -106,7 +107,7 @@ def _record(tx: object, start: int, now: object) -> None:
 
 
 def ask(url: str, path: str, headers: Mapping[str, str]) -> tuple[int, int]:
-    """Status and size of an answer; runs on a thread of its own."""
+    """Send a request and return the response's status and size. Runs on a separate thread."""
     parts = urlsplit(url)
     connection = http.client.HTTPConnection(parts.hostname or "", parts.port, timeout=120)
     connection.request("GET", path, headers={"User-Agent": hubs.AGENT, **headers})
@@ -168,7 +169,7 @@ PUBLIC = ("/repo/names", "/repo/versions", "/names", "/versions", "/robots.txt",
 
 
 async def measure(packages: int, releases: int, only: str, least: float) -> None:
-    """Fill a hub and print a line for each answer."""
+    """Populate a hub and print the result for each request."""
     steps = Steps()
     with tempfile.TemporaryDirectory() as folder:
         async with hubs.running(Path(folder)) as hub:

@@ -1,10 +1,10 @@
-"""How fast the store of one node is: durable writes, reads, and the disk beside them.
+"""Benchmark one node's store: durable writes and reads, with the raw disk as a baseline.
 
     python -m bench.store [--directory DIR] [--rounds N] [--seconds S]
 
-The figures of a round are taken in turn (disk, writers, disk, writers, …), and the medians of
-all rounds are printed: on a disk that others use, only what was measured beside each other can
-be compared. A write is one transaction of a record of about 300 bytes with one index.
+Disk and store measurements alternate, because only adjacent measurements are comparable on a
+shared disk. Results are medians of all rounds. Each write is one transaction that stores a record
+of about 300 bytes with one index.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def item(number: int) -> Item:
 
 
 def disk(directory: Path, seconds: float) -> float:
-    """Appends of 300 bytes, each with fdatasync, a second."""
+    """Measure 300-byte appends per second, each followed by fdatasync."""
     path = directory / "disk"
     fd = os.open(path, os.O_CREAT | os.O_WRONLY | os.O_APPEND)
 
@@ -63,7 +63,7 @@ def disk(directory: Path, seconds: float) -> float:
 
 
 async def writes(node: Node, writers: int, seconds: float, first: int) -> tuple[float, float]:
-    """Transactions a second, and the median milliseconds of one."""
+    """Measure transactions per second and their median latency in milliseconds."""
     began = time.perf_counter()
     took: list[float] = []
     number = first
@@ -80,7 +80,7 @@ async def writes(node: Node, writers: int, seconds: float, first: int) -> tuple[
 
 
 def reads(node: Node, seconds: float) -> dict[str, float]:
-    """Reads a second by kind; a scan and a find count rows."""
+    """Measure reads per second by kind. Scans and index lookups are counted in rows."""
     view = node.store.view
     numbers = iter(range(1 << 60))
 

@@ -1,4 +1,4 @@
-"""Tables in Markdown, as they stand in docs/performance.md."""
+"""Markdown tables in the format of docs/performance.md."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 
 
 def show(head: Sequence[str], rows: Iterable[Sequence[object]]) -> None:
-    """Print a table, with an empty line behind it."""
+    """Print a table followed by a blank line."""
     for cells in (head, ["---"] * len(head), *rows):
         print("| " + " | ".join(map(str, cells)) + " |", flush=True)
     print(flush=True)

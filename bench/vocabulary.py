@@ -1,4 +1,4 @@
-"""Words for made-up packages: names as people give them, and what descriptions are made of."""
+"""Word lists for synthetic package names and descriptions."""
 
 from __future__ import annotations
 

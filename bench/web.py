@@ -1,9 +1,9 @@
-"""How long pages take on hubs of growing size: medians in milliseconds, one reader at a time.
+"""Measure median page latency in milliseconds by hub size, with one request at a time.
 
     python -m bench.web [--packages 2000 20000] [--releases 250000] [--requests 200]
                         [--processor-time]
 
-The pages are asked for over HTTP from a node in this process, so a figure holds both ends.
+Pages are requested over HTTP from an in-process node, so results include client and server time.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ README = (
 async def median(
     hub: hubs.TestHub, count: int, path: Callable[[], str], clock: Callable[[], float]
 ) -> tuple[float, float]:
-    """Median and 95th percentile of a page, in milliseconds."""
+    """Return a page's median and 95th percentile latency in milliseconds."""
     times = []
     for _ in range(count):
         began = clock()
@@ -46,7 +46,7 @@ async def median(
 
 
 async def weight(hub: hubs.TestHub, path: str) -> int:
-    """Bytes over the wire of a page and of all that it loads, when nothing is known yet."""
+    """Return the bytes transferred for a page and its assets with an empty browser cache."""
     page = await hub.nobody.request("GET", path, headers=AS_BROWSER)
     loaded = re.findall(
         r'(?:src|href)="(/(?:assets|packages/[^"]+/(?:raw|picture))/[^"]+)"', _text(page)
@@ -103,7 +103,7 @@ async def measure(
 
 
 def report(sizes: list[int], found: list[dict[str, tuple[float, float]]]) -> None:
-    """A line for each page."""
+    """Report the results, one line per page."""
     head = [f"{size:,} packages" for size in sizes]
     tables.show(
         ("median ms", *head, "95 % within"),

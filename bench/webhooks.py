@@ -1,9 +1,9 @@
-"""What 10,000 events on their way to webhooks cost a node: publishes a second, and /health beside them.
+"""Measure the effect of a webhook backlog on publish throughput and /health latency.
 
     python -m bench.webhooks [--events 10000] [--rounds 3] [--seconds 4]
 
-Two nodes take turns: one without webhooks, and one where events wait for 20 webhooks whose
-receivers never answer. Then the receivers take them, and the same is measured while they are sent.
+Rounds alternate between a node without webhooks and one with events queued for 20 unresponsive
+receivers. The measurement is then repeated while the receivers accept the backlog.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ PUBLISHERS = 8
 
 @dataclass
 class Figures:
-    """What the rounds of one node gave."""
+    """The results of one node's rounds."""
 
     rates: list[float] = field(default_factory=list)
     health: list[float] = field(default_factory=list)
@@ -51,7 +51,7 @@ class Figures:
         return statistics.median(self.rates)
 
     def row(self, name: str, beside: Figures) -> tuple[str, ...]:
-        """A line of the table; the ratio is to the other node."""
+        """Build a table row, including the ratio to the baseline node."""
         quantiles = statistics.quantiles(self.health, n=100)
         return (
             name,
@@ -68,7 +68,7 @@ def _records(tx: Transaction, count: int, hub: Hub) -> None:
 
 
 async def fill(folder: Path, url: str, events: int) -> None:
-    """Make webhooks to an address, and events that wait for them, before the node runs."""
+    """Create webhooks for a URL and queue events for them, before the node starts."""
     loaded = config.load({"DATA_DIR": str(folder)}, checkout=config.find_checkout())
     async with app.open_hub(loaded) as hub:
 
@@ -86,7 +86,7 @@ async def fill(folder: Path, url: str, events: int) -> None:
 
 
 async def waiting(folder: Path) -> int:
-    """How many events still wait in the tables of a node that has ended."""
+    """Count the undelivered events in a stopped node's tables."""
     loaded = config.load({"DATA_DIR": str(folder)}, checkout=config.find_checkout())
     async with app.open_hub(loaded) as hub:
         with hub.store.view() as view:
@@ -94,7 +94,7 @@ async def waiting(folder: Path) -> int:
 
 
 async def receive(port: int, answers: bool) -> None:
-    """Take events on a port, and answer them or never."""
+    """Run a webhook receiver on a port. It either responds or hangs."""
 
     async def take(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         try:
@@ -128,7 +128,7 @@ def receiver(port: int, *, answers: bool) -> Iterator[None]:
 
 
 def measure(member: BenchNode, seconds: float, tag: str, into: Figures) -> None:
-    """Publish for some seconds, and ask for /health beside it."""
+    """Publish for a fixed time while measuring /health latency."""
     key = member.key()
     with Probe(member.port, "/health") as probe:
         said, _ = publish.run_publishers([member.port], key, PUBLISHERS, seconds, tag)

@@ -1,4 +1,4 @@
-"""Load from `wrk`, on as many connections as asked for, with what it cost the server."""
+"""Generate HTTP load with `wrk` and measure the server's CPU time."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ function request() n = n %% #all + 1 return all[n] end
 
 @dataclass(frozen=True)
 class Found:
-    """One run: requests a second, p99 in milliseconds, requests per second of processor time."""
+    """One run's requests per second, p99 latency in milliseconds and requests per CPU second."""
 
     rate: float
     p99: float
@@ -30,7 +30,7 @@ class Found:
 def run(
     url: str, connections: int, seconds: int, headers: tuple[str, ...] = (), accept: str = "*/*"
 ) -> tuple[float, float]:
-    """Requests a second, and the 99th percentile in milliseconds."""
+    """Run wrk, and return requests per second and p99 latency in milliseconds."""
     given = [f"-c{connections}", f"-d{seconds}s", "--latency"]
     for line in (f"Accept: {accept}", "User-Agent: bench", *headers):
         given += ["-H", line]
@@ -46,14 +46,14 @@ def run(
 
 
 def heads(url: str, connections: int, seconds: int) -> tuple[float, float]:
-    """The same for HEAD, to which wrk waits for a body for ever."""
+    """Like `run`, but for HEAD requests, on which wrk would wait forever for a body."""
     given = [sys.executable, "-m", "bench.heads", url, str(connections), str(seconds)]
     out = subprocess.run(given, capture_output=True, text=True, check=True).stdout.split()
     return float(out[0]), float(out[1])
 
 
 def measured(cpu_s: Callable[[], float], load: Callable[[], tuple[float, float]], s: int) -> Found:
-    """A run of `s` seconds, with the processor time of the server in it."""
+    """Generate load for `s` seconds, and return throughput, latency and server CPU efficiency."""
     before = cpu_s()
     rate, p99 = load()
     used = cpu_s() - before
