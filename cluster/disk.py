@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import threading
+import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
@@ -211,7 +212,7 @@ class Environment:
 class RowReader:
     """A read transaction over the rows. Close it with `leave`."""
 
-    __slots__ = ("_env", "_meta", "_recent", "_rows", "_txn")
+    __slots__ = ("_env", "_meta", "_reads", "_recent", "_rows", "_txn")
 
     def __init__(self, env: Environment) -> None:
         self._env = env
@@ -219,15 +220,28 @@ class RowReader:
         self._recent = env.dbs[Space.RECENT]
         self._meta = env.dbs[Space.META]
         self._txn = env.view()
+        self._reads = 0
+
+    def _count_read(self) -> None:
+        """Pause a long-running reader thread now and then, so that the event loop gets to run.
+
+        LMDB releases the interpreter lock too briefly for a waiting thread to take it, and each
+        release restarts the timer after which that thread would demand it.
+        """
+        self._reads += 1
+        if not self._reads % 128 and threading.current_thread() is not threading.main_thread():
+            time.sleep(0.0001)
 
     def get(self, key: bytes) -> bytes | None:
         """Return the stored bytes for a key, or None."""
+        self._count_read()
         return self._txn.get(key, db=self._rows)
 
     def scan(
         self, start: bytes, stop: bytes, *, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes]]:
         """Rows with start <= key < stop, in key order or backwards."""
+        self._count_read()
         with self._txn.cursor(self._rows) as cursor:
             if not reverse:
                 if cursor.set_range(start):

@@ -41,6 +41,9 @@ def serve(
         return
     # At the default of 700, the requests in flight alone trigger one collection after another.
     gc.set_threshold(10_000)
+    # Beside a busy thread, the event loop waits this long for the interpreter lock after every
+    # system call. The default is 5 ms.
+    sys.setswitchinterval(0.001)
     # Imported here: no other command needs the server, and all should start quickly.
     import uvloop
 
