@@ -60,7 +60,7 @@ class PackageSummary(msgspec.Struct, frozen=True, array_like=True, gc=False):
     repository: str
     name: str
     description: str
-    words: frozenset[str]
+    words: tuple[str, ...]
     licenses: tuple[str, ...]
     extra: dict[str, Any]
     created_at: datetime
@@ -70,8 +70,8 @@ class PackageSummary(msgspec.Struct, frozen=True, array_like=True, gc=False):
     retired: bool
     releases: int
     docs: bool
-    build_tools: frozenset[str]
-    requires: frozenset[str]
+    build_tools: tuple[str, ...]
+    requires: tuple[str, ...]
     recent_downloads: int
     total_downloads: int
     published: tuple[PublishedRelease, ...]
@@ -160,9 +160,8 @@ class Catalogue:
         self._found.clear()
         self.made.clear()
         self._words.update(key, before.words if before else None, after.words if after else None)
-        nothing = frozenset[str]()
         self._requiring.update(
-            key, before.requires if before else nothing, after.requires if after else nothing
+            key, before.requires if before else (), after.requires if after else ()
         )
         for order in self._orders.values():
             order.update(before, after)
@@ -269,7 +268,7 @@ def _summarize(view: View, package: Package, today: date) -> PackageSummary:
         repository=package.repository,
         name=package.name,
         description=package.meta.description or "",
-        words=frozenset(query_syntax.stems(package.meta.description or "")),
+        words=tuple(sorted(query_syntax.stems(package.meta.description or ""))),
         licenses=tuple(package.meta.licenses),
         extra=package.meta.extra,
         created_at=package.created_at,
@@ -279,8 +278,8 @@ def _summarize(view: View, package: Package, today: date) -> PackageSummary:
         retired=latest is not None and latest.retirement is not None,
         releases=len(releases),
         docs=any(release.has_docs for release in releases),
-        build_tools=frozenset(tool for release in releases for tool in release.build_tools),
-        requires=frozenset(name for release in releases for name in release.required),
+        build_tools=tuple(sorted({tool for release in releases for tool in release.build_tools})),
+        requires=tuple(sorted({name for release in releases for name in release.required})),
         recent_downloads=counted.get("recent", 0),
         total_downloads=counted.get("all", 0),
         published=tuple(
@@ -300,12 +299,12 @@ def _intern_strings(listed: PackageSummary) -> PackageSummary:
         listed,
         repository=intern(listed.repository),
         name=intern(listed.name),
-        words=frozenset(map(intern, listed.words)),
+        words=tuple(map(intern, listed.words)),
         licenses=tuple(map(intern, listed.licenses)),
         latest=intern(listed.latest) if listed.latest else None,
         stable=intern(listed.stable) if listed.stable else None,
-        build_tools=frozenset(map(intern, listed.build_tools)),
-        requires=frozenset(map(intern, listed.requires)),
+        build_tools=tuple(map(intern, listed.build_tools)),
+        requires=tuple(map(intern, listed.requires)),
         published=tuple(
             PublishedRelease(
                 intern(each.repository),

@@ -21,11 +21,11 @@ class InvertedIndex:
     def __init__(self) -> None:
         self._keys: defaultdict[str, set[Name]] = defaultdict(set)
 
-    def update(self, key: Name, was: frozenset[str], is_now: frozenset[str]) -> None:
+    def update(self, key: Name, was: Collection[str], is_now: Collection[str]) -> None:
         """Replace a package's terms."""
-        for text in is_now - was:
+        for text in is_now:
             self._keys[text].add(key)
-        for text in was - is_now:
+        for text in set(was).difference(is_now) if was else ():
             self._keys[text].discard(key)
             if not self._keys[text]:
                 del self._keys[text]
@@ -47,14 +47,14 @@ class TextIndex:
         """New names, which are appended before the next search."""
 
     def update(
-        self, key: Name, before: frozenset[str] | None, after: frozenset[str] | None
+        self, key: Name, before: Collection[str] | None, after: Collection[str] | None
     ) -> None:
         """Update a package's stems. `before` is None for a new one, `after` for a deleted one."""
         if before is None:
             self._add_name(key)
         elif after is None:
             self._remove_name(key)
-        self._by_word.update(key, before or frozenset(), after or frozenset())
+        self._by_word.update(key, before or (), after or ())
 
     def _add_name(self, key: Name) -> None:
         folded = key[1].lower()
