@@ -1,10 +1,8 @@
-"""Measure everything: the tables of docs/performance.md, in one run of less than 20 minutes.
+"""Run the benchmarks of docs/performance.md. Use an otherwise idle machine.
 
     python -m bench [--only WORDS] [--dir DIR] [--into docs/performance.md]
 
-DIR keeps the hub of hex.pm's size between runs; else it is made anew. `--into` puts the tables of
-each section in the place of those in that file. Needs nginx and wrk.
-Run it on a machine that does nothing else.
+DIR retains the large test registry between runs. `--into` replaces the tables in that file.
 """
 
 from __future__ import annotations
@@ -28,22 +26,9 @@ HUB = "HUB"
 """Stands for the folder of the hub of hex.pm's size."""
 HUB_SIZE = ("--packages", "20000", "--releases", "250000")
 SECTIONS: tuple[tuple[str, int, str], ...] = (
-    ("Requests, compared with nginx", 480, "http --seconds 1 --rounds 3"),
-    ("Publishing", 240, "publish --nodes 1 3"),
-    ("The search for secrets", 180, "secrets --rounds 40"),
-    ("Webhooks", 240, "webhooks --rounds 2 --seconds 2"),
-    ("The store", 180, "store --rounds 3 --seconds 1"),
-    ("Several members", 480, "cluster --failovers 10"),
-    ("A hub of hex.pm's size", 360, f"size {HUB}"),
-    ("Idle connections", 120, "idle --seconds 2"),
-    ("Mixed load", 300, f"soak --minutes 1 --dir {HUB}"),
-    ("Long answers", 360, "steps --packages 20000 --releases 30000 --least 5"),
-    (
-        "Pages",
-        600,
-        "web --packages 2000 20000 60000 --releases 180000 --requests 100 --processor-time",
-    ),
-    ("The mirror", 360, "mirror --rounds 3 --seconds 1"),
+    ("Read throughput", 1200, "deployed --seconds 1 --rounds 5"),
+    ("Publishing", 240, "publish --nodes 1 3 --seconds 4"),
+    ("Startup and memory", 360, f"size {HUB}"),
 )
 """Heading in docs/performance.md, seconds after which something is wrong, and the bench."""
 TABLE = re.compile(r"(?:^\|.*\n)+", re.MULTILINE)

@@ -166,9 +166,9 @@ def start(stack: ExitStack, folder: Path, count: int, workers: int) -> list[Benc
 
 def report(found: list[Figures], disk: tuple[float, float]) -> None:
     """A table, and the disk."""
-    head = ("nodes", "a second", "median ms", "p99 ms", "alone ms", "processor ms for each")
+    head = ("nodes", "per second", "median ms", "p99 ms", "single publish ms", "node CPU ms")
     tables.show(
-        (*head, "the same of publishers"),
+        (*head, "client CPU ms"),
         (
             (
                 each.nodes,

@@ -99,7 +99,7 @@ FIRSTS: Mapping[str, tuple[str, str]] = {
     "registry resource": ("/packages/{name}", "*/*"),
     "`/versions`": ("/versions", "*/*"),
     "`/names`": ("/names", "*/*"),
-    "page of a package": ("/packages/{name}", "text/html"),
+    "package page": ("/packages/{name}", "text/html"),
     "first page of `/api/packages`": ("/api/packages", "application/json"),
     "search": ("/api/packages?search=lantern", "application/json"),
     "home page": ("/", "text/html"),
@@ -119,8 +119,8 @@ def after_start(folder: Path, name: str, *, kill: bool = False) -> dict[str, str
             for what, (path, accept) in FIRSTS.items():
                 connection.timed(path.format(name=name), accept)
                 found[what] = f"{time.monotonic() - member.started:.2f} s"
-        found["others meanwhile"] = probe.said
-        found["processor time until here"] = f"{member.cpu_s():.1f} s"
+        found["latency of other requests"] = probe.said
+        found["CPU time"] = f"{member.cpu_s():.1f} s"
         found["memory with all lists"] = remember(member)
         if kill:
             member.process.kill()
@@ -142,7 +142,7 @@ def publishing(member: BenchNode) -> Iterator[tuple[str, str]]:
             for path in paths:
                 shown[path].append(connection.timed(path)[0])
     for what, each in shown.items():
-        line = "publish, one at a time" if what == "publish" else f"until `{what}` shows it"
+        line = "publish" if what == "publish" else f"until `{what}` shows it"
         yield (
             line,
             f"median {statistics.median(each) * 1000:.0f} ms, slowest {max(each) * 1000:.0f}",
@@ -163,10 +163,10 @@ def measure(folder: Path) -> None:
     starts["after a stop"] = after_start(folder, name, kill=True)
     starts["after a kill"] = after_start(folder, name)
     rows = [(what, *(each[what] for each in starts.values())) for what in starts["first start"]]
-    tables.show(("from the command until", *starts), rows)
+    tables.show(("time from startup to", *starts), rows)
     with nodes.node(folder) as member:
         member.wait_for("/versions")
-        tables.show(("", ""), publishing(member))
+        tables.show(("with one publisher", "result"), publishing(member))
 
 
 def _with_folder(use: Callable[[Path], None], given: Path | None) -> None:

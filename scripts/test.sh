@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Run the tests: ./scripts/test.sh [--release | --long] [--cov] [pytest arguments]
-#   --release  only the slower release tests, which CI runs after the default ones
+#   --release  the slower release tests and the full property tests; CI runs them second
 #   --long     every test
 #   --cov      report branch coverage of the code that runs in the test processes
 # Paths are relative to the checkout.

@@ -48,7 +48,7 @@ class Circuit:
         return self._until is not None and not paused
 
     def retry_after_s(self, seconds: float) -> int:
-        """Return the Retry-After seconds for a client (see `hexhub/limits/retry_after.py`)."""
+        """Round `seconds` for Retry-After. In a long outage, raise it to stop automatic retries."""
         since = self._failing_since
         long = since is not None and self._now() - since > RETRY_WINDOW
         return max(NO_AUTO_RETRY_S if long else 1, round(seconds))
