@@ -121,6 +121,7 @@ def test_a_disk_that_became_read_only_serves_reads_until_it_is_mended(
         assert node.request("POST", path, key=key, body=docs()).status == 201
         assert node.request("GET", "/docs/one/1.0.0/index.html").status == 200
         breaking_disk.fail()
+        time.sleep(CACHE_SECONDS)  # until then a write passes the cached disk check, and gets 504
         for _ in range(3):
             assert "read-only" in message(node, "/api/publish", key, package("two"))
         retire = "/api/packages/one/releases/1.0.0/retire"

@@ -439,7 +439,6 @@ DOCS = {
 }
 
 OPERATION = {
-    "GET /llms.txt": ask(everybody),
     "POST /mcp": ask(asks_tools, {"jsonrpc": "2.0", "id": 1, "method": "ping"}),
     "POST /mcp/oauth": ask(
         lambda caller: not caller.nobody and asks_tools(caller),
@@ -499,6 +498,7 @@ PAGES = {
     "GET /favicon.ico": ask(everybody),
     "GET /hexsearch.xml": ask(everybody),
     "GET /robots.txt": ask(everybody),
+    "GET /llms.txt": ask(everybody),
     "GET /sitemap.xml": ask(everybody),
     "GET /docs": ask(everybody),
     "GET /search": ask(everybody),
