@@ -46,18 +46,18 @@ class Pair:
 
 @asynccontextmanager
 async def mirroring(
-    folder: Path, keys: tuple[Path, Path], *, hot: bool = False, **settings: str
+    folder: Path, keys: tuple[Path, Path], *, use_cache: bool = False, **settings: str
 ) -> AsyncIterator[Pair]:
     """A mirror with these settings; impatient, so that tests need not be patient.
 
-    Without `hot` each answer is made anew, by the clock that the test moves.
+    The response cache is disabled unless `use_cache` is set.
     """
     async with (
         hubs.running(folder / "upstream", signing_key_file=str(keys[0])) as upstream,
         faults.between(upstream.url) as between,
         hubs.running(
             folder / "hub",
-            face="hot" if hot else "cold",
+            face="hot" if use_cache else "cold",
             **mirror_settings(between, keys) | settings,
         ) as hub,
     ):

@@ -150,7 +150,7 @@ async def test_a_mirrored_file_is_cached_while_it_is_fresh(tmp_path, upstream_ke
         mirror = pair.hub.hub.mirror
         await pair.get("/packages/pine")
         await pair.hub.settled(lambda: not mirror.mirrored.under_way)
-        await mirror.copies.flush()
+        await mirror.copies._flushing  # writing the row invalidates the cached response
         await pair.get("/packages/pine")
         hits.clear()
         pair.hub.clock.ahead += timedelta(seconds=20)
