@@ -206,5 +206,5 @@ def _read_metadata(info: tarfile.TarInfo, pieces: _HashingReader) -> bytes:
 def _decoded(body: bytes, type: type[S]) -> S:
     try:
         return msgspec.json.decode(body, type=type)
-    except msgspec.MsgspecError as error:
+    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise InvalidBackup(f"the {type.__name__.lower()} cannot be read: {error}") from None

@@ -123,7 +123,7 @@ def _message(body: bytes) -> str:
     """Extract the message from an error response."""
     try:
         value = msgspec.json.decode(body)
-    except msgspec.DecodeError:
+    except (msgspec.DecodeError, UnicodeDecodeError):
         return ""
     return str(value.get("message", "")) if isinstance(value, dict) else ""
 

@@ -51,7 +51,7 @@ async def _forward_message(client: Client, url: str, line: str) -> str:
     """Forward a message and return the response as one line, or "" for a notification."""
     try:
         message = msgspec.json.decode(line, type=dict[str, Any])
-    except msgspec.DecodeError:
+    except (msgspec.DecodeError, UnicodeDecodeError):
         return _error(None, -32700, "not JSON")
     headers = {"Content-Type": "application/json", **_headers(message)}
     if secret := os.environ.get("HEX_API_KEY"):
@@ -86,7 +86,7 @@ def _headers(message: dict[str, Any]) -> dict[str, str]:
 def _error_message(body: str) -> str:
     try:
         return str(msgspec.json.decode(body, type=dict[str, Any]).get("message", ""))
-    except msgspec.DecodeError:
+    except (msgspec.DecodeError, UnicodeDecodeError):
         return body[:200]
 
 

@@ -156,7 +156,7 @@ def _decode_records(data: bytes, prefix: str, problems: list[str]) -> Iterator[t
         raise ValueError("the file is empty")
     try:
         value = msgspec.json.decode(text)
-    except msgspec.DecodeError:
+    except (msgspec.DecodeError, UnicodeDecodeError):
         if text.lstrip().partition("\n")[0].strip() in ("{", "["):
             raise  # one damaged document, not JSON lines
     else:
@@ -167,7 +167,7 @@ def _decode_records(data: bytes, prefix: str, problems: list[str]) -> Iterator[t
         try:
             if line.strip():
                 yield f"{prefix}line {number}", msgspec.json.decode(line)
-        except (msgspec.DecodeError, RecursionError) as error:
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             _skip(problems, f"{prefix}line {number}", error)
 
 

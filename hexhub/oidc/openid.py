@@ -163,7 +163,7 @@ class Issuer:
             return msgspec.json.decode(body, type=dict[str, Any])
         except IssuerUnavailable as error:
             away = error
-        except msgspec.DecodeError:
+        except (msgspec.DecodeError, UnicodeDecodeError):
             away = IssuerUnavailable(f"{address} did not return a JSON object")
         except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
             words = (str(error) or type(error).__name__).splitlines()[0][:200]
@@ -259,7 +259,7 @@ def _verify_signature(token: str, header: Mapping[str, Any], keys: tuple[PublicK
                 warnings.simplefilter("ignore")
                 found = jws.deserialize_compact(token, key, registry=_registry(token))
             return msgspec.json.decode(found.payload, type=Claims)
-        except msgspec.DecodeError:
+        except (msgspec.DecodeError, UnicodeDecodeError):
             raise BadToken("the token's payload is not a JSON object") from None
         except (JoseError, ValueError, TypeError):
             continue
@@ -344,7 +344,7 @@ def unverified_issuer(token: str) -> str:
         claims = msgspec.json.decode(
             jws.extract_compact(token.encode(), registry=_registry(token)).payload, type=Claims
         )
-    except (msgspec.DecodeError, JoseError, ValueError) as error:
+    except (msgspec.DecodeError, UnicodeDecodeError, JoseError, ValueError) as error:
         raise BadToken("the token's payload is not a JSON object") from error
     name = claims.get("iss")
     if not isinstance(name, str):

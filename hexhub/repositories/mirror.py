@@ -257,7 +257,7 @@ class Mirror:
             body = await self.verified.on_thread(fetched.read)
             try:
                 return msgspec.json.decode(body, type=list[dict[str, object]])
-            except (msgspec.DecodeError, RecursionError):
+            except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
                 raise BadUpstreamResponse(
                     "the upstream search result is not a list of packages"
                 ) from None

@@ -125,7 +125,7 @@ def _releases(mirror: Mirror, fetched: Fetched, name: str) -> int:
 async def _document(fetched: Fetched) -> str:
     try:
         msgspec.json.decode(fetched.read(), type=dict[str, object])
-    except (msgspec.DecodeError, RecursionError):
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         raise BadUpstreamResponse("not a JSON object") from None
     return "valid JSON (API responses are not signed)"
 

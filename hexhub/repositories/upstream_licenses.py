@@ -131,7 +131,7 @@ class UpstreamLicenses:
 def _in_document(body: bytes) -> tuple[str, ...] | None:
     try:
         meta = msgspec.json.decode(body, type=_Document).meta
-    except (msgspec.DecodeError, RecursionError):
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return None
     return _texts(meta.licenses) if meta is not None else None
 

@@ -166,7 +166,7 @@ class VerifiedFiles:
         body = await self.on_thread(fetched.read)
         try:
             msgspec.json.decode(body, type=dict[str, object])
-        except (msgspec.DecodeError, RecursionError):
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
             raise BadUpstreamResponse(f"{path}: not a JSON object") from None
 
     async def read(self, row: CachedFile) -> bytes:

@@ -106,7 +106,7 @@ class Endpoints:
             raise IssuerUnavailable(f"{address} is unreachable: {type(error).__name__}") from error
         try:
             return status, msgspec.json.decode(found, type=dict[str, Any])
-        except msgspec.DecodeError:
+        except (msgspec.DecodeError, UnicodeDecodeError):
             if status == 200:
                 raise IssuerUnavailable(f"{address} did not return a JSON object") from None
             return status, {}

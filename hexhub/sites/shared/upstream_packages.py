@@ -64,7 +64,7 @@ async def _document(call: Call, mirror: Mirror, name: str) -> dict[str, Any]:
     try:
         copy = await mirror.document(name, f"packages/{name}")
         value = msgspec.json.decode(await _bytes(call, copy.row.checksum))
-    except (HubError, msgspec.DecodeError):
+    except (HubError, msgspec.DecodeError, UnicodeDecodeError):
         return {}
     return value if isinstance(value, dict) else {}
 

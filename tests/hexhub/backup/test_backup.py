@@ -304,3 +304,9 @@ async def test_a_backup_that_failed_leaves_no_file(tmp_path: Path) -> None:
     with pytest.raises(OSError, match="No space"):
         await write.to_file(tmp_path / "b", broken())
     assert os.listdir(tmp_path) == []
+
+
+def test_a_header_with_invalid_utf8_is_refused(tmp_path):
+    path = archive(tmp_path / "broken", (tarfile.TarInfo(read.HEADER), b'{"version": "\x81"}'))
+    with pytest.raises(InvalidBackup, match="header cannot be read"):
+        read.verify(path)
