@@ -39,7 +39,7 @@ def mcp(hub: str | None) -> None:
 async def _serve(url: str) -> None:
     client = Client(user_agent=f"HexHub/{__version__} (mcp)", time_s=REQUEST_TIMEOUT_S)
     try:
-        while line := await asyncio.to_thread(sys.stdin.readline):
+        while line := await asyncio.to_thread(sys.stdin.buffer.readline):
             if line.strip() and (answer := await _forward_message(client, url, line)):
                 sys.stdout.write(answer + "\n")
                 sys.stdout.flush()
@@ -47,7 +47,7 @@ async def _serve(url: str) -> None:
         await client.close()
 
 
-async def _forward_message(client: Client, url: str, line: str) -> str:
+async def _forward_message(client: Client, url: str, line: bytes) -> str:
     """Forward a message and return the response as one line, or "" for a notification."""
     try:
         message = msgspec.json.decode(line, type=dict[str, Any])
@@ -57,7 +57,7 @@ async def _forward_message(client: Client, url: str, line: str) -> str:
     if secret := os.environ.get("HEX_API_KEY"):
         headers["Authorization"] = f"Bearer {secret}"
     try:
-        async with client.open("POST", f"{url}/mcp", data=line.encode(), headers=headers) as answer:
+        async with client.open("POST", f"{url}/mcp", data=line, headers=headers) as answer:
             body = (await read(answer, RESPONSE_SIZE_MAX)).decode()
             status = answer.status
     except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
