@@ -109,7 +109,7 @@ def _write_backup(file: Path, pieces: Iterator[bytes]) -> int:
     try:
         return asyncio.run(write.to_file(file, _to_async_iterator(pieces)))
     except (ConnectionError, TimeoutError):
-        raise  # Options.streamed reports these as an unreachable node.
+        raise  # Options.request_stream reports these as an unreachable node.
     except OSError as error:
         raise Failed(f"backup failed: {error.strerror or error}") from None
 

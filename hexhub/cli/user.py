@@ -218,9 +218,8 @@ def unlink(options: Options, name: str, as_json: bool) -> None:
 @confirmation_options
 def delete(options: Options, name: str, as_json: bool, consent: Consent) -> None:
     """Permanently delete an account, its keys and sessions. Packages are kept."""
-    options.request(
-        "GET", "/keys", query={"user": name}
-    )  # fail before prompting if the user is unknown
+    # Fail before prompting if the user is unknown.
+    options.request("GET", "/keys", query={"user": name})
     what = f"the account {name} (the username cannot be reused)"
     if not consent.confirm(what, as_json, asks_always=True):
         return
