@@ -33,9 +33,9 @@ async def index(call: Call) -> StreamResponse:
     query = str(call.query.get("q", "")).strip()[:QUERY_MAX]
     if query:
         hits = await manual.search(query)
-        return pages.page("guides/help.html", query=query, hits=hits)
+        return pages.page("guides/help.html", manual_query=query, hits=hits)
     topic = await manual.page(manual.INDEX_PAGE)
-    return pages.page("guides/help.html", query="", guides=GUIDES, topic=topic)
+    return pages.page("guides/help.html", manual_query="", guides=GUIDES, topic=topic)
 
 
 @routes.get("/help/manual/{topic*}", allow=pages.ANYONE)
@@ -48,7 +48,7 @@ async def show_topic(call: Call) -> StreamResponse:
     topic = await manual.page(name)
     if topic is None:
         raise NotFound
-    return pages.page("guides/manual.html", query="", topic=topic)
+    return pages.page("guides/manual.html", manual_query="", topic=topic)
 
 
 @routes.get("/help/{guide}", allow=pages.ANYONE)

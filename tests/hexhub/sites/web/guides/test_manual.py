@@ -62,6 +62,8 @@ async def test_search_links_to_sections_and_escapes_the_query(hub):
     browser = Browser(hub)
     response = await browser.get("/help?q=disaster+recovery")
     assert 'href="/help/manual/operations/backup#disaster-recovery"' in response.text
+    assert 'name="q" value="disaster recovery"' in response.text
+    assert 'name="search" value=""' in response.text
     assert "No results" in (await browser.get("/help?q=zzzzqq")).text
     for query in ('"><blink>', "NEAR( * OR", "a " * 500):
         response = await browser.get(f"/help?q={quote(query)}")
