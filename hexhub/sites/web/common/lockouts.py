@@ -165,7 +165,9 @@ def check_quota(call: Call, repository: str, size: int | None) -> None:
 
     The warning is raised as ConfirmationRequired, unless the user has already confirmed it.
     """
+    if not size:
+        return
     with call.hub.store.view() as view:
         used, _ = quotas.count_usage(view, repository)
-    if size and size <= used:
+    if size <= used:
         _warn(call, f"{repository} has already used up this quota. New releases will be rejected.")
