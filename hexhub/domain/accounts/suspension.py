@@ -18,7 +18,7 @@ def suspend(tx: Transaction, origin: Origin, username: str, now: datetime) -> Us
     user = users.find(tx, username)
     if ADMINISTRATOR in suspension_state.sources(tx, user):
         raise Invalid({"username": "is already disabled or suspended"})
-    if user.admin and not user.disabled and len(users.administrators(tx)) == 1:
+    if users.is_last_administrator(tx, user):
         raise Invalid({"username": "cannot suspend the last administrator"})
     return add(tx, origin, user.username, ADMINISTRATOR, now)
 

@@ -140,7 +140,7 @@ def set_admin(tx: Transaction, origin: Origin, username: str, admin: bool, now: 
     by_group = tx.get(GroupRole, HUB, before.username) is not None and before.admin
     if not admin and by_group and memberships.manual_role(tx, HUB, before.username) is None:
         raise Invalid({"admin": "comes from a group; change it at the identity provider"})
-    if not admin and before.admin and not by_group and len(administrators(tx)) == 1:
+    if not admin and not by_group and is_last_administrator(tx, before):
         raise Invalid({"admin": "cannot remove the last administrator"})
     memberships.set_manual_role(tx, HUB, before.username, "admin" if admin else None)
     user = _change(tx, before.username, now)
@@ -152,7 +152,7 @@ def set_admin(tx: Transaction, origin: Origin, username: str, admin: bool, now: 
 def disable(tx: Transaction, origin: Origin, username: str, now: datetime) -> User:
     """Disable an account and revoke its credentials in the same transaction."""
     user = find(tx, username)
-    if user.admin and not user.disabled and len(administrators(tx)) == 1:
+    if is_last_administrator(tx, user):
         raise Invalid({"username": "cannot disable the last administrator"})
     revoke_credentials(tx, user.username, now)
     sources = suspension_state.sources(tx, user) | {suspension_state.ADMINISTRATOR}
@@ -191,6 +191,11 @@ def _set_suspension(
 def administrators(view: View) -> list[User]:
     """Every enabled account that administers this hub."""
     return [user for user in view.scan(User) if user.admin and not user.disabled]
+
+
+def is_last_administrator(view: View, user: User) -> bool:
+    """Whether this user is the hub's only active administrator."""
+    return user.admin and not user.disabled and len(administrators(view)) == 1
 
 
 def has_administrator(view: View) -> bool:

@@ -133,7 +133,7 @@ def delete(tx: Transaction, origin: Origin, username: str, now: datetime) -> Non
 
 def _sole_responsibility(view: View, user: User) -> str | None:
     """Describe a role of which the user is the last holder, or return None."""
-    if user.admin and len(users.administrators(view)) == 1:
+    if users.is_last_administrator(view, user):
         return "administrator of this hub"
     for member in users.organizations(view, user.username):
         roles = organizations.members(view, member.organization)

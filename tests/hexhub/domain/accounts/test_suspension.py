@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import permutations, product
 
+import pytest
 from msgspec.structs import replace
 
 from hexhub.domain.accounts import suspension, users
@@ -12,6 +13,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.core.suspension_state import ADMINISTRATOR, PROVIDER, SCIM
 from hexhub.domain.lifecycle import accounts
 from hexhub.domain.sso import identities, scim
+from hexhub.errors import Invalid
 
 
 async def test_an_account_is_active_only_after_every_source_is_lifted(hub):
@@ -50,3 +52,18 @@ async def test_sources_are_recovered_from_a_row_that_an_older_member_wrote(hub):
             assert suspension_state.sources(tx, replace(user, suspended_by=())) == stored
 
     await hub.hub.store.transact(check)
+
+
+async def test_a_suspended_administrator_is_not_the_last_administrator(hub):
+    transact = hub.hub.store.transact
+    for name in ("mara", "tomas", "otto"):
+        await hub.user(name)
+        await transact(users.set_admin, OPERATOR, name, True, hub.clock())
+    for name in ("tomas", "otto"):
+        await transact(suspension.suspend, OPERATOR, name, hub.clock())
+
+    assert not (await transact(users.set_admin, OPERATOR, "tomas", False, hub.clock())).admin
+    await transact(accounts.delete, OPERATOR, "otto", hub.clock())
+    with pytest.raises(Invalid) as refused:
+        await transact(accounts.delete, OPERATOR, "mara", hub.clock())
+    assert refused.value.errors == {"username": "mara is the last administrator of this hub"}
