@@ -14,7 +14,7 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.domain.accounts import memberships, organizations, pending_members, users
 from hexhub.domain.catalog import publishing_rules, quotas
-from hexhub.domain.core import audit, audit_params, cluster_version, validation
+from hexhub.domain.core import validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import webhooks_items
 from hexhub.domain.lifecycle import retention
@@ -365,13 +365,7 @@ def _put_trusted_only(
 ) -> None:
     """Unlike the command, accept a package without releases or publishers, as in an export."""
     repository, package = name
-    publishing_rules.set_trusted_only(tx, repository, package, value, now)
-    row = tx.get(Package, repository, package)
-    if value and row is None:
-        cluster_version.require(tx, "0.2.0", "trusted_only for an unpublished package")
-    params = {"package": audit_params.package(row) if row else {"name": package}, "only": value}
-    organization = None if repository == PUBLIC else repository
-    audit.record(tx, origin, "publisher.only", params, now, package=row, organization=organization)
+    publishers.save_restriction(tx, origin, repository, package, value, now)
 
 
 def _retention(*, of_package: bool = False) -> Kind:

@@ -275,15 +275,21 @@ def restrict(
     if only and not of_package(tx, repository, package):
         raise Invalid({"only": "add a publisher first, or no one could publish"})
     if current != only:
-        if only and row is None:
-            cluster_version.require(tx, "0.2.0", "trusted_only for an unpublished package")
-        publishing_rules.set_trusted_only(tx, repository, package, only, now)
-        subject = audit_params.package(row) if row else {"name": package, "repository": repository}
-        organization = None if repository == PUBLIC else repository
-        params = {"package": subject, "only": only}
-        audit.record(
-            tx, origin, "publisher.only", params, now, package=row, organization=organization
-        )
+        save_restriction(tx, origin, repository, package, only, now)
+
+
+def save_restriction(
+    tx: Transaction, origin: Origin, repository: str, package: str, only: bool, now: datetime
+) -> None:
+    """Store and audit a change of `trusted_only` that the caller has authorized."""
+    row = tx.get(Package, repository, package)
+    if only and row is None:
+        cluster_version.require(tx, "0.2.0", "trusted_only for an unpublished package")
+    publishing_rules.set_trusted_only(tx, repository, package, only, now)
+    subject = audit_params.package(row) if row else {"name": package, "repository": repository}
+    organization = None if repository == PUBLIC else repository
+    params = {"package": subject, "only": only}
+    audit.record(tx, origin, "publisher.only", params, now, package=row, organization=organization)
 
 
 def provenance(issuer: Issuer, claims: Mapping[str, Any]) -> Provenance:

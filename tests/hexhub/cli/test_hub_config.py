@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 
 from hexhub.formats import webhooks_signature
+from hexhub.schema import AuditRecord
 from tests.hexhub.cli.commands import Node, operated
 from tests.hexhub.packages import package
 
@@ -267,3 +268,12 @@ async def test_an_export_makes_the_same_hub_again(node: Node, tmp_path: Path) ->
         assert await exported(new) == text
         await (await new.hub.user("otto")).publish(package("acorn"))
         assert await exported(new) == text
+
+
+async def test_the_trusted_only_event_names_the_repository(node: Node, tmp_path: Path) -> None:
+    text = "organizations: {acme: {members: {mara: admin}, packages: {core: {trusted_only: true}}}}"
+    applied = await node("apply", "-f", kept(tmp_path, text))
+    assert applied.code == 0, applied.err
+    records = await node.hub.hub.store.transact(lambda tx: list(tx.scan(AuditRecord)))
+    (record,) = (row for row in records if row.action == "publisher.only")
+    assert record.params == {"package": {"name": "core", "repository": "acme"}, "only": True}
