@@ -11,6 +11,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from hexhub.domain.core.provenance import CI
+from hexhub.schema import Provenance
+
 GITHUB: Final = "github"
 GITLAB: Final = "gitlab"
 FORGEJO: Final = "forgejo"
@@ -35,19 +38,6 @@ ANY = "any"
 
 
 @dataclass(frozen=True, slots=True)
-class Job:
-    """A CI job, independent of the CI system. Values are copied from the token's claims."""
-
-    repository: str | None = None
-    commit: str | None = None
-    ref: str | None = None
-    workflow: str | None = None
-    run: str | None = None
-    environment: str | None = None
-    started_by: str | None = None
-
-
-@dataclass(frozen=True, slots=True)
 class ExpectedClaims:
     """The claims that a publisher requires. `pinned` is empty until its first use."""
 
@@ -57,11 +47,12 @@ class ExpectedClaims:
     pinned: Mapping[str, str] | None = None
 
 
-def parse_job(kind: str, claims: Mapping[str, Any]) -> Job:
+def parse_job(kind: str, claims: Mapping[str, Any]) -> Provenance:
     """Extract the job's details from a token's claims."""
     environment = claim_text(claims, "environment")
     if kind == GITLAB:
-        return Job(
+        return Provenance(
+            kind=CI,
             repository=claim_text(claims, "project_path"),
             commit=claim_text(claims, "sha"),
             ref=claim_text(claims, "ref_path") or claim_text(claims, "ref"),
@@ -70,7 +61,8 @@ def parse_job(kind: str, claims: Mapping[str, Any]) -> Job:
             environment=environment,
             started_by=claim_text(claims, "user_login"),
         )
-    return Job(
+    return Provenance(
+        kind=CI,
         repository=claim_text(claims, "repository"),
         commit=claim_text(claims, "sha"),
         ref=claim_text(claims, "ref"),

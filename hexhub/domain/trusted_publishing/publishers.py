@@ -295,18 +295,7 @@ def save_restriction(
 def provenance(issuer: Issuer, claims: Mapping[str, Any]) -> Provenance:
     """Build release provenance from a CI token's claims."""
     job = ci_claims.parse_job(issuer.kind, claims)
-    return Provenance(
-        kind="ci",
-        issuer=issuer.url,
-        issuer_kind=issuer.kind,
-        repository=job.repository,
-        commit=job.commit,
-        ref=job.ref,
-        workflow=job.workflow,
-        run=job.run,
-        environment=job.environment,
-        started_by=job.started_by,
-    )
+    return msgspec.structs.replace(job, issuer=issuer.url, issuer_kind=issuer.kind)
 
 
 def _candidate_publishers(
