@@ -53,12 +53,12 @@ groups:
       - alert: HexHubObjectsLost
         expr: hexhub_storage_missing{job="hexhub"} > 0
         for: 15m
-        labels: {severity: critical}
+        labels: {severity: page}
         annotations: {summary: "{{ $labels.instance }} cannot repair {{ $value }} missing objects: run hexhub storage verify"}
       - alert: HexHubStorageNotWritable
         expr: hexhub_storage_writable{job="hexhub"} == 0
         for: 2m
-        labels: {severity: critical}
+        labels: {severity: page}
         annotations: {summary: "{{ $labels.instance }} cannot write to its storage"}
       - alert: HexHubStorageSecondWriter
         expr: hexhub_storage_other_writers{job="hexhub"} > 0

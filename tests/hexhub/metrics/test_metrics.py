@@ -230,3 +230,9 @@ async def test_a_scrape_does_not_wait_for_sums_over_large_tables(
     assert value(first, 'hexhub_queue_length{queue="proposals"}') == 0
     read.set()
     assert value(await scraped(hub), "hexhub_releases") == 7
+
+
+def test_alerts_use_only_the_severities_that_operators_route() -> None:
+    alerts = yaml.safe_load((ROOT / "docs/monitoring/alerts.yaml").read_text())
+    rules = [rule for group in alerts["groups"] for rule in group["rules"]]
+    assert {rule["labels"]["severity"] for rule in rules} == {"page", "warning"}
