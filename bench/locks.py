@@ -79,9 +79,7 @@ async def measure(packages: int, releases: int, locked: int, count: int) -> None
                 answer = await mara.post("/api/check", data=body)
                 times.append((time.process_time() - began) * 1000)
                 assert answer.status == 200, answer.body
-            print(
-                f"a lock of {locked} packages judged over HTTP: {statistics.median(times):.0f} ms"
-            )
+            print(f"check of {locked} locked packages over HTTP: {statistics.median(times):.0f} ms")
 
             await fill(hub, count, locks)
             checks = ProjectChecks(hub.hub.node, lambda: hub.hub.lock_check, hub.hub.now)
@@ -98,7 +96,7 @@ async def measure(packages: int, releases: int, locked: int, count: int) -> None
             began = time.process_time()
             await checks.check_changed()
             took = time.process_time() - began
-            print(f"these judged again, and a mail queued: {took:.2f} s")
+            print(f"affected projects rechecked and email queued: {took:.2f} s")
 
 
 def _advisory(package: str) -> dict[str, object]:
