@@ -64,7 +64,7 @@ class SettingsReloader:
             if self.hub is not None:
                 apply(config, self.hub)
         if self.hub is not None:
-            self.hub.config_file.look.set()
+            self.hub.config_file.reconfigure(config.apply, prune=config.apply_prune)
         shown = {name: declared()[name].variable_name(name) for name in names}
         reloaded = ReloadResult(
             changed=[shown[name] for name in live],

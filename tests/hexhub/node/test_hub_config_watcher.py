@@ -12,7 +12,7 @@ from hexhub.config import load
 from hexhub.domain.hub_config import config_items, hub_config
 from hexhub.formats.hub_config_file import HubFile
 from hexhub.node import hub_config_watcher
-from hexhub.node.reloading import apply
+from hexhub.node.reloading import SettingsReloader, apply
 from hexhub.task_runner import TaskRunner
 from tests.hexhub.hubs import TestHub
 
@@ -120,3 +120,20 @@ async def test_earlier_content_at_startup_is_applied_only_from_a_shared_file(hub
     await start(NEW)
     assert await start(OLD) == (["deny elm"], "bad")
     assert await start(OLD, shared=True) == (["deny oak"], "ok")
+
+
+async def test_a_reload_rereads_the_file_although_no_setting_changed(hub, tmp_path):
+    path = tmp_path / "hub.yaml"
+    config = load({"HEXHUB_APPLY": str(path), "HEXHUB_APPLY_PRUNE": "true"}, checkout=tmp_path)
+    apply(config, hub.hub)
+    reloader = SettingsReloader(config, lambda: config)
+    reloader.hub = hub.hub
+    task = hub_config_watcher.task(hub.hub)
+    write(path, OLD)
+    await task.step()
+    assert rules(hub) == ["deny oak"]
+
+    write(path, NEW)
+    await reloader.reload()
+    await task.step()
+    assert rules(hub) == ["deny elm"]
