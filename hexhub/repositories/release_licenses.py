@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING
 
 from cachetools import LRUCache
 
-from hexhub.errors import HubError, Malformed
-from hexhub.formats import tarball
+from hexhub.errors import HubError
 from hexhub.formats.version import is_stable
+from hexhub.repositories.upstream_licenses import licenses_in_tarball
 
 if TYPE_CHECKING:
     from hexhub.formats.registry_values import RegistryPackage
@@ -37,7 +37,7 @@ async def of_tarball(storage: Storage, checksum: bytes) -> tuple[str, ...]:
 async def _cached(checksum: bytes, read: Callable[[], Awaitable[bytes]]) -> tuple[str, ...]:
     if (licenses := _by_checksum.get(checksum)) is None:
         data = await read()
-        licenses = _by_checksum[checksum] = await asyncio.to_thread(_declared, data)
+        licenses = _by_checksum[checksum] = await asyncio.to_thread(licenses_in_tarball, data) or ()
     return licenses
 
 
@@ -54,11 +54,3 @@ async def of_upstream(mirror: Mirror, package: RegistryPackage, version: str) ->
         return await mirror.licenses.from_api(package.name) or ()
     except HubError:
         return ()
-
-
-def _declared(data: bytes) -> tuple[str, ...]:
-    try:
-        licenses = tarball.read_metadata(data).metadata.get("licenses")
-    except Malformed:
-        return ()
-    return tuple(map(str, licenses)) if isinstance(licenses, list) else ()

@@ -104,7 +104,7 @@ class UpstreamLicenses:
             with suppress(NotFound, BadUpstreamResponse):
                 _, found = await cache.read(
                     lambda: cache.get(path, self._files.tarball),
-                    lambda copy: self._read(copy.row, _in_tarball),
+                    lambda copy: self._read(copy.row, licenses_in_tarball),
                 )
         return found if found is not None else await self.from_api(package.name)
 
@@ -116,7 +116,7 @@ class UpstreamLicenses:
             row = self._files.index.get(f"tarballs/{package.name}-{each}.tar")
             if row is not None:
                 with suppress(HubError):
-                    return await self._read(row, _in_tarball)
+                    return await self._read(row, licenses_in_tarball)
         return None
 
     async def _read(
@@ -136,7 +136,8 @@ def _in_document(body: bytes) -> tuple[str, ...] | None:
     return _texts(meta.licenses) if meta is not None else None
 
 
-def _in_tarball(body: bytes) -> tuple[str, ...] | None:
+def licenses_in_tarball(body: bytes) -> tuple[str, ...] | None:
+    """Return the licenses that a tarball declares; None if it is malformed."""
     try:
         return _texts(tarball.read_metadata(body).metadata.get("licenses"))
     except Malformed:
