@@ -130,7 +130,7 @@ async def resume_user(call: Call) -> StreamResponse:
 @routes.post("/users/{name}/admin", allow=OPERATOR)
 async def set_admin(call: Call) -> StreamResponse:
     """Grant or revoke the hub administrator role."""
-    admin = call.body.get("admin") is not False
+    admin = parameters.flag(call, "admin", default=True)
     user = await call.hub.store.revoke(
         users.set_admin, audit.OPERATOR, call.path["name"], admin, call.now
     )

@@ -1,5 +1,10 @@
 """A request for a preview never changes anything, however it is spelled."""
 
+import asyncio
+from functools import partial
+
+from hexhub.local import control_socket
+from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package
 
 RETENTION = "/api/orgs/acme/retention"
@@ -35,3 +40,15 @@ async def test_an_endpoint_without_a_preview_refuses_dry_run(hub):
     path = "/api/packages/oak/releases/1.0.0"
     assert (await mara.delete(f"{path}?dry_run=true")).status == 400
     assert (await mara.delete(f"{path}?dry_run=false")).status == 204
+
+
+async def test_a_false_or_unreadable_flag_does_not_grant_the_administrator_role(tmp_path):
+    async with operated(tmp_path) as node:
+        await node.hub.user("olaf", admin=True)
+        await node.hub.user("mara")
+        post = partial(control_socket.request, node.data_dir, "POST", "/users/mara/admin")
+        for body, admin in (({"admin": "false"}, False), ({"admin": 0}, False), ({}, True)):
+            _, value = await asyncio.to_thread(post, body)
+            assert value["user"]["admin"] is admin, body
+        status, _ = await asyncio.to_thread(post, {"admin": "maybe"})
+        assert status == 400
