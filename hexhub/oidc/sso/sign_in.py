@@ -94,12 +94,6 @@ class Provider:
             )
         return str(address)
 
-    async def person(
-        self, attempt: AuthorizationRequest, code: str, *, ask_groups: bool = False
-    ) -> ProviderUser:
-        """Exchange the authorization code and return only the user's identity."""
-        return (await self.exchange_code(attempt, code, ask_groups=ask_groups)).person
-
     async def exchange_code(
         self, attempt: AuthorizationRequest, code: str, *, ask_groups: bool
     ) -> SignInResult:
