@@ -9,6 +9,7 @@ from hexhub.errors import NotFound, Unavailable
 from hexhub.http.call import Call
 from hexhub.sandbox.rendering import RenderLimitExceeded, RenderPending, docs_entries, docs_text
 from hexhub.schema import Release
+from hexhub.sites.shared import visibility
 from hexhub.storage.unpacked import Pack
 
 READ_MAX = 8_000_000
@@ -66,12 +67,11 @@ async def convert_html(call: Call, release: Release, page: str, enough: int | No
 
 async def _piece(call: Call, release: Release, page: str, until: float) -> str:
     digest = hashlib.sha256(page.encode()).hexdigest()
-    account = release.publisher or f"{release.repository}/{release.package}"
     try:
         text = await call.hub.sandbox.rendering.render(
             ("markdown", digest),
             "markdown",
-            account=account,
+            account=visibility.quota_account(release),
             max_wait_s=max(0.0, until - asyncio.get_running_loop().time()),
             page=page,
         )
