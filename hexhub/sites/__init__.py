@@ -1,1 +1,1 @@
-"""A node's HTTP endpoints, grouped into sites. Only `mcp` imports other sites."""
+"""A node's HTTP endpoints, grouped into sites. Sites do not import one another."""
