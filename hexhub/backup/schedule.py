@@ -13,14 +13,23 @@ import structlog
 
 from hexhub.backup import write
 from hexhub.domain.operations.backups import Outcome
-from hexhub.errors import NotFound
+from hexhub.errors import HubError, NotFound
 from hexhub.task_runner import Task, describe
 
 CHECK_INTERVAL_S = 60.0
 STAMP = "%Y%m%dT%H%M%SZ"
-NAME = re.compile(r"hexhub-(\d{8}T\d{6}Z)\.tar\.gz")
+INCOMPLETE = "-incomplete"
+NAME = re.compile(rf"hexhub-(\d{{8}}T\d{{6}}Z)(?:{INCOMPLETE})?\.tar\.gz")
 
 OutcomeCallback = Callable[[Outcome], Awaitable[None]]
+
+
+class IncompleteBackup(HubError):
+    """A backup was written without the objects that could not be read."""
+
+
+def _is_complete(path: Path) -> bool:
+    return INCOMPLETE not in path.name
 
 
 def _ignore_progress(count: int) -> None:
@@ -42,15 +51,18 @@ class Schedule:
 
     def due(self, now: datetime) -> bool:
         """Whether a backup is due, based on the newest file in the directory."""
-        self.last = max((moment for moment, _ in self.kept()), default=None)
-        return self.last is None or now - self.last >= self.every
+        files = self.kept()
+        self.last = max((moment for moment, path in files if _is_complete(path)), default=None)
+        # Incomplete files count too, or one lost object would cause a full backup at every check.
+        return all(now - moment >= self.every for moment, _ in files)
 
     async def create_backup(
         self, source: write.Source, progress: Callable[[int], None] = _ignore_progress
     ) -> Path:
         """Create a backup now and delete all but the newest `keep`. Raises OSError, ClusterError.
 
-        `progress` gets the size of each piece that is written.
+        `progress` gets the size of each piece that is written. If objects cannot be read, the file
+        is retained and IncompleteBackup is raised.
         """
         async with self._turn:
             return await self._create_backup(source, progress)
@@ -58,13 +70,37 @@ class Schedule:
     async def _create_backup(self, source: write.Source, progress: Callable[[int], None]) -> Path:
         self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         now = source.now()
-        path = self.folder / f"hexhub-{now.astimezone(UTC).strftime(STAMP)}.tar.gz"
-        pieces = write.stream(source, passphrase=self.passphrase, tables_only=self.tables_only)
+        stem = f"hexhub-{now.astimezone(UTC).strftime(STAMP)}"
+        path = self.folder / f"{stem}{INCOMPLETE}.tar.gz"
+        missing: list[bytes] = []
+        pieces = write.stream(
+            source,
+            passphrase=self.passphrase,
+            tables_only=self.tables_only,
+            on_missing=missing.append,
+        )
         await write.to_file(path, _with_progress(pieces, progress))
+        if missing:
+            self._prune()
+            raise IncompleteBackup(
+                f"{path.name} is missing {len(missing)} of its objects: "
+                "run `hexhub storage verify --deep --repair`"
+            )
+        path = path.rename(self.folder / f"{stem}.tar.gz")
         self.last = now
-        for _, old in sorted(self.kept())[: -self.keep]:
-            old.unlink(missing_ok=True)
+        self._prune()
         return path
+
+    def _prune(self) -> None:
+        """Retain the newest `keep` files, and the newest complete backup.
+
+        That backup may hold the only copy of an object that the later ones lack.
+        """
+        files = [path for _, path in sorted(self.kept())]
+        newest_complete = max(filter(_is_complete, files), default=None)
+        for old in files[: -self.keep]:
+            if old != newest_complete:
+                old.unlink(missing_ok=True)
 
     def task(self, source: write.Source, note: OutcomeCallback) -> Task:
         """Return the leader's task that creates due backups. `note` receives each result."""

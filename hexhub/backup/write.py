@@ -54,12 +54,16 @@ class Source:
 
 
 async def stream(
-    source: Source, *, passphrase: str | None, tables_only: bool = False
+    source: Source,
+    *,
+    passphrase: str | None,
+    tables_only: bool = False,
+    on_missing: Callable[[bytes], None] = lambda checksum: None,
 ) -> AsyncIterator[bytes]:
     """Stream a backup. Without a passphrase, the root secret is omitted.
 
     Raises ClusterError when no snapshot could be taken. An object that cannot be read is listed in
-    the manifest as missing, and the backup continues.
+    the manifest as missing and reported to `on_missing`, and the backup continues.
     """
     writer = _Writer()
     with ExitStack() as opened:
@@ -88,6 +92,7 @@ async def stream(
             blob = await source.storage.open(checksum)
         except HubError:
             missing.append(checksum.hex())
+            on_missing(checksum)
             continue
         chunks = blob.chunks(0, blob.size)
         async for piece in writer.member(OBJECTS + checksum.hex(), blob.size, chunks):

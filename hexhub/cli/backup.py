@@ -137,11 +137,14 @@ def _describe_backup(file: Path, checked: read.VerifiedBackup) -> dict[str, Any]
 
 
 def _format_summary(value: dict[str, Any]) -> str:
-    return (
-        f"{value['file']}: intact, created at {value['created_at']}, log entry {value['applied']}, "
+    state = "incomplete" if value["missing"] else "intact"
+    summary = (
+        f"{value['file']}: {state}, created at {value['created_at']}, "
+        f"log entry {value['applied']}, "
         f"{value['objects']} objects, {value['content_bytes']} bytes, secrets {value['secrets']}, "
         f"signed by {value['fingerprint']}"
     )
+    return "\n".join([summary, *(f"missing  {checksum}" for checksum in value["missing"])])
 
 
 @backup.command("verify")

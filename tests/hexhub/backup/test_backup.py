@@ -6,16 +6,19 @@ import io
 import os
 import tarfile
 from collections.abc import AsyncIterator
+from contextlib import suppress
 from datetime import timedelta
 from pathlib import Path
 
 import pytest
+from click.testing import CliRunner
 from hypothesis import HealthCheck, given, settings as hypothesis_settings, strategies as st
 
 from hexhub import config
 from hexhub.backup import InvalidBackup, read, restore, secret, write
 from hexhub.backup.schedule import Schedule
-from hexhub.errors import CannotStart
+from hexhub.cli.backup import verify
+from hexhub.errors import CannotStart, HubError
 from hexhub.node import app, components
 from tests.hexhub import hubs
 from tests.hexhub.hubs import TestHub
@@ -310,3 +313,38 @@ def test_a_header_with_invalid_utf8_is_refused(tmp_path):
     path = archive(tmp_path / "broken", (tarfile.TarInfo(read.HEADER), b'{"version": "\x81"}'))
     with pytest.raises(InvalidBackup, match="header cannot be read"):
         read.verify(path)
+
+
+async def test_incomplete_scheduled_backups_fail_and_never_replace_a_complete_one(filled, tmp_path):
+    source, every = filled.hub.backup_source(), timedelta(hours=6)
+    schedule = Schedule(
+        folder=tmp_path / "backups", every=every, keep=1, passphrase=None, tables_only=False
+    )
+    complete = await schedule.create_backup(source)
+    last_success = schedule.last.replace(microsecond=0)
+    next((filled.folder / "data/storage").glob("??/*")).unlink()
+    outcomes = []
+
+    async def record(outcome):
+        outcomes.append(outcome)
+
+    for _ in range(2):
+        filled.clock.ahead += every
+        with suppress(HubError):
+            await schedule.task(source, record).step()
+        assert complete.exists()
+        assert not schedule.due(filled.clock())
+
+    assert (schedule.failures, schedule.last) == (2, last_success)
+    (incomplete,) = set(schedule.folder.iterdir()) - {complete}
+    assert incomplete.name in outcomes[-1].error
+    assert read.verify(schedule.find(incomplete.name)).objects == 1
+
+
+async def test_the_verify_command_lists_missing_objects(filled, tmp_path):
+    lost = next((filled.folder / "data/storage").glob("??/*"))
+    lost.unlink()
+    path = await backup(filled, tmp_path / "b")
+    output = CliRunner().invoke(verify, [str(path)]).output
+    assert f"{path}: incomplete," in output
+    assert f"missing  {lost.name}" in output
