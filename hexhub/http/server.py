@@ -19,7 +19,7 @@ from hexhub.http.response_cache import socket_io
 from hexhub.http.response_cache.cache_admission import OnCached
 from hexhub.http.response_cache.framing import Framing
 from hexhub.http.response_cache.lookup import CacheLookup, Hit
-from hexhub.http.response_cache.socket_io import HEAD_S, JOINED_MAX, KEEPALIVE_S, STALL_S
+from hexhub.http.response_cache.socket_io import HEAD_S, KEEPALIVE_S, STALL_S
 
 HEADER_SIZE_MAX = 32 * 1024
 """Per header. SSO proxies set domain-wide cookies that together exceed 8 KB."""
@@ -207,23 +207,13 @@ class Connection(RequestHandler):
             return self._send_file(cache, hit)
         # The transport's buffer is empty, so writing past it keeps the order. TLS has no descriptor.
         try:
-            if self._fd < 0:
-                sent = 0
-            elif len(body) <= JOINED_MAX:
-                sent = os.write(self._fd, head + body)
-            else:
-                sent = os.writev(self._fd, (head, body))
-        except BlockingIOError:
-            sent = 0
+            unsent = (head + body,) if self._fd < 0 else socket_io.write(self._fd, head, body)
         except OSError:
             transport.abort()
             return True
-        if sent == len(head) + len(body):
-            self._idle = True
-        elif sent < len(head):
-            transport.write(head[sent:] + body)
-        else:
-            transport.write(memoryview(body)[sent - len(head) :])
+        self._idle = not unsent
+        for part in unsent:
+            transport.write(part)
         cache.record(hit)
         if self._handed is not None:
             self._give_back(self._handed.lender, hit)
