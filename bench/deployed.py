@@ -233,7 +233,7 @@ def tls(bench: Bench) -> Iterator[list[str]]:
 def storage(bench: Bench) -> Iterator[list[str]]:
     settings = bench.stack.enter_context(services.minio(bench.folder / "minio"))
     for kind in ("s3", "hybrid"):
-        node = bench.node(kind, STORAGE_TYPE=kind, S3_BUCKET_PATH=kind, **settings)
+        node = bench.node(kind, **settings | {"STORAGE_TYPE": kind, "S3_BUCKET_PATH": kind})
         publish(node, node.key(), NAMES)
         yield bench.compare(
             f"20 KB tarball, `{kind}` storage on MinIO",

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import os
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -12,6 +11,7 @@ from pathlib import Path
 
 from bench import nginx, nodes
 from bench.nodes import BenchNode
+from tests.end_to_end.minio import Minio
 
 BARE_AIOHTTP = """
 import asyncio, sys, uvloop
@@ -27,9 +27,9 @@ uvloop.run(main())
 
 
 @contextmanager
-def _serving(port: int, *command: str | Path, **variables: str) -> Iterator[BenchNode]:
+def _serving(port: int, *command: str | Path) -> Iterator[BenchNode]:
     quiet = subprocess.DEVNULL
-    started = subprocess.Popen(command, env=os.environ | variables, stdout=quiet, stderr=quiet)
+    started = subprocess.Popen(command, stdout=quiet, stderr=quiet)
     with nodes.ended(started) as process:
         server = BenchNode.of(port, {}, process)
         server.wait_until_it_listens()
@@ -84,24 +84,9 @@ PROXIES = {"HAProxy": _haproxy, "nginx": _nginx, "Traefik": _traefik}
 @contextmanager
 def minio(folder: Path) -> Iterator[dict[str, str]]:
     """MinIO with one bucket. Yields the settings with which a node uses it."""
-    (folder / "bench").mkdir(parents=True)
-    port, secret = nodes.free_port(), os.urandom(12).hex()
-    command = ("minio", "server", "--quiet", "--address", f"127.0.0.1:{port}", folder)
-    with _serving(
-        port,
-        *command,
-        MINIO_ROOT_USER="bench",
-        MINIO_ROOT_PASSWORD=secret,
-        MINIO_BROWSER="off",
-        MINIO_UPDATE="off",
-    ) as server:
-        server.wait_for("/minio/health/cluster")
-        yield {
-            "S3_BUCKET": "bench",
-            "AWS_S3_HOST": "127.0.0.1",
-            "AWS_S3_PORT": str(port),
-            "AWS_S3_SCHEME": "http",
-            "AWS_S3_PATH_STYLE": "true",
-            "AWS_ACCESS_KEY_ID": "bench",
-            "AWS_SECRET_ACCESS_KEY": secret,
-        }
+    server = Minio(folder)
+    try:
+        server.start()
+        yield server.settings
+    finally:
+        server.stop()
