@@ -1,7 +1,7 @@
 """The hit path: from the bytes of a request to the bytes that its handler would have sent.
 
-Nearly every request of a busy node runs through `find` and `record`, where a function call is about
-2% of the cost. They are therefore flat, and call out only for work that is memoized.
+Nearly every request of a busy node runs through `find` and `record`. They are therefore flat, and
+call out only for work that is memoized.
 """
 
 from __future__ import annotations
@@ -39,6 +39,8 @@ if TYPE_CHECKING:
     from hexhub.http.response_cache.address_rules import AddressFilter
 
 MEMO_MAX = 4096
+MEMO_KEY_MAX = 2048
+"""Longer header values are not memoized, which bounds the memory of the memos."""
 RELEARN_AFTER = 2048
 """Requests with other headers after which the layout changes. This bounds the time spent compiling."""
 
@@ -170,9 +172,8 @@ class CacheLookup:
         """Return the memoized cache variant and credential for a request's header values."""
         profile = self._profiles.get(values)
         if profile is None:
-            if len(self._profiles) >= MEMO_MAX:
-                self._profiles.clear()
-            profile = self._profiles[values] = request_matcher.profile(values, self._docs_host)
+            profile = request_matcher.profile(values, self._docs_host)
+            _memoize(self._profiles, values, profile, sum(map(len, filter(None, values))))
         return profile
 
     def _find_conditional(self, request: bytes, profile: Profile, tags: bytes) -> CacheEntry | None:
@@ -215,10 +216,16 @@ class CacheLookup:
         ip = rules.client(peer, (forwarded or b"").strip().decode())
         if not rules.admits(ip, limited=False):
             return None
-        if len(self._clients) >= MEMO_MAX:
-            self._clients.clear()
-        client = self._clients[key] = (ip, rules.admits(ip, limited=True))
+        client = (ip, rules.admits(ip, limited=True))
+        _memoize(self._clients, key, client, len(forwarded or b""))
         return client
+
+
+def _memoize(memo: dict[Any, Any], key: object, value: object, key_size: int) -> None:
+    if key_size <= MEMO_KEY_MAX:
+        if len(memo) >= MEMO_MAX:
+            memo.clear()
+        memo[key] = value
 
 
 def _matches(tags: bytes, entry: CacheEntry) -> bool:
