@@ -4,17 +4,19 @@ import re
 from collections import Counter
 from datetime import timedelta
 from types import SimpleNamespace
+from urllib.parse import urlsplit
 
 import pytest
 from aiohttp.web import BaseRequest
 
-from hexhub.http import dispatch
+from hexhub.http import auth, dispatch
 from hexhub.http.request_log import RequestLog
 from hexhub.http.response_cache.lookup import CacheLookup
 from hexhub.http.response_cache.request_matcher import BYPASS_HEADERS, CAPTURED_HEADERS
 from hexhub.sites import repo_mirror
 from hexhub.telemetry import tracing
 from tests.hexhub import hubs
+from tests.hexhub.browser import Browser
 from tests.hexhub.mirrors import mirroring
 from tests.hexhub.raw import wire
 from tests.support.packages import docs_archive, tarball
@@ -138,6 +140,43 @@ async def test_private_docs_are_cached_for_permitted_keys_only(owner, hits):
         assert (await stranger.get(path)).status == 302
         assert (await owner.hub.nobody.get(path)).status == 302
     assert hits == ["mara"]
+
+
+async def test_a_grant_expires(owner, hits):
+    for _ in range(2):
+        await owner.get("/repos/acme/packages/hidden")
+    owner.hub.clock.ahead += timedelta(seconds=auth.GRANT_TTL_S)
+    assert (await owner.get("/repos/acme/packages/hidden")).status == 200
+    assert hits == ["mara"]
+
+
+@pytest.mark.parametrize("credential", ["key", "docs token"])
+async def test_private_responses_are_served_only_under_the_read_lease(
+    owner, hits, monkeypatch, credential
+):
+    hub, caller, path = owner.hub, owner, "/repos/acme/docs/hidden/1.0.0/"
+    if credential == "docs token":
+        await hub.user("nils", password="a long test password")
+        await owner.request("POST", "/api/orgs/acme/members", json={"name": "nils", "role": "read"})
+        browser = Browser(hub)
+        await browser.sign_in("nils", "a long test password")
+        caller, path = hub.nobody, urlsplit((await browser.get(path)).location).path
+    for _ in range(2):
+        await caller.get(path)
+    assert len(hits) == 1
+    monkeypatch.setattr(type(hub.hub.store), "lease_valid", False)
+    assert (await caller.get(path)).status == 200  # the handler checks again
+    assert len(hits) == 1
+
+
+async def test_a_request_inside_an_unfinished_head_is_not_served(owner, hits):
+    async with wire(owner.hub.url) as connection:
+        await get(connection)
+        connection.send(b"GET /nothing HTTP/1.1\r\nX-Note: ")
+        assert await connection.silent()
+        connection.send(REQUEST)
+        assert (await connection.answer()).status == 404
+    assert hits == []
 
 
 def test_the_token_of_private_docs_is_not_logged():
