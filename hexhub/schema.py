@@ -883,6 +883,8 @@ class ProjectLock(Record, kw_only=True):
     uploaded_at: datetime
     changed_at: datetime
     created_at: datetime
+    unreadable: tuple[str, ...] = ()
+    """Repositories that made the upload's check incomplete; at most 200."""
 
 
 @schema.table(

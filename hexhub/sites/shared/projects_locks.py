@@ -201,9 +201,18 @@ async def upload(
         if each.not_checked not in (OTHER_REPOSITORY, NO_ACCESS)
     }
     sees = tuple(sorted(visible - {PUBLIC, organization}))
+    denied = {
+        each.release.organization for each in report.releases if each.not_checked == NO_ACCESS
+    }
+    unreadable = tuple(sorted(denied)[:200])
     # The same rebar.lock can resolve to other repositories than it did before.
     moved = [each.organization for each in known or ()] != [each.organization for each in releases]
-    if before is not None and before.checksum == checksum and before.sees == sees and not moved:
+    if (
+        before is not None
+        and before.checksum == checksum
+        and (before.sees, before.unreadable) == (sees, unreadable)
+        and not moved
+    ):
         stored = before
         await hub.store.transact(projects.touch_lock, before, call.origin.by, call.now)
     else:
@@ -221,6 +230,7 @@ async def upload(
             if known is not None
             else (),
             sees=sees,
+            unreadable=unreadable,
             uploaded_by=call.origin.by,
             uploaded_at=call.now,
             changed_at=call.now,
@@ -284,6 +294,13 @@ async def recheck(call: Call, lock: ProjectLock) -> Report:
     checked = await call.hub.lock_check.check(
         loaded.releases, visibility(call), lock.organization, lock.project
     )
+    if unreadable := set(lock.unreadable):
+        checked = await time_slices.gather(
+            replace(each, not_checked=NO_ACCESS)
+            if each.not_checked == OTHER_REPOSITORY and each.release.organization in unreadable
+            else each
+            for each in checked
+        )
     return Report(lock.file, checked, loaded.external)
 
 

@@ -207,3 +207,12 @@ async def test_a_reference_becomes_a_valid_uri_in_sarif(hub):
     answer = await hub.nobody.post("/api/check?format=sarif", data=AFFECTED)
     (rule,) = json.loads(answer.body)["runs"][0]["tool"]["driver"]["rules"]
     assert rule["helpUri"] == "https://example.org/a%20b%7C%C3%BC?c=%20#d"
+
+
+async def test_a_stored_lock_file_with_unreadable_packages_stays_incomplete(hub, mara):
+    path = "/api/orgs/acme/projects/shop"
+    uploaded = await mara.request("PUT", f"{path}/lock", data=lock_from("hexpm:beta"))
+    assert uploaded.value["outcome"] == "incomplete"
+    assert (await mara.get(path)).value["outcome"] == "incomplete"
+    await mara.request("PUT", f"{path}/lock?third_party=hexpm:beta", data=lock_from("hexpm:beta"))
+    assert (await mara.get(path)).value["outcome"] == "passed"
