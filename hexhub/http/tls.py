@@ -21,6 +21,7 @@ class Certificates:
         """Raises CannotStart if the files are unreadable or the key does not match."""
         self._files = (certificate, key)
         self._seen = self._state()
+        self._problem: str | None = None
         self.look_now = asyncio.Event()
         """Set it to check the files now."""
         try:
@@ -79,10 +80,13 @@ class Certificates:
         log = structlog.get_logger()
         try:
             if await asyncio.to_thread(self.reload_if_changed):
+                self._problem = None
                 log.info("TLS certificate reloaded", path=str(self._files[0]))
         except CannotStart as error:
             log.error("TLS certificate reload failed; using the previous one", reason=str(error))
-            raise
+            self._problem = str(error)
+        if self._problem is not None:  # the task must not report success while the pair is invalid
+            raise CannotStart(self._problem)
 
 
 def _no_password() -> str:

@@ -117,3 +117,14 @@ def test_a_node_speaks_tls_and_nothing_else(tmp_path: Path) -> None:
     finally:
         node.send_signal(signal.SIGTERM)
         assert node.wait(30) == 0
+
+
+async def test_the_reload_task_fails_until_the_pair_is_valid(tmp_path):
+    certificate, key = certificates.write(tmp_path, "hub.example.org")
+    served = Certificates(certificate, key)
+    certificate.write_text("rubbish")
+    for _ in range(2):
+        with pytest.raises(CannotStart):
+            await served._reload()
+    certificates.write(tmp_path, "hub.example.org")
+    await served._reload()
