@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Options, as_json, format_table, quote_segment, show
+from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 
 RUN_TIMEOUT_S = 600.0
 
@@ -22,7 +22,9 @@ def retention() -> None:
 
 
 def _path_and_query(where: str) -> tuple[str, dict[str, str]]:
-    repository, _, package = where.partition("/")
+    repository, slash, package = where.partition("/")
+    if slash and not package:  # an unset variable must not widen a policy to the organization
+        raise Failed(f"{where} names no package: use REPOSITORY or REPOSITORY/NAME", 2)
     return f"/retention/{quote_segment(repository)}", {"package": package} if package else {}
 
 
