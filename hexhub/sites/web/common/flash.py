@@ -46,7 +46,7 @@ MESSAGES = {
     "/manage/{repository}/{name}/retire": "Release retired.",
     "/manage/{repository}/{name}/unpublisher": "Trusted publisher removed.",
     "/orgs": "Organization created.",
-    "/orgs/{name}/invitations": "Invitation withdrawn.",
+    "/orgs/{name}/invitations": "Invitation revoked.",
     "/orgs/{name}/keys/revoke": "API key revoked.",
     "/orgs/{name}/members": "Member added.",
     "/orgs/{name}/policies/delete": "Policy deleted.",
