@@ -8,7 +8,6 @@ import http.client
 import itertools
 import os
 import signal
-import subprocess
 import sys
 import threading
 from collections import Counter
@@ -21,14 +20,13 @@ from hexhub.local import control_socket
 from tests.end_to_end.balancers import in_front_of
 from tests.end_to_end.minio import Minio
 from tests.end_to_end.traffic import MixDeveloper, package, sha256
-from tests.programs import cannot
 from tests.support import members
 from tests.support.members import SECRET, MemberNode, until
 from tests.support.node import ROOT, run
+from tests.upgrade import releases
 
 pytestmark = [pytest.mark.release, pytest.mark.mix, pytest.mark.timeout(900)]
 
-PREVIOUS_RELEASE = "f7dc888"
 PRIVATE = "/repos/acme/tarballs/inner-1.0.0.tar"
 WITHOUT_GRACE = """
 import runpy
@@ -148,18 +146,7 @@ class Drill:
 
 @pytest.fixture
 def previous(tmp_path):
-    archive = subprocess.run(
-        ["git", "archive", PREVIOUS_RELEASE, "hexhub", "cluster"],
-        cwd=ROOT,
-        capture_output=True,
-        check=False,
-    )
-    if archive.returncode:
-        cannot(f"this clone does not contain {PREVIOUS_RELEASE}")
-    folder = tmp_path / "previous"
-    folder.mkdir()
-    subprocess.run(["tar", "-x", "-C", folder], input=archive.stdout, check=True)
-    return folder
+    return releases.check_out(releases.PREVIOUS, tmp_path / "previous")
 
 
 @pytest.fixture

@@ -23,6 +23,7 @@ def test_each_provider_is_there():
 def test_the_example_configures_the_provider(tmp_path: Path, name: str):
     secret, file = tmp_path / "oidc", tmp_path / "hexhub.toml"
     secret.write_text("secret\n")
+    assert BLOCKS[name].count("\n") == (6 if name == "Entra ID" else 5)
     file.write_text(BLOCKS[name].replace("/run/secrets/oidc", str(secret)))
     found = provider_settings(load({}, checkout=tmp_path, file=file))
     assert found is not None

@@ -111,6 +111,7 @@ async def test_the_api_shows_what_would_go_before_it_does(hub: TestHub, mara: Pe
     tried = await mara.put(path, {"keep": 4, "dry_run": True})
     assert tried.value["going"] == {"core": ["1.0.0-dev.1"]}
     stored = (await mara.get(path)).value
+    assert stored.keys() == {"rules", "effective", "restorable"}
     assert (stored["rules"], stored["restorable"]) == (None, [])
     assert (await mara.put(path, {"keep": 4})).status == 200
     assert (await mara.get(path)).value["rules"] == {

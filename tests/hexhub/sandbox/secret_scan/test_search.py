@@ -88,6 +88,7 @@ def test_some_files_are_told_by_their_name(name: str) -> None:
 def test_a_package_exempts_files_as_hex_writes_it() -> None:
     files = {"test/fixtures/a/key.ex": token(1), "lib/a.ex": token(2)}
     plain = process.scan(package("pine", "1.0.0"))
+    assert plain.keys() == {"found", "ignore", "ignored", "candidates", "overflowed"}
     assert (plain["found"], plain["ignore"], plain["ignored"]) == ([], (), 0)
     contents = gzip.compress(plain_tar(files), mtime=0)
     said = metadata("pine", secret_scan={"ignore": ["test/fixtures/**"]})
