@@ -37,7 +37,8 @@ async def of_tarball(storage: Storage, checksum: bytes) -> tuple[str, ...]:
 async def _cached(checksum: bytes, read: Callable[[], Awaitable[bytes]]) -> tuple[str, ...]:
     if (licenses := _by_checksum.get(checksum)) is None:
         data = await read()
-        licenses = _by_checksum[checksum] = await asyncio.to_thread(licenses_in_tarball, data) or ()
+        declared = await asyncio.to_thread(licenses_in_tarball, data)
+        licenses = _by_checksum[checksum] = declared or ()
     return licenses
 
 
