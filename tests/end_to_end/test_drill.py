@@ -146,7 +146,7 @@ class Drill:
 
 @pytest.fixture
 def previous(tmp_path):
-    return releases.check_out(releases.PREVIOUS, tmp_path / "previous")
+    return releases.check_out(releases.SECOND, tmp_path / "previous")
 
 
 @pytest.fixture

@@ -6,7 +6,10 @@ from tests.programs import cannot
 from tests.support.node import ROOT
 
 FIRST = "786dbe0b16cca50f6c3f1719a7b7f1ea54e4a18f"
+SECOND = "f7dc888b0a8bf9e3565c932434600454bb37b7bb"
+"""Like FIRST, this build reports version 0.1.0."""
 PREVIOUS = (ROOT / "tests/upgrade/BASE").read_text().strip()
+ALL = {"first": FIRST, "second": SECOND, "previous": PREVIOUS}
 
 
 def check_out(commit, folder):

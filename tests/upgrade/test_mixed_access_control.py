@@ -1,4 +1,4 @@
-"""Access control in a cluster where one member still runs the previous release."""
+"""Access control in a cluster where one member still runs version 0.1.0."""
 
 import json
 import socket
@@ -73,7 +73,7 @@ def check_suspensions(new, old):
 
 
 def test_suspensions_and_approvals_hold_with_an_older_member(tmp_path, sso):
-    root = releases.check_out(releases.PREVIOUS, tmp_path / "old")
+    root = releases.check_out(releases.SECOND, tmp_path / "old")
     members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", WORKERS="2", **sso)
     try:
         members.wait_until_healthy()

@@ -8,7 +8,7 @@ import sys
 import pytest
 
 from tests.upgrade import public_api
-from tests.upgrade.releases import FIRST, PREVIOUS, check_out
+from tests.upgrade.releases import ALL, check_out
 
 
 def is_compatible(old, new):
@@ -23,7 +23,7 @@ def is_compatible(old, new):
     ) and all(optional or [name, kind, False] in before for name, kind, optional in after)
 
 
-@pytest.mark.parametrize("commit", [FIRST, PREVIOUS], ids=["first", "previous"])
+@pytest.mark.parametrize("commit", list(ALL.values()), ids=list(ALL))
 def test_public_names_and_arguments_still_exist(tmp_path, commit):
     release = check_out(commit, tmp_path / "release")
     output = subprocess.check_output(

@@ -12,6 +12,7 @@ import pytest
 from click.testing import CliRunner
 
 from hexhub.cli import hexhub
+from hexhub.domain.core.cluster_version import SCHEMA_OF_RELEASE
 from hexhub.schema import schema
 from tests.hexhub.packages import docs, package
 from tests.support.members import Members, start, until
@@ -140,7 +141,8 @@ def test_a_dry_run_says_what_a_start_would_do_and_does_nothing(number: str, tmp_
     environ = {"DATA_DIR": str(tmp_path / "data"), "SECRET_KEY_BASE": SECRET}
     said = CliRunner(env=environ).invoke(hexhub, ["serve", "--dry-run"])
     assert said.exit_code == 0, said.output
-    assert "format 1, schema 1" in said.output
+    stored = SCHEMA_OF_RELEASE.get(number.partition("-")[2], 1)
+    assert f"format 1, schema {stored}" in said.output
     value = json.loads(
         CliRunner(env=environ).invoke(hexhub, ["serve", "--dry-run", "--json"]).output
     )
@@ -188,7 +190,7 @@ def test_a_backup_of_an_earlier_format_is_restored(number: str, tmp_path: Path) 
         assert node.stop() == 0
 
 
-@pytest.fixture(params=[releases.FIRST, releases.PREVIOUS], ids=["first", "previous"])
+@pytest.fixture(params=list(releases.ALL.values()), ids=list(releases.ALL))
 def base(request: pytest.FixtureRequest, tmp_path: Path) -> Path:
     """The code of an earlier release, in a folder of its own."""
     return releases.check_out(request.param, tmp_path / "base")
