@@ -53,8 +53,12 @@ class CacheIndex:
         if self._surveyed:
             return
         self._surveyed = True  # set first: the subscription covers changes during the scan
-        async for rows in table_scans.rows(self._store, CachedFile):
-            self.removed.update(row.path for row in rows if row.removed_at is not None)
+        try:
+            async for rows in table_scans.rows(self._store, CachedFile):
+                self.removed.update(row.path for row in rows if row.removed_at is not None)
+        except BaseException:
+            self._surveyed = False
+            raise
 
     def _changed(self, change: Change) -> None:
         if change.keys is None:

@@ -7,9 +7,10 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, TypeVar
 
@@ -21,12 +22,12 @@ from hexhub.derived.package_values import Name
 from hexhub.domain.operations import cached_files
 from hexhub.domain.publishing import docs
 from hexhub.domain.rules import upstream_names
-from hexhub.errors import HubError
+from hexhub.errors import NotFound
 from hexhub.schema import PUBLIC, AllowedName, CachedFile, Package, Release, ReservedName
 from hexhub.search import sources
 from hexhub.search.index import Hit, Index
 from hexhub.storage.unpacked import PackCache
-from hexhub.task_runner import Task
+from hexhub.task_runner import Batch, Task
 
 if TYPE_CHECKING:
     from cluster import Store
@@ -34,6 +35,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 POLL_EVERY_S = 600.0
+LOOKUP_MAX = 200
+"""Packages compared with the index at a time, so that the event loop runs in between."""
 LIMIT_MAX = 50
 KEPT_ITEMS_MAX = 1_000_000
 """Index size at which upstream documentation is no longer added."""
@@ -66,6 +69,8 @@ class DocsSearch:
         self._thread = ThreadPoolExecutor(1, "search")
         self._index: Index | None = None
         self._stale: set[tuple[str, str]] = set()
+        self._failed: set[Name] = set()
+        """Packages to retry in the next run."""
         self._indexed: set[Name] = set()
         """Superset of the indexed packages, to avoid SQLite lookups for all others."""
         self._all = True
@@ -148,35 +153,43 @@ class DocsSearch:
 
     async def _catch_up(self) -> None:
         if self._all:
-            known = await self._run(lambda index: index.sources())
-            self._all = False
-            self._indexed = set(known)
-            self._stale |= self._cached_packages()
-            self._stale |= set(known)
+            await self._mark_all_stale()
+        self._stale |= self._failed
+        with Batch() as batch:
+            while changed := tuple(islice(self._stale, LOOKUP_MAX)):
+                known = await self._known(changed)
+                for name in changed:
+                    self._stale.discard(name)
+                    self._failed.add(name)
+                    with batch.item("/".join(name)):
+                        await self._update(name, known.get(name))
+                        self._failed.discard(name)
+
+    async def _mark_all_stale(self) -> None:
+        self._indexed = set(await self._run(lambda index: index.sources()))
+        self._all = False  # before the scan, because a snapshot may arrive during it
+        try:
+            self._stale |= self._indexed | self._cached_packages()
             async for rows in table_scans.rows(self._store, Release):
                 self._stale |= {(row.repository, row.package) for row in rows if row.has_docs}
-            await self._update(tuple(self._stale), known)
-        while changed := tuple(self._stale):
-            await self._update(changed, await self._known(changed))
+        except BaseException:
+            self._all = True
+            raise
 
     async def _known(self, names: Iterable[Name]) -> dict[Name, str]:
         """Return the checksum of the indexed archive for each of these packages that has one."""
         asked = [name for name in names if name in self._indexed]
         return await self._run(lambda index: index.sources_of(asked)) if asked else {}
 
-    async def _update(self, changed: Iterable[Name], known: Mapping[Name, str]) -> None:
-        """Reindex the packages whose newest archive differs from its checksum in `known`."""
-        for repository, package in changed:
-            self._stale.discard((repository, package))
-            found = self._newest(repository, package)
-            if found is None:
-                if (repository, package) in known:
-                    await self._run(
-                        lambda index, r=repository, p=package: index.remove(r, p)  # type: ignore[misc]
-                    )
-            elif known.get((repository, package)) != found.checksum.hex():
-                self._indexed.add((repository, package))
-                await self._put(found)
+    async def _update(self, name: Name, indexed_checksum: str | None) -> None:
+        """Reindex a package if its newest archive is not the indexed one."""
+        found = self._newest(*name)
+        if found is None:
+            if indexed_checksum is not None:
+                await self._run(lambda index: index.remove(*name))
+        elif indexed_checksum != found.checksum.hex():
+            self._indexed.add(name)
+            await self._put(found)
 
     def _newest(self, repository: str, package: str) -> _Source | None:
         """The documentation to index for a package: the one published here, else the newest cached one."""
@@ -199,7 +212,7 @@ class DocsSearch:
     async def _put(self, source: _Source) -> None:
         try:
             pack = await self._unpacked.get("docs", source.checksum)
-        except (HubError, TimeoutError) as error:
+        except NotFound as error:  # an invalid archive; retrying cannot help
             structlog.get_logger().warning(
                 "docs not indexed", package=source.package, error=str(error)
             )

@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import timedelta
+from unittest.mock import patch
 
 import msgspec
+import pytest
 import pytest_asyncio
 
+from hexhub.derived import table_scans
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import release_rules
@@ -149,6 +152,8 @@ async def test_kept_tarballs_of_removed_releases_are_marked_until_they_come_back
     # What is read anew after a start, or when another node's tables come as a whole.
     copies.removed.clear()
     copies._surveyed = False
+    with patch.object(table_scans, "rows", side_effect=MemoryError), pytest.raises(MemoryError):
+        await copies.load_removed()
     await copies.load_removed()
     assert copies.removed == {"tarballs/larch-1.0.0.tar"}
 

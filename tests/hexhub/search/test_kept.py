@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from unittest.mock import patch
+
 import pytest
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import upstream_names
+from hexhub.errors import Unavailable
 from hexhub.search import docs as docs_search
 from tests.hexhub.mirrors import Pair
 from tests.support.packages import docs_archive
@@ -73,3 +76,13 @@ async def test_a_full_index_takes_no_docs_of_the_upstream(
     await document(pair, "cache", "1.0.0", "kindling")
     await pair.get("/docs/cache/1.0.0/")
     assert await found(pair, "kindling") == []
+
+
+async def test_docs_are_indexed_after_a_storage_outage(pair):
+    search = pair.hub.hub.search.docs
+    await document(pair, "cache", "1.0.0", "kindling")
+    with patch.object(search._unpacked, "get", side_effect=Unavailable("storage is down")):
+        assert (await pair.get("/docs/cache-1.0.0.tar.gz")).status == 200
+        assert await found(pair, "kindling") == []
+    await pair.hub.settled(lambda: not search._failed)
+    assert await found(pair, "kindling") == [("cache", "1.0.0")]
