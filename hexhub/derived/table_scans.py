@@ -1,19 +1,21 @@
-"""Scans large tables in short time slices, so that the event loop keeps serving requests."""
+"""Scans large tables in time slices or on a thread, so that the event loop keeps serving requests."""
 
 from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import AsyncIterator
-from typing import TYPE_CHECKING, TypeVar
+from collections.abc import AsyncIterator, Callable
+from typing import TYPE_CHECKING, Concatenate, ParamSpec, TypeVar
 
 from cluster import Change, Record
 from hexhub.domain.core import objects
 
 if TYPE_CHECKING:
-    from cluster import Store
+    from cluster import Store, View
 
 R = TypeVar("R", bound=Record)
+T = TypeVar("T")
+P = ParamSpec("P")
 
 TIME_SLICE_S = 0.002
 """Length of a time slice."""
@@ -71,6 +73,18 @@ async def collect_rows(
                 return found
         after = tuple(getattr(found[-1], field) for field in fields)
         await asyncio.sleep(0)
+
+
+async def read_in_thread(
+    store: Store, read: Callable[Concatenate[View, P], T], /, *args: P.args, **kwargs: P.kwargs
+) -> T:
+    """Run a slow `read` on a thread, in one consistent view."""
+
+    def run() -> T:
+        with store.view() as view:
+            return read(view, *args, **kwargs)
+
+    return await asyncio.to_thread(run)
 
 
 async def referenced_objects(store: Store, *, settle_s: float | None = None) -> set[bytes]:

@@ -35,7 +35,7 @@ async def list_all(call: Call) -> StreamResponse:
 @routes.put("/quotas/{repository}", allow=OPERATOR)
 async def put(call: Call) -> StreamResponse:
     """Limit `bytes` and `packages` of a repository; null for no limit."""
-    quota = await call.hub.store.transact(
+    quota = await call.hub.store.transact_in_thread(
         quotas.put,
         BY_OPERATOR,
         call.path["repository"],

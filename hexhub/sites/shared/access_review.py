@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable
 from typing import Any, TypeVar
 
 from cluster import View
+from hexhub.derived import table_scans
 from hexhub.domain.lifecycle import access_review
 from hexhub.http.call import Call
 
@@ -24,8 +24,4 @@ async def concerns(call: Call) -> list[access_review.Concern]:
 
 
 async def _read(call: Call, report: Callable[[View], T]) -> T:
-    def build() -> T:
-        with call.hub.store.view() as view:
-            return report(view)
-
-    return await asyncio.to_thread(build)
+    return await table_scans.read_in_thread(call.hub.store, report)

@@ -9,6 +9,7 @@ from datetime import datetime
 import structlog
 
 from cluster import ClusterError, TooLarge, Transaction
+from hexhub.derived import table_scans
 from hexhub.domain.core import encryption
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import batches, config_items, hub_config
@@ -68,12 +69,7 @@ async def apply(
 
 async def export_config(hub: Hub) -> HubFile:
     """Export the current configuration, off the event loop because it can be large."""
-
-    def read() -> HubFile:
-        with hub.store.view() as view:
-            return hub_config.export_config(view)
-
-    return await asyncio.to_thread(read)
+    return await table_scans.read_in_thread(hub.store, hub_config.export_config)
 
 
 async def _dry_run(

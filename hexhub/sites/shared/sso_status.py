@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import asyncio
-
+from hexhub.derived import table_scans
 from hexhub.domain.sso import sso_status
 from hexhub.domain.sso.sso_status import Status
 from hexhub.hub import Hub
@@ -18,10 +17,10 @@ async def load(hub: Hub) -> Status:
     if settings is None:
         return Status([], [], [])
 
-    def read() -> Status:
-        with hub.store.view() as view:
-            return sso_status.status(
-                view, settings.issuer, hub.keys.root, rechecks=bool(settings.recheck)
-            )
-
-    return await asyncio.to_thread(read)
+    return await table_scans.read_in_thread(
+        hub.store,
+        sso_status.status,
+        settings.issuer,
+        hub.keys.root,
+        rechecks=bool(settings.recheck),
+    )

@@ -25,8 +25,10 @@ async def put(call: Call) -> dict[str, str]:
                 await store.transact(quotas.remove, call.origin, repository, call.now)
         else:
             most = None if size is None else size * MEBIBYTE
-            lockouts.check_quota(call, repository, most)
-            await store.transact(quotas.put, call.origin, repository, most, packages, call.now)
+            await lockouts.check_quota(call, repository, most)
+            await store.transact_in_thread(
+                quotas.put, call.origin, repository, most, packages, call.now
+            )
     except Invalid as error:
         return form_errors.field_messages(error.errors, bytes="mebibytes")
     except NotFound:

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from aiohttp.web import Response
 
+from hexhub.derived import table_scans
 from hexhub.domain.accounts import approvals_eligibility, memberships, organizations, permissions
 from hexhub.domain.catalog import publishing_rules, quotas
 from hexhub.domain.trusted_publishing import publishers
@@ -160,14 +161,13 @@ def check_group_removal(call: Call, group: str, organization: str) -> None:
         )
 
 
-def check_quota(call: Call, repository: str, size: int | None) -> None:
+async def check_quota(call: Call, repository: str, size: int | None) -> None:
     """Warn before setting a storage quota that is already used up. Authorize first.
 
     The warning is raised as ConfirmationRequired, unless the user has already confirmed it.
     """
     if not size:
         return
-    with call.hub.store.view() as view:
-        used, _ = quotas.count_usage(view, repository)
+    used, _ = await table_scans.read_in_thread(call.hub.store, quotas.count_usage, repository)
     if size <= used:
         _warn(call, f"{repository} has already used up this quota. New releases will be rejected.")
