@@ -310,9 +310,11 @@ def parse_rule(text: str, now: datetime, repository: str = PUBLIC) -> Rule:
     Examples: `deny left_pad < 1.4.0`, `cooldown 7d`, `advisory high acme_*`.
     """
     kind, _, rest = text.strip().partition(" ")
-    if kind == license_rules.KIND:
-        licence, _, pattern = rest.partition(" of ")
-        return build_rule(kind, pattern.strip() or "*", None, licence, now, repository)
+    if kind in ("license", license_rules.KIND):
+        value_text, _, pattern = rest.partition(" of ")
+        return build_rule(
+            license_rules.KIND, pattern.strip() or "*", None, value_text, now, repository
+        )
     value = None
     if kind in ("cooldown", "advisory"):
         value, _, rest = rest.strip().partition(" ")

@@ -115,3 +115,9 @@ def test_a_rule_names_the_licence_as_spdx_does(given: str, kept: str) -> None:
 def test_a_rule_that_would_protect_nothing_is_refused(given: str) -> None:
     with pytest.raises(Invalid):
         rule(given)
+
+
+@pytest.mark.parametrize("spelling", ["license", "licence"])
+def test_a_one_line_rule_accepts_both_spellings(spelling):
+    parsed = release_rules.parse_rule(f"{spelling} allow AGPL-* of pine", NOW)
+    assert parsed == rule("allow AGPL-*", "pine")
