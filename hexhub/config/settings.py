@@ -347,6 +347,38 @@ class Config:
         shown="the size of CLUSTER_NODES including this node, else 3",
         unit="nodes",
     )
+    cluster_role: Literal["voter", "replica"] = _setting(
+        v.Choice("voter", "replica"), "voter", "Role in which a new node joins its cluster"
+    )
+    replica_expiry: int = _setting(
+        v.duration(365 * 86400),
+        86400,
+        "How long a read replica may be unreachable before the leader removes it (`15m`, `24h`); "
+        "0 disables removal. Set it on the voters",
+        unit="s",
+        bare=False,
+    )
+    replica_objects: Literal["cache", "all"] = _setting(
+        v.Choice("cache", "all"),
+        "cache",
+        "Whether a read replica fetches objects on demand or all in advance",
+        bare=False,
+    )
+    replica_cache_size: int = _setting(
+        v.size(1 << 20, 999_999_999_999),
+        10 << 30,
+        "Size of a read replica's object cache",
+        unit="bytes",
+        bare=False,
+    )
+    replica_max_stale: int = _setting(
+        v.duration(30 * 86400),
+        0,
+        "How long a read replica may be out of sync before it fails /health/read (`30s`, `5m`); "
+        "0 is unlimited",
+        unit="s",
+        bare=False,
+    )
     stale_rights: int = _setting(
         v.duration(30 * 86400),
         3600,
