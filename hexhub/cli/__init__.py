@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterable, Mapping
+from typing import Any
 
 import click
 
@@ -48,15 +49,31 @@ class _Hexhub(CommandGroup):
 )
 @click.option("--data-dir", metavar="DIR", help="The data directory of the target node.")
 @click.option("--config", "config_file", metavar="FILE", help="A TOML settings file.")
+@click.option(
+    "--hub", metavar="URL", help="Administer this hub instead of the local node.  [env: HEXHUB_HUB]"
+)
+@click.option(
+    "--hub-ca-file",
+    envvar="HEXHUB_HUB_CA_FILE",
+    metavar="FILE",
+    help="Additional certificate authorities (PEM) for the hub.  [env: HEXHUB_HUB_CA_FILE]",
+)
+@click.option(
+    "--hub-allow-http",
+    envvar="HEXHUB_HUB_ALLOW_HTTP",
+    is_flag=True,
+    help="Allow unencrypted HTTP to the hub.  [env: HEXHUB_HUB_ALLOW_HTTP]",
+)
 @click.version_option(__version__, "--version", message="hexhub %(version)s")
 @click.pass_context
-def hexhub(context: click.Context, data_dir: str | None, config_file: str | None) -> None:
+def hexhub(context: click.Context, /, **global_options: Any) -> None:
     """Run and administer HexHub, a private Hex package repository.
 
     Most commands connect to the running node through the control socket in its DATA_DIR.
     Run `hexhub COMMAND --help` for options and examples.
     """
-    context.obj = node.Options(data_dir, config_file)
+    context.obj = node.Options(**global_options)
+    context.call_on_close(context.obj.close)
 
 
 def main() -> None:

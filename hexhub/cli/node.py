@@ -1,33 +1,32 @@
-"""Shared by all commands: locates the running node, sends requests and prints results."""
+"""Shared by all commands: selects the node or hub, sends requests and prints results."""
 
 from __future__ import annotations
 
 import json
 import os
-from collections.abc import Iterator, Mapping, Sequence
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from functools import cached_property
 from pathlib import Path
-from typing import Any
-from urllib.parse import quote, urlencode
+from typing import TYPE_CHECKING, Any
+from urllib.parse import quote
 
 import click
 
+from hexhub.cli.failures import Failed as Failed
+from hexhub.cli.remote.urls import normalize_url
+from hexhub.cli.transport import TIMEOUT_S, Request, Response, SocketTransport, Transport
 from hexhub.config import DEFAULT, SERVICE_DATA, Config, find_checkout, find_home, load
 from hexhub.formats.control_characters import for_terminal
-from hexhub.local import control_socket, nodes
+from hexhub.local import nodes
 
-TIMEOUT_S = 30.0
-EXIT_CODES = {401: 4, 403: 4, 404: 3, 409: 5, 422: 5, 503: 6, 504: 6}
+if TYPE_CHECKING:
+    from hexhub.cli.remote.hub_client import HubClient
 
-
-class Failed(Exception):
-    """A command failure, with a message for the operator and an exit code."""
-
-    def __init__(self, text: str, exit_code: int = 1) -> None:
-        super().__init__(for_terminal(text, lines=True))
-        self.exit_code = exit_code
+STREAM_TIMEOUT_S = 600.0
+NEXT_LINK = re.compile(r'<([^<>]*)>; ?rel="?next\b')
 
 
 def _resolve_path(path: str) -> str:
@@ -46,6 +45,61 @@ class Options:
     config_file: str | None
     flags: dict[str, str] = field(default_factory=dict)
     """Settings given as options of the command, by name."""
+    hub: str | None = None
+    """The value of `--hub`. An empty string selects the local node despite HEXHUB_HUB."""
+    hub_ca_file: str | None = None
+    hub_allow_http: bool = False
+    headers: dict[str, str] = field(default_factory=dict)
+    """Headers to send with every operator request."""
+
+    @property
+    def is_remote(self) -> bool:
+        """Whether `--hub` or HEXHUB_HUB selects a hub instead of the local node."""
+        return bool(self._selected_hub)
+
+    @property
+    def hub_url(self) -> str:
+        """The normalized URL of the selected hub. Raises Failed if there is none."""
+        if not self.is_remote:
+            raise Failed("no hub specified: use --hub URL or set HEXHUB_HUB", 2)
+        return normalize_url(self._selected_hub)
+
+    @property
+    def _selected_hub(self) -> str:
+        return os.environ.get("HEXHUB_HUB", "").strip() if self.hub is None else self.hub
+
+    @cached_property
+    def hub_client(self) -> HubClient:
+        """The authenticated client for any path of the selected hub."""
+        # Deferred for startup time: local commands need no HTTP library.
+        from hexhub.cli.remote.hub_client import HubClient, environment_key
+
+        return HubClient(
+            self.hub_url,
+            api_key=environment_key(),
+            ca_file=self.hub_ca_file,
+            allow_http=self.hub_allow_http,
+        )
+
+    @cached_property
+    def transport(self) -> Transport:
+        """The transport to the operator routes of the selected hub or the local node."""
+        if not self.is_remote:
+            return SocketTransport(self.node_dir)
+        from hexhub.cli.remote.admin_transport import AdminTransport
+
+        return AdminTransport(self.hub_client)
+
+    def close(self) -> None:
+        """Close the connections to the hub, if any were opened."""
+        if "hub_client" in vars(self):
+            self.hub_client.connection.close()
+
+    def require_local(self, reason: str) -> None:
+        """Raise Failed if a hub is selected. `reason` states what needs the local node."""
+        if self.is_remote:
+            selector = "HEXHUB_HUB" if self.hub is None else "--hub"
+            raise Failed(f"{reason}: run it on the node's machine, without {selector}", 2)
 
     @cached_property
     def config(self) -> Config:
@@ -53,7 +107,8 @@ class Options:
         return self.read_config()
 
     def read_config(self) -> Config:
-        """Load the settings, bypassing the cache."""
+        """Load the settings, bypassing the cache. Raises Failed if a hub is selected."""
+        self.require_local("this command reads the node's settings")
         flags = ({"data_dir": self.data_dir} if self.data_dir else {}) | self.flags
         if "data_dir" in flags:
             flags["data_dir"] = _resolve_path(flags["data_dir"])
@@ -92,6 +147,32 @@ class Options:
         names = ", ".join(f"{node.name} ({node.data_dir})" for node in running)
         raise Failed(f"several nodes are running: set NODE_NAME or DATA_DIR to one of {names}", 2)
 
+    @contextmanager
+    def open(
+        self,
+        method: str,
+        path: str,
+        *,
+        query: Mapping[str, str] | None = None,
+        body: Mapping[str, object] | None = None,
+        content: bytes | Iterable[bytes] | None = None,
+        headers: Mapping[str, str] | None = None,
+        timeout_s: float = TIMEOUT_S,
+        check: bool = True,
+    ) -> Iterator[Response]:
+        """Send a request to an operator route and yield the unread response.
+
+        Raises Failed for a transport error and, with `check`, for an error status.
+        """
+        headers = {**self.headers, **(headers or {})}
+        request = Request(method, path, query, body, content, headers, timeout_s)
+        with self.transport.open(request) as response:
+            if warning := response.headers.get("x-hex-message"):
+                click.echo(for_terminal(warning.partition(";")[0].strip('"'), lines=True), err=True)
+            if check and response.status >= 400:
+                raise response.failure()
+            yield response
+
     def request(
         self,
         method: str,
@@ -99,84 +180,46 @@ class Options:
         *,
         query: Mapping[str, str] | None = None,
         body: Mapping[str, object] | None = None,
+        headers: Mapping[str, str] | None = None,
         timeout_s: float = TIMEOUT_S,
     ) -> Any:
-        """Send a request to the node and return the decoded JSON. Raises Failed."""
-        if query:
-            path += "?" + urlencode(query)
-        with self._connection_errors():
-            status, value = control_socket.request(
-                self.node_dir, method, path, body, timeout_s=timeout_s, tell=_warn
-            )
-        if status >= 400:
-            raise Failed(_error_message(value, status), EXIT_CODES.get(status, 1))
-        return value
+        """Send a request and return the decoded JSON, with all pages of a list. Raises Failed."""
+        items: list[Any] = []
+        visited = set()
+        while path not in visited:
+            visited.add(path)
+            with self.open(
+                method, path, query=query, body=body, headers=headers, timeout_s=timeout_s
+            ) as response:
+                value = response.json()
+            if method != "GET" or not isinstance(value, list):
+                return value
+            items += value
+            link = NEXT_LINK.search(response.headers.get("link", ""))
+            if link is None:
+                return items
+            # Only the query is used. Credentials thus stay with the selected URL, which may differ
+            # from the public URL in the link, as with a forwarded port.
+            path, query = f"{path.partition('?')[0]}?{link[1].partition('?')[2]}", None
+        raise Failed("the hub returned the same page twice: check any proxy in front of it", 6)
 
     def request_bytes(
         self, method: str, path: str, query: Mapping[str, str], payload: bytes | None = None
     ) -> bytes:
-        """Send raw bytes to the node and return the response body. Raises Failed."""
-        with self._connection_errors():
-            status, data = control_socket.request_bytes(
-                self.node_dir, method, f"{path}?{urlencode(query)}", payload
-            )
-        if status >= 400:
-            raise Failed(_error_message(json.loads(data), status), EXIT_CODES.get(status, 1))
-        return data
+        """Send raw bytes and return the response body. Raises Failed."""
+        with self.open(method, path, query=query, content=payload) as response:
+            return response.data
 
     @contextmanager
     def request_stream(self, path: str, body: Mapping[str, object]) -> Iterator[Iterator[bytes]]:
-        """POST to the node and stream the response body. Raises Failed."""
-        with (
-            self._connection_errors(),
-            control_socket.request_stream(self.node_dir, path, body) as (status, pieces),
-        ):
-            if status >= 400:
-                value = json.loads(b"".join(pieces))
-                raise Failed(_error_message(value, status), EXIT_CODES.get(status, 1))
-            yield pieces
-
-    @contextmanager
-    def _connection_errors(self) -> Iterator[None]:
-        try:
-            yield
-        except OSError as error:
-            raise Failed(_unreachable_message(self.node_dir, error), 6) from None
-
-
-def _warn(text: str) -> None:
-    """Print a warning that accompanied the node's response."""
-    click.echo(for_terminal(text, lines=True), err=True)
-
-
-def _unreachable_message(node_dir: Path, error: OSError) -> str:
-    prefix = f"cannot reach a node in {node_dir} ({error.strerror or error}); "
-    if isinstance(error, PermissionError):
-        return prefix + "another user owns the directory: run this as that user, or with sudo"
-    return prefix + "start one with `hexhub serve`, or specify its --data-dir"
+        """POST JSON and stream the response body. Raises Failed."""
+        with self.open("POST", path, body=body, timeout_s=STREAM_TIMEOUT_S) as response:
+            yield response.chunks
 
 
 def quote_segment(text: str) -> str:
     """Quote one segment of a path."""
     return quote(text, safe="")
-
-
-def _error_message(value: Any, status: int) -> str:
-    if not isinstance(value, dict):
-        return f"the node returned {status}"
-    errors = value.get("errors")
-    if isinstance(errors, str):
-        return errors
-    if isinstance(errors, dict):
-        return "; ".join(f"{field}: {_flat(text)}" for field, text in errors.items())
-    message = str(value.get("message"))
-    return "not found" if status == 404 and message == "Page not found" else message
-
-
-def _flat(value: object) -> str:
-    if isinstance(value, dict):
-        return ", ".join(f"{field} {_flat(text)}" for field, text in value.items())
-    return str(value)
 
 
 def show(value: object, as_json: bool, text: str) -> None:

@@ -21,7 +21,8 @@ _FILE = "_file"
 _MOST_BYTES = 1 << 20
 
 # HEXHUB_CONFIG names the file; HEXHUB_KEY is the variable for a key in printed client commands.
-_OTHER_WORDS = frozenset({"config", "key"})
+# The others configure the command line as a client of a remote hub.
+_OTHER_WORDS = frozenset({"config", "key", "hub", "hub_ca_file", "hub_allow_http", "api_key"})
 # Kubernetes injects variables for every Service, including those named hexhub or hexhub-*.
 _FROM_KUBERNETES = re.compile(r"(service|port)_.*|.+_service_(host|port.*)|.+_port_[0-9]+_.*")
 _PORT_FROM_KUBERNETES = re.compile(r"(tcp|udp|sctp)://")

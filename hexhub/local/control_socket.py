@@ -8,8 +8,8 @@ import json
 import os
 import socket
 import tempfile
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -49,26 +49,18 @@ def request(
     body: Mapping[str, object] | None = None,
     *,
     timeout_s: float = 30.0,
-    tell: Callable[[str], None] = lambda text: None,
 ) -> tuple[int, Any]:
     """Send a JSON request and return the status and decoded body.
 
-    `tell` receives any X-Hex-Message warning. Raises OSError if the node is unreachable.
+    Raises OSError if the node is unreachable.
     """
     payload = json.dumps(body).encode() if body is not None else None
-    status, data = request_bytes(
-        data_dir,
-        method,
-        path,
-        payload,
-        content_type="application/json",
-        timeout_s=timeout_s,
-        tell=tell,
-    )
-    return status, _decode_body(data)
+    headers = {"Content-Type": "application/json"} if body is not None else {}
+    with exchange(data_dir, method, path, payload, headers, timeout_s) as response:
+        return response.status, decode_body(response.read())
 
 
-def _decode_body(data: bytes) -> Any:
+def decode_body(data: bytes) -> Any:
     """Decode a JSON body. Any other text is wrapped as a `message`."""
     try:
         return json.loads(data) if data else None
@@ -76,46 +68,25 @@ def _decode_body(data: bytes) -> Any:
         return {"message": data.decode("utf-8", "replace").strip()}
 
 
-def request_bytes(
+@contextmanager
+def exchange(
     data_dir: Path,
     method: str,
     path: str,
-    payload: bytes | None = None,
-    *,
-    content_type: str = "application/octet-stream",
-    timeout_s: float = 30.0,
-    tell: Callable[[str], None] = lambda text: None,
-) -> tuple[int, bytes]:
-    """Send raw bytes and return the status and body. Raises OSError if the node is unreachable."""
+    payload: bytes | Iterable[bytes] | None,
+    headers: Mapping[str, str],
+    timeout_s: float,
+) -> Iterator[http.client.HTTPResponse]:
+    """Send a request and yield the unread response. Raises OSError if the connection fails."""
     with short_path(data_dir) as socket_path:
         connection = _Connection(socket_path, timeout_s)
         try:
-            headers = {"Content-Type": content_type} if payload is not None else {}
-            connection.request(method, path, payload, headers)
-            response = connection.getresponse()
-            if message := response.headers.get("X-Hex-Message"):
-                tell(message.partition(";")[0].strip('"'))
-            return response.status, response.read()
+            with suppress(BrokenPipeError):  # the node may reject a request before its body ends
+                connection.request(method, path, payload, headers)
+            with connection.getresponse() as response:
+                yield response
         except http.client.HTTPException as error:
             raise ConnectionError(f"no response: {error!r}") from error
-        finally:
-            connection.close()
-
-
-@contextmanager
-def request_stream(
-    data_dir: Path, path: str, body: Mapping[str, object], *, timeout_s: float = 600.0
-) -> Iterator[tuple[int, Iterator[bytes]]]:
-    """POST JSON and stream the response. Raises OSError if the connection fails."""
-    with short_path(data_dir) as socket_path:
-        connection = _Connection(socket_path, timeout_s)
-        try:
-            headers = {"Content-Type": "application/json"}
-            connection.request("POST", path, json.dumps(body).encode(), headers)
-            response = connection.getresponse()
-            yield response.status, iter(lambda: response.read1(1 << 20), b"")
-        except http.client.HTTPException as error:
-            raise ConnectionError(f"incomplete response: {error!r}") from error
         finally:
             connection.close()
 

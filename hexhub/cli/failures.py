@@ -1,0 +1,20 @@
+"""The exceptions that end a command with a message and an exit code."""
+
+from __future__ import annotations
+
+from hexhub.formats.control_characters import for_terminal
+
+
+class Failed(Exception):
+    """A command failure, with a message for the operator and an exit code."""
+
+    def __init__(self, text: str, exit_code: int = 1) -> None:
+        super().__init__(for_terminal(text, lines=True))
+        self.exit_code = exit_code
+
+
+class ConnectionFailed(Failed):
+    """No complete response arrived. The request may have been executed nevertheless."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__(text, 6)

@@ -1,0 +1,1 @@
+"""The client for a hub that is selected with `--hub`."""
