@@ -17,9 +17,8 @@ from hexhub.backup import (
     read,
     restore as backup_restore,
     secret as backup_secret,
-    write,
 )
-from hexhub.cli import input_files
+from hexhub.cli import input_files, transfers
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.errors import HubError
@@ -84,8 +83,7 @@ def create(
     began = time.monotonic()
     try:
         with options.request_stream("/backup", body) as pieces:
-            size = _write_backup(file, pieces)
-        checked = read.verify(file)
+            size, checked = _write_backup(file, pieces)
     except InvalidBackup as error:
         raise Failed(f"backup failed: {error}", CORRUPT) from None
     if without_secrets:
@@ -105,18 +103,13 @@ def create(
         )
 
 
-def _write_backup(file: Path, pieces: Iterator[bytes]) -> int:
+def _write_backup(file: Path, pieces: Iterator[bytes]) -> tuple[int, read.VerifiedBackup]:
     try:
-        return asyncio.run(write.to_file(file, _to_async_iterator(pieces)))
+        return transfers.save(file, pieces, read.verify)
     except (ConnectionError, TimeoutError):
         raise  # Options.request_stream reports these as an unreachable node.
     except OSError as error:
         raise Failed(f"backup failed: {error.strerror or error}") from None
-
-
-async def _to_async_iterator(pieces: Any) -> Any:
-    for piece in pieces:
-        yield piece
 
 
 def _describe_backup(file: Path, checked: read.VerifiedBackup) -> dict[str, Any]:

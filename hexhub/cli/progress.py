@@ -33,14 +33,20 @@ class Progress:
         """Redraw the progress bar, or print a line without a terminal. Output is throttled."""
         said = f"{done}/{wanted} {self._what}{more}"
         Progress.reached = said
+        filled = WIDTH * done // wanted if wanted else 0
+        self._draw(said, f"[{'#' * filled}{'-' * (WIDTH - filled)}] ")
+
+    def count(self, done: int) -> None:
+        """Report the progress of a transfer that has no known total and cannot be resumed."""
+        self._draw(f"{done} {self._what}")
+
+    def _draw(self, said: str, bar: str = "") -> None:
         now = self._clock()
         if now - self._last < (BAR_EVERY_S if self._terminal else LINE_EVERY_S):
             return
         self._last = now
         if self._terminal:
-            filled = WIDTH * done // wanted if wanted else 0
-            bar = "#" * filled + "-" * (WIDTH - filled)
-            self._out.write(f"\r\x1b[K[{bar}] {said}")
+            self._out.write(f"\r\x1b[K{bar}{said}")
             self._shown = True
         else:
             self._out.write(f"{said}\n")

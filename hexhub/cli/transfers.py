@@ -1,0 +1,44 @@
+"""Saves downloads so that an incomplete transfer never replaces a file."""
+
+from __future__ import annotations
+
+import os
+import secrets
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import BinaryIO, TypeVar
+
+from hexhub.cli.progress import Progress
+
+T = TypeVar("T")
+
+
+@contextmanager
+def replacing(target: Path, mode: int = 0o600) -> Iterator[BinaryIO]:
+    """Yield a temporary file that replaces `target` only if the block succeeds."""
+    if target.exists() and not target.is_file():
+        raise OSError(f"{target} is not a regular file")
+    partial = target.with_name(f"{target.name}.{secrets.token_hex(4)}.part")
+    try:
+        with open(partial, "xb", opener=lambda path, flags: os.open(path, flags, mode)) as file:
+            yield file
+            file.flush()
+            os.fsync(file.fileno())
+        partial.replace(target)
+    finally:
+        partial.unlink(missing_ok=True)
+
+
+def save(target: Path, pieces: Iterable[bytes], verify: Callable[[Path], T]) -> tuple[int, T]:
+    """Write and verify a download, then rename it. Returns its size and the result of `verify`."""
+    bar = Progress("MB received")
+    with replacing(target) as file:
+        try:
+            for piece in pieces:
+                file.write(piece)
+                bar.count(file.tell() // 1_000_000)
+        finally:
+            bar.end()
+        file.flush()
+        return file.tell(), verify(Path(file.name))
