@@ -1,0 +1,103 @@
+"""How operator routes behave behind a load balancer. The hub and the CLI share this table.
+
+A route that is not listed is short, and gives the same result on every node.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import Enum, auto
+
+NODE_HEADER = "Hexhub-Node"
+"""In a request, the member that must handle it. In a response, the member that it describes."""
+KEY_HEADER = "Idempotency-Key"
+"""Allows a long request to run as a job. Repeating the request returns the same job."""
+JOB_HEADER = "Hexhub-Job"
+"""Marks a 202 response that describes a job instead of the route's result."""
+
+
+class Scope(Enum):
+    """The part of a cluster that a route reads or changes."""
+
+    CLUSTER = auto()
+    NODE_STATE = auto()
+    """Any node will do, but the result depends on it, so a command stays on that node."""
+    STORAGE = auto()
+    """Like NODE if each node has its own object storage, and like NODE_STATE otherwise."""
+    NODE = auto()
+    """Changes one node, which the caller must name."""
+
+
+@dataclass(frozen=True, slots=True)
+class Behavior:
+    """The scope, duration and retry rule of a route."""
+
+    scope: Scope = Scope.CLUSTER
+    job: str = ""
+    """The command's name, if the route may outlast a load balancer's timeout."""
+    stoppable: bool = False
+    """Whether the job can be canceled at any point. A GET always can."""
+    idempotent: bool = False
+    """Whether the request may be repeated after a lost response. A GET or a job always may."""
+
+
+ROUTES = {
+    "GET /cluster": Behavior(Scope.NODE_STATE),
+    "GET /cluster/clocks": Behavior(Scope.NODE_STATE),
+    "POST /cluster/join": Behavior(Scope.NODE),
+    "POST /cluster/leave": Behavior(Scope.NODE),
+    "POST /cluster/init": Behavior(Scope.NODE),
+    "POST /cluster/drain": Behavior(Scope.NODE, idempotent=True),
+    "POST /cluster/undrain": Behavior(Scope.NODE, idempotent=True),
+    "POST /cluster/snapshot": Behavior(Scope.NODE, "cluster snapshot"),
+    "POST /cluster/members/{name}/remove": Behavior(job="cluster remove"),
+    "POST /compact": Behavior(Scope.NODE, "compact"),
+    "POST /config/reload": Behavior(Scope.NODE),
+    "GET /tasks": Behavior(Scope.NODE_STATE),
+    "GET /storage": Behavior(Scope.NODE_STATE, "storage stats"),
+    "GET /storage/status": Behavior(Scope.NODE_STATE),
+    "POST /storage/claim": Behavior(Scope.STORAGE),
+    "POST /storage/sweep": Behavior(Scope.STORAGE, "storage sweep", stoppable=True),
+    "POST /storage/verify": Behavior(Scope.STORAGE, "storage verify", stoppable=True),
+    "POST /backup": Behavior(Scope.NODE_STATE),
+    "GET /secret/status": Behavior(Scope.NODE_STATE, "secret status"),
+    "POST /secret/rotate": Behavior(job="secret rotate"),
+    "POST /secret/repair": Behavior(job="secret repair"),
+    "GET /setup": Behavior(job="export"),
+    "PUT /setup": Behavior(job="apply"),
+    "GET /setup/file": Behavior(Scope.NODE_STATE),
+    "GET /audit": Behavior(job="audit export"),
+    "GET /packages": Behavior(job="package list"),
+    "GET /retention/{repository}": Behavior(job="retention show"),
+    "PUT /retention/{repository}": Behavior(job="retention set"),
+    "POST /retention/{repository}/run": Behavior(job="retention run", stoppable=True),
+    "POST /orgs/{organization}/remove": Behavior(job="org remove"),
+    "POST /secrets/scan": Behavior(idempotent=True),  # starts its own job, with the same key
+    "POST /jobs/{id}/stop": Behavior(idempotent=True),
+    "POST /import/release": Behavior(idempotent=True),
+    "POST /import/docs": Behavior(idempotent=True),
+    "POST /import/owner": Behavior(idempotent=True),
+    "POST /import/retirement": Behavior(idempotent=True),
+    # A node replicates new cache entries in batches, so the next request may miss them elsewhere.
+    "GET /mirror/kept": Behavior(Scope.NODE_STATE),
+    "GET /mirror/bytes": Behavior(Scope.NODE_STATE),
+    "GET /mirror/stats": Behavior(Scope.NODE_STATE),
+    "POST /mirror/bring": Behavior(Scope.NODE_STATE, idempotent=True),
+    "POST /mirror/verify": Behavior(Scope.NODE_STATE, idempotent=True),
+    "POST /mirror/evict": Behavior(Scope.NODE_STATE),
+    "POST /mirror/fetch": Behavior(idempotent=True),
+    "POST /mirror/lists": Behavior(idempotent=True),
+}
+
+
+def behavior_of(method: str, path: str) -> Behavior:
+    """Look up a control socket path or route pattern."""
+    given = f"{method} {path.partition('?')[0]}".split("/")
+    for route, behavior in ROUTES.items():
+        pattern = route.split("/")
+        if len(pattern) == len(given) and all(
+            expected.startswith("{") or expected == segment
+            for expected, segment in zip(pattern, given, strict=True)
+        ):
+            return behavior
+    return Behavior()
