@@ -33,6 +33,7 @@ from hexhub.repositories.image_proxy import ImageProxy
 from hexhub.repositories.lock_check import LockCheck
 from hexhub.repositories.merged import MergedRepository
 from hexhub.repositories.mirror import Mirror
+from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.settings_override import SettingsOverride
 from hexhub.sandbox.inspection import TarballInspector
 from hexhub.sandbox.rendering import Renderer
@@ -149,8 +150,17 @@ class HubKeys:
     hashing_key: bytes
     root: bytes = field(repr=False)
     """The root secret, needed for backups and rotation."""
-    public_key_pem: bytes
-    fingerprint: str
+    registry: RegistryKey
+
+    @property
+    def public_key_pem(self) -> bytes:
+        """The registry's current public key. It changes with a rotation."""
+        return self.registry.public.pem.encode()
+
+    @property
+    def fingerprint(self) -> str:
+        """The fingerprint of the registry's current public key."""
+        return self.registry.public.fingerprint
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

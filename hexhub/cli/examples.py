@@ -89,6 +89,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "secret repair": ("--from-file old-secret.txt",),
     "secret rotate": ("--to-file new-secret.txt",),
     "serve": ("--port 4000 --data-dir /var/lib/hexhub",),
+    "signing-key rotate": ("--dry-run", "--to-file new-key.pem --yes"),
     "sso map": ("developers acme:write", "platform --admin"),
     "sso remove": ("developers acme:write",),
     "storage claim": ("--dry-run",),

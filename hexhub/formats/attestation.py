@@ -71,10 +71,21 @@ def verify(body: bytes, key: RSAPublicKey) -> dict[str, Any]:
         _is_signed(payload, signature, key) for signature in signatures
     ):
         raise Malformed("provenance: not signed by this hub")
-    found = msgspec.json.decode(payload, type=dict[str, Any])
+    try:
+        found = msgspec.json.decode(payload, type=dict[str, Any])
+    except (msgspec.DecodeError, ValueError, RecursionError) as error:
+        raise Malformed("provenance: the statement is not a JSON object") from error
     if found.get("_type") != STATEMENT or found.get("predicateType") != PREDICATE:
         raise Malformed("provenance: not a SLSA provenance statement")
     return found
+
+
+def key_id(body: bytes) -> str:
+    """Return the fingerprint that an envelope names, without verifying it. Raises Malformed."""
+    try:
+        return msgspec.json.decode(body, type=Envelope).signatures[0].keyid
+    except (msgspec.DecodeError, ValueError, IndexError, RecursionError) as error:
+        raise Malformed("provenance: invalid DSSE envelope") from error
 
 
 def has_subject(found: dict[str, Any], checksum: bytes) -> bool:

@@ -1,4 +1,4 @@
-"""Loads, serializes and fingerprints the RSA keys that sign registry resources."""
+"""Generates, loads, serializes and fingerprints the RSA keys that sign registry resources."""
 
 from __future__ import annotations
 
@@ -6,7 +6,11 @@ import base64
 import hashlib
 
 from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey, RSAPublicKey
+from cryptography.hazmat.primitives.asymmetric.rsa import (
+    RSAPrivateKey,
+    RSAPublicKey,
+    generate_private_key,
+)
 from cryptography.hazmat.primitives.serialization import (
     Encoding,
     NoEncryption,
@@ -24,6 +28,11 @@ BITS_MAX = 4096  # for the hub's own key
 PUBLIC_BITS_MAX = 8192  # for other repositories' keys: the largest that any client accepts
 EXPONENT_MAX = 2**33  # a giant exponent would make each verification slow
 PEM_SIZE_MAX = 65_536  # bytes
+
+
+def generate() -> RSAPrivateKey:
+    """Generate a signing key. This can take a second, so call it on a thread."""
+    return generate_private_key(65537, BITS_MIN)
 
 
 def load_private_key(pem: bytes, *, known: bool = False) -> RSAPrivateKey:

@@ -10,7 +10,6 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import TYPE_CHECKING
 
 from cluster import ClusterError, Node, NodeSettings, Store
 from cluster.discovery import Discovery
@@ -24,7 +23,7 @@ from hexhub.domain.auth import revocations
 from hexhub.domain.core import settings
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.errors import CannotStart, Invalid, NotFound
-from hexhub.formats import sealed, signing_key
+from hexhub.formats import sealed
 from hexhub.formats.access_token import TokenKey
 from hexhub.http import stale_permissions
 from hexhub.http.dispatch import Dispatcher, Log
@@ -71,6 +70,7 @@ from hexhub.repositories.filtered import FilteredRepositories
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.merged import MergedRepository
 from hexhub.repositories.mirror import Mirror
+from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.settings_override import SettingsOverride
 from hexhub.sandbox.inspection import TarballInspector
 from hexhub.sandbox.rendering import Renderer
@@ -90,9 +90,6 @@ from hexhub.tasks.jobs import Jobs
 from hexhub.tasks.storage_integrity import StorageIntegrity
 from hexhub.tasks.usage_counters import UsageCounters
 from hexhub.telemetry import tracing
-
-if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
 FORMED_EVERY_S = 0.2
 LAST_FLUSH_S = 3.0
@@ -126,7 +123,7 @@ class _Tables:
     node: Node
     store: Store
     root: bytes
-    key: RSAPrivateKey
+    key: RegistryKey
 
 
 @dataclass(frozen=True, slots=True)
@@ -200,8 +197,7 @@ async def open_hub(
                 sealing_key=sealed.derive_key(root, "second factors"),
                 hashing_key=hashing_key,
                 root=root,
-                public_key_pem=signing_key.public_key_pem(key),
-                fingerprint=signing_key.fingerprint(key),
+                registry=key,
             ),
             sandbox=Sandbox(rendering=rendering, secret_scan=secrets, inspection=inspection),
             registry=Registry(
@@ -287,7 +283,7 @@ async def _open_tables(
         await wait(node)
     await _caught_up(node)
     key = await keyring.open_signing_key(config, node.store, root)
-    return _Tables(node, node.store, root, key)
+    return _Tables(node, node.store, root, RegistryKey(node.store, root, key))
 
 
 async def _open_files(stack: AsyncExitStack, config: Config, node: Node) -> _Files:

@@ -7,17 +7,16 @@ import os
 import secrets
 from pathlib import Path
 
-from cryptography.hazmat.primitives.asymmetric import rsa
+import structlog
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
 from cluster import Store
 from hexhub.config import Config
 from hexhub.domain.core import settings
+from hexhub.domain.operations import signing_keys
 from hexhub.errors import CannotStart, Malformed
 from hexhub.formats import sealed, signing_key
 from hexhub.local import private_files
-
-KEY_BITS = 2048
 
 
 def root_secret(config: Config) -> bytes:
@@ -84,23 +83,30 @@ def _create_secret_file(path: Path, secret: str | None = None) -> None:
 async def open_signing_key(config: Config, store: Store, root: bytes) -> RSAPrivateKey:
     """Load the signing key. On first start, import SIGNING_KEY_FILE or generate a key.
 
-    Raises CannotStart if decryption fails or the file contains a different key. An existing key is
-    never replaced, because every client would need the new one.
+    Raises CannotStart if decryption fails or the file contains a key that this hub never used. The
+    file never replaces an existing key, because every client would need the new one.
     """
     imported = await asyncio.to_thread(_read_key_file, config.signing_key_file)
     with store.view() as view:
         wrapped = settings.get(view, settings.SIGNING_KEY)
+        retired = imported is not None and signing_keys.is_retired(
+            view, signing_key.fingerprint(imported)
+        )
     if wrapped is None:
         new = imported
         if new is None:
-            new = await asyncio.to_thread(rsa.generate_private_key, 65537, KEY_BITS)
+            new = await asyncio.to_thread(signing_key.generate)
         pem = signing_key.private_key_pem(new)
         wrapped = sealed.wrap(
             root, settings.SIGNING_KEY, pem, secrets.token_bytes(12), store.schema_number
         )
         wrapped = await store.transact(settings.put_once, settings.SIGNING_KEY, wrapped)
     key = signing_key.load_private_key(_unwrap(root, settings.SIGNING_KEY, wrapped), known=True)
-    if imported is not None and imported.private_numbers() != key.private_numbers():
+    if retired:
+        structlog.get_logger().warning(
+            "SIGNING_KEY_FILE contains a retired key and is ignored; unset it and delete the file"
+        )
+    elif imported is not None and imported.private_numbers() != key.private_numbers():
         raise CannotStart(
             "SIGNING_KEY_FILE does not match this hub's signing key. The file is imported only on "
             "the first start. Unset it to continue with the existing key, "

@@ -14,12 +14,11 @@ from hexhub.formats import registry as wire
 from hexhub.repositories import SignedResource, signing
 from hexhub.repositories.active_rules import ActiveRules
 from hexhub.repositories.hosted import HostedRegistry
+from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.signing import Signed, SignedMemo
 from hexhub.schema import PUBLIC, Package, Release
 
 if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
-
     from cluster import Store, View
 
 MEMO_MAX = 2000
@@ -27,7 +26,7 @@ MEMO_MAX = 2000
 
 class FilteredRepositories:
     def __init__(
-        self, own: HostedRegistry, rules: ActiveRules, store: Store, key: RSAPrivateKey
+        self, own: HostedRegistry, rules: ActiveRules, store: Store, key: RegistryKey
     ) -> None:
         self.rules = rules
         self._own = own
@@ -71,7 +70,7 @@ class FilteredRepositories:
                 payload, until = wire.encode_package(left.package), left.until
             else:
                 payload, until = self._list(view, repository, path)
-        return Signed(source, until, signing.sign(payload, self._key))
+        return Signed(source, until, signing.sign(payload, self._key.private))
 
     def _list(self, view: View, repository: str, path: str) -> tuple[bytes, datetime | None]:
         """`names` or `versions`, and when the next release is unblocked."""

@@ -21,12 +21,11 @@ from hexhub.errors import NotFound
 from hexhub.formats import attestation, registry as wire
 from hexhub.repositories import SignedResource
 from hexhub.repositories.chunks import Chunks
+from hexhub.repositories.registry_key import RegistryKey, affects_key
 from hexhub.schema import PUBLIC, Package, Policy, Release
 
 if TYPE_CHECKING:
     from pathlib import Path
-
-    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
     from cluster import Store
 
@@ -38,14 +37,14 @@ MEMO_MAX = 20_000
 
 
 class HostedRegistry:
-    def __init__(self, store: Store, key: RSAPrivateKey) -> None:
+    def __init__(self, store: Store, key: RegistryKey) -> None:
         self._store = store
         self._key = key
         self._executor = ThreadPoolExecutor(1, "registry")
         self._memo: LRUCache[tuple[str, str], SignedResource] = LRUCache(MEMO_MAX)
         self._chunks: dict[str, Chunks] = {}
         self._changes: dict[str, int] = {}
-        self._restores = 0
+        self._generation = 0
         self._building: dict[tuple[str, str], asyncio.Task[SignedResource]] = {}
         store.subscribe(self._changed)
 
@@ -84,8 +83,8 @@ class HostedRegistry:
         await self._chunks_of(PUBLIC).packages.save()
 
     def state(self, repository: str) -> tuple[int, int]:
-        """Return a value that changes whenever a package or release in the repository does."""
-        return self._restores, self._changes.get(repository, 0)
+        """Return a value that changes with the signing key and the repository's packages."""
+        return self._generation, self._changes.get(repository, 0)
 
     def _package(self, repository: str, name: str) -> SignedResource:
         with self._store.view() as view:
@@ -118,7 +117,7 @@ class HostedRegistry:
         runs = chunks.runs(path)
 
         def build() -> SignedResource:
-            return _tagged(chunks.seal(path, runs, self._key))
+            return _tagged(chunks.seal(path, runs, self._key.private))
 
         if sum(len(joined) for _, joined in runs) <= OFF_LOOP_SIZE:
             signed = build()
@@ -136,15 +135,16 @@ class HostedRegistry:
         return self._chunks[repository]
 
     def _sign(self, payload: bytes) -> SignedResource:
-        return _tagged(wire.seal(payload, self._key))
+        return _tagged(wire.seal(payload, self._key.private))
 
     def _changed(self, change: Change) -> None:
-        if change.keys is None:
+        if affects_key(change):
             self._memo.clear()
+            self._building.clear()
+            self._generation += 1
+        if change.keys is None:
             for chunks in self._chunks.values():
                 chunks.packages.invalidate_all()
-            self._building.clear()
-            self._restores += 1
             return
         for record, key in change.keys:
             if record in (Package, Release):
@@ -162,7 +162,7 @@ class HostedRegistry:
 
     def attest(self, statement: bytes) -> attestation.Envelope:
         """Sign an attestation statement with the registry key."""
-        return attestation.sign(statement, self._key)
+        return attestation.sign(statement, self._key.private)
 
     def close(self) -> None:
         """Shut down the executor after its pending work finishes."""

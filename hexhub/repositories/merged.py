@@ -17,12 +17,11 @@ from hexhub.repositories import SignedResource, signing
 from hexhub.repositories.file_cache import CacheResult
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.mirror import Mirror
+from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.signing import Signed, SignedMemo
 from hexhub.schema import PUBLIC
 
 if TYPE_CHECKING:
-    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
-
     from cluster import Store
 
 MEMO_MAX = 5000
@@ -37,9 +36,7 @@ class MergedFile:
 
 
 class MergedRepository:
-    def __init__(
-        self, own: HostedRegistry, mirror: Mirror, store: Store, key: RSAPrivateKey
-    ) -> None:
+    def __init__(self, own: HostedRegistry, mirror: Mirror, store: Store, key: RegistryKey) -> None:
         self._own = own
         self._mirror = mirror
         self._store = store
@@ -54,7 +51,12 @@ class MergedRepository:
         now = self._mirror.now()
         if self._mirror.rules.asks_for_licenses:
             package = await self._mirror.licenses.require(package)
-        source = (copy.row.checksum, self._mirror.active_rules.changes, package.licenses)
+        source = (
+            copy.row.checksum,
+            self._mirror.active_rules.changes,
+            package.licenses,
+            self._key.public.fingerprint,
+        )
         made = self._memo.get(path, source, now)
         if made is None:
             made = self._memo.put(path, await self._sign(copy, package, source, now))
@@ -74,7 +76,7 @@ class MergedRepository:
             payload = await self._mirror.verified.payload(copy.row)
         else:
             payload = wire.encode_package(left.package)
-        return Signed(source, left.until, signing.sign(payload, self._key))
+        return Signed(source, left.until, signing.sign(payload, self._key.private))
 
     async def list(self, path: str) -> MergedFile:
         """Return merged `names` or `versions`; only hosted packages if the mirror has no list."""
@@ -120,6 +122,6 @@ class MergedRepository:
                 merged = rules.filter_index(path, merged)
             merged |= kept
             payload = wire.join((merged[name] for name in sorted(merged)), PUBLIC)
-            return signing.sign(payload, self._key)
+            return signing.sign(payload, self._key.private)
 
         return await self._mirror.verified.on_thread(build)

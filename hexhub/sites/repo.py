@@ -154,10 +154,22 @@ async def policy(call: Call) -> StreamResponse:
 @open_routes.get("/public_key", allow=ANYONE)
 @open_routes.get("/repos/{repository}/public_key", allow=ANYONE)
 async def public_key(call: Call) -> StreamResponse:
-    """Serve the hub's public key. Always succeeds: a failure corrupts a client's configuration."""
+    """Serve the hub's public key, or the current or retired key that `fingerprint` names.
+
+    Without the parameter, this always succeeds: a failure corrupts a client's configuration.
+    """
+    keys = call.hub.keys.registry.public_keys
+    if wanted := call.request.query.get("fingerprint"):
+        # An unescaped `+` in a query string is decoded as a space.
+        keys = [key for key in keys if key.fingerprint == wanted.replace(" ", "+")]
+        if not keys:
+            raise NotFound
     return Response(
-        body=call.hub.keys.public_key_pem,
-        headers={"Content-Type": "application/x-pem-file", "Cache-Control": "public, max-age=3600"},
+        body=keys[0].pem.encode(),
+        headers={
+            "Content-Type": "application/x-pem-file",
+            "Cache-Control": f"public, {REVALIDATE}",
+        },
     )
 
 

@@ -35,6 +35,31 @@ def mix_repository(target: Target) -> str:
     )
 
 
+def mix_replace_key(target: Target) -> str:
+    """The commands that replace retired signing keys in all of mix's repositories.
+
+    The key is inline because an attacker who can use the old key can also intercept a download.
+    Selecting by fingerprint covers every name and URL of the hub, and skips hex.pm's own key.
+    """
+    patterns = " ".join(f"-e {quote_argument(each)}" for each in target.retired_fingerprints)
+    return (
+        f"echo '{target.public_key.strip()}' > hub.pem\n"
+        f"for repo in $(mix hex.repo list | grep -F {patterns} | cut -d' ' -f1); do\n"
+        '  mix hex.repo set "$repo" --public-key hub.pem\n'
+        "done"
+    )
+
+
+def rebar3_refresh(_target: Target) -> str:
+    """The command that downloads and verifies rebar3's cached registry entries again."""
+    return "rebar3 update"
+
+
+def mirror_key(target: Target) -> str:
+    """The command that pins this hub's public key on a hub that mirrors it."""
+    return f"hexhub mirror key {quote_argument(target.fingerprint)}"
+
+
 def mix_publish(target: Target) -> str:
     """The commands that publish a package to the hub with mix."""
     return _with_api(target, mix_task(target, "hex.publish") + " --yes")

@@ -23,6 +23,7 @@ class Target:
     package: str = "my_package"
     version: str = "1.0.0"
     policy: str = "POLICY"
+    retired_fingerprints: tuple[str, ...] = ("OLD_FINGERPRINT",)
 
     @property
     def private(self) -> bool:

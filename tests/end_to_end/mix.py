@@ -91,6 +91,11 @@ class Mix:
             text=True,
         )
 
+    def shell(self, directory: Path, script: str) -> None:
+        """Run shell commands in this developer's environment. Each must succeed."""
+        output = run(["sh", "-ec", script], cwd=directory, environment=self._environment)
+        assert output.code == 0, output.text
+
     def try_run(self, directory: Path, *arguments: str) -> Output:
         """Run `mix ARGUMENTS` in `directory`."""
         return run(

@@ -108,6 +108,7 @@ CHANGES: Mapping[str, str] = {
     "group.unmap": "removed the mapping of the group {group} to {right}",
     "token.revoke": "revoked an access token",
     "scim.token": "changed the SCIM token",
+    "signing_key.rotate": "rotated the registry signing key to {fingerprint}",
     "client.put": "configured the OAuth client {name}",
     "client.remove": "removed the OAuth client {name}",
     "issuer.add": "added the CI issuer {name}",

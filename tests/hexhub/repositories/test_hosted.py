@@ -13,6 +13,7 @@ from cluster import Change
 from hexhub.errors import NotFound
 from hexhub.formats import registry as wire, signing_key
 from hexhub.repositories.hosted import HostedRegistry
+from hexhub.repositories.registry_key import RegistryKey
 from hexhub.schema import PUBLIC, Package, Release
 from tests.hexhub.hubs import SIGNING_KEY, Person, TestHub
 from tests.hexhub.packages import package
@@ -147,7 +148,7 @@ async def test_a_restore_while_a_list_is_built_is_not_forgotten(large: TestHub, 
         def subscribe(self, listener: Callable[[Change], None]) -> None:
             listeners.append(listener)
 
-    own = HostedRegistry(Tables(), signing_key.load_private_key(SIGNING_KEY.read_bytes()))  # type: ignore[arg-type]
+    own = HostedRegistry(Tables(), large.hub.keys.registry)  # type: ignore[arg-type]
     building = asyncio.create_task(own.get(PUBLIC, "names"))
     await gate.wait()
     await large.hub.store.transact(_rename)
@@ -204,7 +205,7 @@ async def test_bytes_and_tags_are_the_same_after_a_restart_and_on_another_node(
     for name in ("zeta", "alpha", "mid"):
         await mara.publish(package(name))
     key = signing_key.load_private_key(SIGNING_KEY.read_bytes())
-    other = HostedRegistry(hub.hub.store, key)
+    other = HostedRegistry(hub.hub.store, RegistryKey(hub.hub.store, hub.hub.keys.root, key))
     for path in ("names", "versions", "packages/zeta"):
         ours, theirs = (
             await hub.hub.registry.hosted.get(PUBLIC, path),

@@ -1,0 +1,59 @@
+"""Operator routes that list and rotate the registry signing keys."""
+
+from __future__ import annotations
+
+import asyncio
+import secrets
+from typing import TYPE_CHECKING
+
+from aiohttp.web import StreamResponse
+
+from hexhub.domain.core import audit
+from hexhub.domain.operations import signing_keys
+from hexhub.errors import Invalid, Malformed
+from hexhub.formats import signing_key
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.hub import Hub
+from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
+
+routes = Routes(operator_pipeline)
+
+
+@routes.get("/signing-keys", allow=OPERATOR)
+async def list_signing_keys(call: Call) -> StreamResponse:
+    """List the current public key and then the retired ones, newest first."""
+    return json_response(_describe(call.hub))
+
+
+@routes.post("/signing-keys/rotate", allow=OPERATOR)
+async def rotate_signing_key(call: Call) -> StreamResponse:
+    """Replace the key whose fingerprint is `replaces` with `private_key` or a generated key."""
+    hub, replaces = call.hub, call.body.get("replaces")
+    if not isinstance(replaces, str):
+        raise Invalid({"replaces": "must be the fingerprint of the current signing key"})
+    new = await asyncio.to_thread(_new_key, call.body.get("private_key"))
+    nonce = secrets.token_bytes(12)
+    await hub.store.transact(
+        signing_keys.rotate, audit.OPERATOR, hub.keys.root, replaces, new, nonce, call.now
+    )
+    unreachable = [member.name for member in hub.node.status().members if not member.reachable]
+    return json_response(_describe(hub) | {"unreachable": unreachable})
+
+
+def _new_key(pem: object) -> RSAPrivateKey:
+    if pem is None:
+        return signing_key.generate()
+    if not isinstance(pem, str):
+        raise Invalid({"private_key": "must be a PEM string"})
+    try:
+        return signing_key.load_private_key(pem.encode())
+    except Malformed as error:
+        raise Invalid({"private_key": str(error).removeprefix("signing key: ")}) from None
+
+
+def _describe(hub: Hub) -> dict[str, object]:
+    return {"url": hub.url, "keys": hub.keys.registry.public_keys}
