@@ -67,7 +67,7 @@ async def test_hosted_and_filtered_resources_are_signed_again(tmp_path, face, ne
             await mara.publish(package("core"), repository=repository)
         (tmp_path / "policy.json").write_text('{"visibility": "public"}')
         for command in (
-            ("rules", "deny", "other", "--org", "acme"),
+            ("rules", "deny", "other", "--repository", "acme"),
             ("policy", "put", "acme", "strict", str(tmp_path / "policy.json")),
         ):
             done = await node(*command)
