@@ -118,7 +118,8 @@ class Dispatcher:
         parts = routes.segments(request.raw_path)
         if "?" in request.raw_path:
             call.query = _query(request)
-        if request.body_exists:
+        # The admin API accepts larger bodies, so it parses them only after authorization.
+        if request.body_exists and parts[:2] != ["api", "admin"]:
             call.body = await bodies.parse(request, self._json_values_max)
         found = self._router.find(request, _method(call), parts)
         if found is None:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from hexhub.errors import Unavailable
 from hexhub.http.call import Call
-from hexhub.http.routes import OPERATOR_SOCKET
+from hexhub.http.routes import ADMIN_API
 
 MESSAGE = (
     "This node is no longer a member of its cluster. Use another node. To return it to service, "
@@ -18,6 +18,7 @@ MONITORING = ("/health", "/metrics", "/api/cluster/")
 
 
 def refuse_clients(call: Call) -> None:
-    """Raise Unavailable unless the request is for monitoring or comes from the operator."""
-    if not (call.route.allow is OPERATOR_SOCKET or call.route.pattern.startswith(MONITORING)):
+    """Raise Unavailable unless the request is for monitoring or uses the control socket."""
+    is_local = call.route.allow.operator and not call.route.pattern.startswith(ADMIN_API)
+    if not (is_local or call.route.pattern.startswith(MONITORING)):
         raise Unavailable(MESSAGE)

@@ -45,6 +45,18 @@ def check_write(call: Call) -> None:
         raise Unauthenticated(two_factor.WRONG, INVALID)
 
 
+def require_enrollment(call: Call) -> None:
+    """Raise Forbidden where `check_write` would, but do not ask for a code.
+
+    One administrative command can send thousands of requests, which outlast any code.
+    """
+    user = call.actor.user
+    if user is not None and (call.actor.token is not None or call.hub.require_two_factor):
+        with call.hub.store.view() as view:
+            if two_factor.enabled(view, user.username) is None:
+                raise Forbidden(two_factor.NEEDED)
+
+
 def require(call: Call) -> None:
     """Require a valid code with any credential, for actions that a stolen key must not allow.
 

@@ -46,9 +46,11 @@ class Access:
     publishing: bool = False
     project: bool = False
     verified: bool = True
+    operator: bool = False
+    """Whether the route belongs to the control socket and the admin API."""
 
 
-OPERATOR_SOCKET = Access("the owner of the data directory")
+ADMIN_API = "/api/admin"
 
 
 @dataclass(frozen=True, slots=True)

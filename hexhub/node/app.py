@@ -77,7 +77,7 @@ from hexhub.sandbox.rendering import Renderer
 from hexhub.sandbox.secret_scan import SecretScanner
 from hexhub.schema import schema
 from hexhub.search import Catalogue, DocsSearch
-from hexhub.sites import api, hexdocs, mcp, ops, repo, scim, web
+from hexhub.sites import api, hexdocs, mcp, operator, ops, repo, scim, web
 from hexhub.sites.shared import hub_config
 from hexhub.storage import Storage
 from hexhub.storage.memory import SmallBlobs
@@ -107,6 +107,7 @@ def router(metrics: Metrics, docs_host: str | None = None) -> Router:
             *hexdocs.routes(web.authenticate_session),
             *mcp.routes(),
             *api.routes(),
+            *operator.remote_routes(),
             *repo.all_routes(),
             *scim.routes.under(""),
         ]

@@ -28,7 +28,7 @@ HUB_CONFIG = "hub"
 """The permission to export and apply hub.yaml. Only hub administrators can hold it."""
 DOMAINS = (
     *("api", "package", "repository", "repositories", "docs"),
-    *(ADMINISTERS, "project", ASSISTANT, HUB_CONFIG),
+    *(ADMINISTERS, "project", ASSISTANT, HUB_CONFIG, scopes.ADMIN),
 )
 LEVELS = ("maintainer", "full")
 ROLE_OF_LEVEL = {"maintainer": "write", "full": "admin"}
@@ -48,10 +48,12 @@ NOT_ALLOWED = "account not authorized for this action"
 
 
 def allows(actor: Actor, domain: str, resource: str | None = None) -> bool:
-    """Whether the actor's credential has a permission. A password has all permissions.
+    """Whether the actor's credential has a permission. A password has all except `admin`.
 
     This is the only place that checks keys and tokens. The owner's roles are checked separately.
     """
+    if domain == scopes.ADMIN and not _may_hold_admin(actor):
+        return False
     if actor.is_job:
         granted = any(
             _grants(given.domain, given.resource, domain, resource) for given in of_job(actor)
@@ -59,6 +61,15 @@ def allows(actor: Actor, domain: str, resource: str | None = None) -> bool:
         return granted and (actor.token is None or _carries(actor.token, domain, resource))
     credential = actor.credential
     return credential is None or _carries(credential, domain, resource)
+
+
+def _may_hold_admin(actor: Actor) -> bool:
+    """Whether the actor is a hub administrator with a personal key or a `hexhub login` token."""
+    if actor.is_job or actor.user is None or not actor.user.admin:
+        return False
+    if actor.token is not None:
+        return actor.token.client == scopes.CLI_CLIENT_ID
+    return actor.key is not None
 
 
 def of_job(actor: Actor) -> tuple[Permission, ...]:
@@ -140,6 +151,8 @@ def _grants(given: str, given_resource: str | None, domain: str, resource: str |
             return given in ("api", "package", ADMINISTERS)
         case "package":
             return given == "package" and given_resource in (None, resource)
+        case "admin":
+            return given == domain and given_resource in (None, resource)
         case "repositories" | "mcp" | "hub":
             return given == domain
         case "repository":
@@ -195,6 +208,15 @@ def require_hub_config(actor: Actor) -> None:
     """Raise Forbidden unless the actor is a hub administrator with the `hub` permission."""
     if not (actor.user and actor.user.admin and allows(actor, HUB_CONFIG)):
         raise Forbidden(f"this requires a hub administrator's key with the permission {HUB_CONFIG}")
+
+
+def require_admin(actor: Actor, *, write: bool) -> None:
+    """Raise Forbidden unless the actor may use the admin API."""
+    if not allows(actor, scopes.ADMIN, None if write else "read"):
+        needed = scopes.ADMIN if write else scopes.ADMIN_READ
+        raise Forbidden(
+            f"This operation requires a hub administrator's key or login with the permission {needed}."
+        )
 
 
 def may_see(view: View, actor: Actor, repository: str) -> bool:

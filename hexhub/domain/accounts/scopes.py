@@ -13,14 +13,26 @@ SCOPES_MAX = 200
 LENGTH_MAX = 8192
 ASSISTANT = "mcp"
 """The scope of a token that is valid only for `/mcp`."""
+ADMIN, ADMIN_READ = "admin", "admin:read"
+ADMIN_SCOPES = (ADMIN, ADMIN_READ)
+CLI_CLIENT_ID = "b3f1c6d2-7a94-4e08-8c5b-2d6e9f0a41c7"
+"""The OAuth client of `hexhub login`. The admin scopes are valid only for this client."""
 EXCEEDED = "Requested scopes exceed API key permissions"
-WRITING = frozenset({"api", "api:write"})
+WRITING = frozenset({"api", "api:write", ADMIN})
 DESCRIPTIONS = {
     "api": "Read and write through the API with your permissions",
     "api:read": "See your account, organizations and packages",
     "api:write": "Publish packages, and change packages, keys and organizations",
     "repositories": "Fetch packages from all your organizations",
     ASSISTANT: "Let an assistant read the packages and documentation that you can read",
+    ADMIN: (
+        "Take full control of this hub: manage all users, keys, organizations, packages and "
+        "nodes, and download backups with all private packages and secrets"
+    ),
+    ADMIN_READ: (
+        "See all users and their email addresses, organizations, private package names, "
+        "the configuration and the audit log of this hub"
+    ),
 }
 """Descriptions for the consent page."""
 

@@ -8,8 +8,8 @@ from datetime import datetime, timedelta
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import scopes, sessions
-from hexhub.domain.auth import tokens
+from hexhub.domain.accounts import scopes, sessions, users
+from hexhub.domain.auth import key_permissions, tokens
 from hexhub.domain.auth.tokens import IssuedTokens, Mint
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, NotFound, OauthRefused
@@ -23,6 +23,7 @@ NAME_LENGTH_MAX = 128
 
 PENDING, APPROVED, DENIED = "pending", "approved", "denied"
 TWO_FACTOR_NEEDED = "enable two-factor authentication before you grant write access"
+ADMINISTRATORS_ONLY = "only a hub administrator can grant this access"
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +44,8 @@ def request(
     now: datetime,
 ) -> DeviceCode:
     """Start a device authorization. Raises OauthRefused if the user code is in use."""
+    if client.client_id == scopes.CLI_CLIENT_ID:
+        key_permissions.require_admin_support(tx)
     if any(row.expires_at > now for row in tx.find(DeviceCode, "user_code", codes.user_code)):
         raise OauthRefused("server_error", "Try again")
     row = DeviceCode(
@@ -100,6 +103,8 @@ def approve(
     granted = tuple(scope for scope in row.scopes if scope in chosen)
     if not granted or len(granted) != len(set(chosen)):
         raise Invalid({"scopes": "select at least one of the requested scopes"})
+    if row.client == scopes.CLI_CLIENT_ID and not users.find(tx, username).admin:
+        raise Invalid({"scopes": ADMINISTRATORS_ONLY})
     if scopes.allows_write(granted) and not two_factor:
         raise Invalid({"scopes": TWO_FACTOR_NEEDED})
     sessions.create(tx, origin, session, now)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from cluster import View
-from hexhub.domain.accounts import organizations, permissions, users
+from hexhub.domain.accounts import organizations, permissions, scopes, users
 from hexhub.domain.accounts.organization_keys import ADMINISTERS
-from hexhub.domain.core import validation
+from hexhub.domain.core import cluster_version, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Errors, Forbidden, Invalid
@@ -20,6 +20,10 @@ NOT_BY_KEY = "this key cannot grant the hub permission: use hexhub key create"
 NOT_HELD = (
     "This credential does not have the permission {}, so it cannot grant it. "
     "Use a credential that has it, or create the key on the website."
+)
+ADMIN_NOT_GRANTABLE = (
+    "The admin permissions cannot be granted through this endpoint. "
+    "Use hexhub key create, or create the key on the website."
 )
 ONLY_ADMINISTRATORS = (
     "only administrators of the organization can create keys with access beyond its repository; "
@@ -38,12 +42,19 @@ def parse_requested(view: View, owner: str, requested: object) -> tuple[Permissi
     return tuple(_permission(view, owner, item) for item in requested)
 
 
-def require_grantable(view: View, origin: Origin, owner: str, given: Sequence[Permission]) -> None:
+def require_grantable(
+    view: View, origin: Origin, owner: str, given: Sequence[Permission], *, in_browser: bool = False
+) -> None:
     """Raise Forbidden for permissions that exceed the caller's credential or role.
 
     An organization key outlives its creator, so `write` members may only create keys that fetch or
-    publish in the organization's repository.
+    publish in the organization's repository. `in_browser` means a recently authenticated session.
     """
+    if any(each.domain == scopes.ADMIN for each in given):
+        if not (origin.operator or in_browser):
+            raise Forbidden(ADMIN_NOT_GRANTABLE)
+        require_admin_support(view)
+        given = [each for each in given if each.domain != scopes.ADMIN]
     if origin.operator:
         return
     kind, _, name = owner.partition(":")
@@ -58,6 +69,11 @@ def require_grantable(view: View, origin: Origin, owner: str, given: Sequence[Pe
         and not permissions.has_role(view, origin.actor, organization, "admin")
     ):
         raise Forbidden(ONLY_ADMINISTRATORS.format(organization))
+
+
+def require_admin_support(view: View) -> None:
+    """Raise MemberTooOld while a member would not remove `admin` from a demoted user."""
+    cluster_version.require(view, "0.3.0", "remote administration")
 
 
 def role_to_grant(organization: str, given: Iterable[Permission]) -> str:
@@ -104,6 +120,7 @@ def _shape_problem(domain: object, resource: object) -> Errors | None:
         return {"resource": "expected type string"}
     valid = {
         "api": resource in (None, "read", "write"),
+        scopes.ADMIN: resource in (None, "read"),
         "repositories": resource is None,
         permissions.ASSISTANT: resource is None,
         permissions.HUB_CONFIG: resource is None,
@@ -117,7 +134,7 @@ def _access_problem(view: View, owner: str, domain: str, resource: str | None) -
     if domain == ADMINISTERS:
         own = kind == "org" and resource == name
         return None if own else "only a key of the organization itself can administer it"
-    if domain == permissions.HUB_CONFIG:
+    if domain in (permissions.HUB_CONFIG, scopes.ADMIN):
         own = kind == "user" and users.find(view, name).admin
         return None if own else "only a hub administrator can have this permission"
     if domain in ("repository", "docs", "project"):

@@ -41,6 +41,8 @@ def create(
     revoke_at: datetime | None,
     secret_hash: str,
     now: datetime,
+    *,
+    in_browser: bool = False,
 ) -> Key:
     """Create an API key. A duplicate name gets a numeric suffix.
 
@@ -59,7 +61,7 @@ def create(
         }
     )
     given = key_permissions.parse_requested(tx, owner, wanted)
-    key_permissions.require_grantable(tx, origin, owner, given)
+    key_permissions.require_grantable(tx, origin, owner, given, in_browser=in_browser)
     return add(tx, origin, owner, str(name), given, revoke_at, secret_hash, now)
 
 

@@ -44,6 +44,14 @@ SEEDED: Mapping[str, OauthClient] = {
 }
 """Built-in clients, whose IDs are compiled into Hex and Gleam. A stored row takes precedence."""
 
+CLI = OauthClient(
+    client_id=scopes.CLI_CLIENT_ID,
+    name="HexHub CLI",
+    grants=(DEVICE, REFRESH),
+    scopes=scopes.ADMIN_SCOPES,
+)
+"""The client of `hexhub login`. A stored row cannot replace it."""
+
 LOCAL_MCP = OauthClient(
     client_id="5d0c7f0e-3b6a-4c59-9a41-8e2f6b1d7c34",
     name="Local MCP client",
@@ -82,6 +90,8 @@ def get_client(view: View, client_id: object) -> OauthClient | None:
     client_id = client_id.lower()
     if client_id == LOCAL_MCP.client_id:
         return LOCAL_MCP
+    if client_id == CLI.client_id:
+        return CLI
     return view.get(OauthClient, client_id) or SEEDED.get(client_id)
 
 

@@ -129,6 +129,7 @@ CHANGES: Mapping[str, str] = {
     "backup.create": "started a backup",
     "backup.verify": "started a backup verification",
     "backup.download": "downloaded a backup",
+    "admin.request": "requested {operation} on {node}",
     "storage.claim": "claimed the storage",
     "storage.count": "started a count of stored objects",
     "job.stop": "stopped a job",

@@ -43,6 +43,7 @@ def import_release(
     published_at: datetime | None,
     settings: Settings,
     now: datetime,
+    origin: Origin = IMPORTER,
 ) -> None:
     """Import a release under a user's name, with its original date and without notifications."""
     permissions.require_owner(tx, publisher, repository, candidate.name, "maintainer")
@@ -54,11 +55,17 @@ def import_release(
     )
     bypassed = admission.bypassed_by_import(tx, repository, candidate.name, settings)
     details = {"import": {"publisher": publisher.name, "bypassed": bypassed}}
-    releases.put(tx, IMPORTER, release, candidate.meta, clash, now, details)
+    releases.put(tx, origin, release, candidate.meta, clash, now, details)
 
 
 def import_docs(
-    tx: Transaction, repository: str, name: str, version: str, checksum: bytes, now: datetime
+    tx: Transaction,
+    repository: str,
+    name: str,
+    version: str,
+    checksum: bytes,
+    now: datetime,
+    origin: Origin = IMPORTER,
 ) -> None:
     """Import the docs of a published release. Raises NotFound, Invalid."""
     release = tx.get(Release, repository, name, version)
@@ -68,4 +75,4 @@ def import_docs(
     bypassed = admission.bypassed_by_import(tx, repository, name, admission.NO_SETTINGS)
     # Docs are never scanned for secrets, so an import does not bypass that protection.
     details = {"import": {"bypassed": [each for each in bypassed if each != "secret_scan"]}}
-    docs.put(tx, IMPORTER, release, checksum, now, details)
+    docs.put(tx, origin, release, checksum, now, details)

@@ -1,4 +1,4 @@
-"""The operator API that CLI commands call over the control socket, one module per subject."""
+"""The operator API that CLI commands call locally or remotely, one module per subject."""
 
 from __future__ import annotations
 
@@ -24,6 +24,7 @@ from hexhub.sites.operator import (
     policies,
     publishing,
     quotas,
+    remote,
     removals,
     retention,
     rules,
@@ -74,3 +75,8 @@ def routes() -> Iterator[Route]:
     """Yield all control socket routes."""
     for subject in SUBJECTS:
         yield from subject.routes.under("")
+
+
+def remote_routes() -> Iterator[Route]:
+    """Yield the same routes under `/api/admin`."""
+    return map(remote.mount, routes())

@@ -8,20 +8,27 @@ from aiohttp.web import StreamResponse
 
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.paging import list_response
+from hexhub.sites.operator.pipeline import (
+    READ,
+    json_response,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import access_review
 
 routes = Routes(operator_pipeline)
 
 
-@routes.get("/users/{name}/access", allow=OPERATOR)
+@routes.get("/users/{name}/access", allow=READ)
 async def user_access(call: Call) -> StreamResponse:
     """Everything that a user can reach or has granted."""
     return json_response(await access_review.of_user(call, call.path["name"]))
 
 
-@routes.get("/grants/review", allow=OPERATOR)
+@routes.get("/grants/review", allow=READ)
+@Spec(paginated=True)
 async def grants_to_review(call: Call) -> StreamResponse:
     """List the keys and other grants that their creator is no longer permitted to create."""
     found = await access_review.concerns(call)
-    return json_response([asdict(each.grant) | {"reason": each.reason} for each in found])
+    return list_response(call, [asdict(each.grant) | {"reason": each.reason} for each in found])

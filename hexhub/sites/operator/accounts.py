@@ -11,13 +11,21 @@ from cluster import View
 from hexhub.domain.accounts import emails, organization_keys, organizations, suspension, users
 from hexhub.domain.accounts.missing_admins import HUB
 from hexhub.domain.auth import keys
-from hexhub.domain.core import audit, validation
+from hexhub.domain.core import validation
 from hexhub.errors import Invalid
 from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Key, KeyUse, Organization, User
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.paging import list_response
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import account_emails
 from hexhub.tasks import missing_administrators
 
@@ -37,13 +45,14 @@ def _user(user: User) -> dict[str, object]:
     }
 
 
-@routes.post("/users", allow=OPERATOR)
+@routes.post("/users", allow=WRITE)
+@Spec(body={"name": str, "email": str, "password": str | None, "admin": bool}, status=201)
 async def create_user(call: Call) -> StreamResponse:
     """Create a verified account; without a password, with a link to set one."""
     body, hub = call.body, call.hub
     user = await hub.store.transact(
         users.create,
-        audit.OPERATOR,
+        operator_origin(call),
         body.get("name"),
         body.get("email"),
         await _hash_password(call),
@@ -54,39 +63,42 @@ async def create_user(call: Call) -> StreamResponse:
     link = (
         None
         if user.password_hash
-        else await account_emails.password_link(call, audit.OPERATOR, user.username)
+        else await account_emails.password_link(call, operator_origin(call), user.username)
     )
     signs_in = link is not None and not hub.password_sign_in
     return json_response({"user": _user(user), "link": link, "link_signs_in": signs_in}, 201)
 
 
-@routes.get("/users", allow=OPERATOR)
+@routes.get("/users", allow=READ)
+@Spec(paginated=True)
 async def list_users(call: Call) -> StreamResponse:
     """Every account."""
     with call.hub.store.view() as view:
-        return json_response([_user(user) for user in view.scan(User)])
+        return list_response(call, view.scan(User), _user)
 
 
-@routes.post("/users/{name}/password", allow=OPERATOR)
+@routes.post("/users/{name}/password", allow=WRITE)
+@Spec(body={"password": str | None})
 async def set_password(call: Call) -> StreamResponse:
     """Set a password, or create a link to set one."""
     hub, name = call.hub, call.path["name"]
     hashed = await _hash_password(call)
     if hashed is None:
         return json_response(
-            {"link": await account_emails.password_link(call, audit.OPERATOR, name)}
+            {"link": await account_emails.password_link(call, operator_origin(call), name)}
         )
-    user = await hub.store.revoke(users.set_password, audit.OPERATOR, name, hashed, call.now)
+    user = await hub.store.revoke(users.set_password, operator_origin(call), name, hashed, call.now)
     return json_response({"user": _user(user), "link": None})
 
 
-@routes.post("/users/{name}/verify-email", allow=OPERATOR)
+@routes.post("/users/{name}/verify-email", allow=WRITE)
+@Spec(body={"email": str | None})
 async def verify_email(call: Call) -> StreamResponse:
     """Mark an email address as verified: `email`, or the primary one."""
     name, given = call.path["name"], call.body.get("email")
     address = await call.hub.store.transact(
         emails.mark_verified,
-        audit.OPERATOR,
+        operator_origin(call),
         name,
         None if given is None else str(given),
         call.now,
@@ -95,44 +107,49 @@ async def verify_email(call: Call) -> StreamResponse:
     return json_response({"username": name, "email": address, "verified": True})
 
 
-@routes.post("/users/{name}/disable", allow=OPERATOR)
+@routes.post("/users/{name}/disable", allow=WRITE)
 async def disable_user(call: Call) -> StreamResponse:
     """Disable an account and revoke its keys."""
-    user = await call.hub.store.revoke(users.disable, audit.OPERATOR, call.path["name"], call.now)
+    user = await call.hub.store.revoke(
+        users.disable, operator_origin(call), call.path["name"], call.now
+    )
     return json_response({"user": _user(user)})
 
 
-@routes.post("/users/{name}/enable", allow=OPERATOR)
+@routes.post("/users/{name}/enable", allow=WRITE)
 async def enable_user(call: Call) -> StreamResponse:
     """Enable an account again."""
-    user = await call.hub.store.transact(users.enable, audit.OPERATOR, call.path["name"], call.now)
+    user = await call.hub.store.transact(
+        users.enable, operator_origin(call), call.path["name"], call.now
+    )
     return json_response({"user": _user(user)})
 
 
-@routes.post("/users/{name}/suspend", allow=OPERATOR)
+@routes.post("/users/{name}/suspend", allow=WRITE)
 async def suspend_user(call: Call) -> StreamResponse:
     """Suspend an account and its keys."""
     user = await call.hub.store.revoke(
-        suspension.suspend, audit.OPERATOR, call.path["name"], call.now
+        suspension.suspend, operator_origin(call), call.path["name"], call.now
     )
     return json_response({"user": _user(user)})
 
 
-@routes.post("/users/{name}/resume", allow=OPERATOR)
+@routes.post("/users/{name}/resume", allow=WRITE)
 async def resume_user(call: Call) -> StreamResponse:
     """Resume a suspended account and its keys."""
     user = await call.hub.store.transact(
-        suspension.resume, audit.OPERATOR, call.path["name"], call.now
+        suspension.resume, operator_origin(call), call.path["name"], call.now
     )
     return json_response({"user": _user(user)})
 
 
-@routes.post("/users/{name}/admin", allow=OPERATOR)
+@routes.post("/users/{name}/admin", allow=WRITE)
+@Spec(body={"admin": bool})
 async def set_admin(call: Call) -> StreamResponse:
     """Grant or revoke the hub administrator role."""
     admin = parameters.flag(call, "admin", default=True)
     user = await call.hub.store.revoke(
-        users.set_admin, audit.OPERATOR, call.path["name"], admin, call.now
+        users.set_admin, operator_origin(call), call.path["name"], admin, call.now
     )
     return json_response({"user": _user(user)})
 
@@ -168,7 +185,17 @@ def _key(view: View, key: Key) -> dict[str, object]:
     }
 
 
-@routes.post("/keys", allow=OPERATOR)
+@routes.post("/keys", allow=WRITE)
+@Spec(
+    body={
+        "name": str,
+        "user": str | None,
+        "org": str | None,
+        "permissions": list[dict[str, str | None]] | None,
+        "expires_s": int | None,
+    },
+    status=201,
+)
 async def create_key(call: Call) -> StreamResponse:
     """Create a key; only this response contains its secret."""
     hub, body = call.hub, call.body
@@ -177,7 +204,7 @@ async def create_key(call: Call) -> StreamResponse:
     secret = hub.new_secret()
     key = await hub.store.transact(
         keys.create,
-        audit.OPERATOR,
+        operator_origin(call),
         owner,
         body.get("name"),
         body.get("permissions"),
@@ -198,27 +225,37 @@ def _expiry_time(now: datetime, good_for_s: object) -> datetime | None:
         raise Invalid({"expires": "is too far in the future"}) from None
 
 
-@routes.get("/keys", allow=OPERATOR)
+@routes.get("/keys", allow=READ)
+@Spec(query={"user": str | None, "org": str | None}, paginated=True)
 async def list_keys(call: Call) -> StreamResponse:
     """List an owner's active keys."""
     with call.hub.store.view() as view:
         owner = _owner(view, call.query)
-        return json_response([_key(view, key) for key in keys.live(view, owner, call.now)])
+        return list_response(call, [_key(view, key) for key in keys.live(view, owner, call.now)])
 
 
-@routes.delete("/keys/{name}", allow=OPERATOR)
+@routes.delete("/keys/{name}", allow=WRITE)
+@Spec(query={"user": str | None, "org": str | None})
 async def revoke_key(call: Call) -> StreamResponse:
     """Revoke a key."""
     with call.hub.store.view() as view:
         owner = _owner(view, call.query)
     key = await call.hub.store.revoke(
-        keys.revoke, audit.OPERATOR, owner, call.path["name"], call.now
+        keys.revoke, operator_origin(call), owner, call.path["name"], call.now
     )
     with call.hub.store.view() as view:
         return json_response({"key": _key(view, key)})
 
 
-@routes.post("/keys/{name}/permissions", allow=OPERATOR)
+@routes.post("/keys/{name}/permissions", allow=WRITE)
+@Spec(
+    body={
+        "user": str | None,
+        "org": str | None,
+        "permission": dict[str, str | None],
+        "remove": bool,
+    }
+)
 async def change_permissions(call: Call) -> StreamResponse:
     """Grant a key another permission, or remove one (`remove`)."""
     hub, body = call.hub, call.body
@@ -226,17 +263,19 @@ async def change_permissions(call: Call) -> StreamResponse:
         owner = _owner(view, body)
     change = keys.withdraw if parameters.flag(call, "remove") else keys.grant
     key = await hub.store.revoke(
-        change, audit.OPERATOR, owner, call.path["name"], body.get("permission"), call.now
+        change, operator_origin(call), owner, call.path["name"], body.get("permission"), call.now
     )
     with hub.store.view() as view:
         return json_response({"key": _key(view, key)})
 
 
-@routes.get("/keys/narrowed", allow=OPERATOR)
+@routes.get("/keys/narrowed", allow=READ)
+@Spec(paginated=True)
 async def narrowed_keys(call: Call) -> StreamResponse:
     """List organization keys that lost administrative access in an upgrade."""
     with call.hub.store.view() as view:
-        return json_response(
+        return list_response(
+            call,
             [
                 {
                     "organization": key.owner.partition(":")[2],
@@ -244,27 +283,30 @@ async def narrowed_keys(call: Call) -> StreamResponse:
                     "allow_again": organization_keys.grant_command(key),
                 }
                 for key in organization_keys.narrowed_keys(view, call.now)
-            ]
+            ],
         )
 
 
-@routes.post("/orgs", allow=OPERATOR)
+@routes.post("/orgs", allow=WRITE)
+@Spec(body={"name": str, "admin": str}, status=201)
 async def create_organization(call: Call) -> StreamResponse:
     """Create an organization with its private repository."""
     admin = call.body.get("admin")
     if not isinstance(admin, str):
         raise Invalid({"admin": validation.BLANK})
     organization = await call.hub.store.transact(
-        organizations.create, audit.OPERATOR, call.body.get("name"), admin, call.now
+        organizations.create, operator_origin(call), call.body.get("name"), admin, call.now
     )
     return json_response({"name": organization.name}, 201)
 
 
-@routes.get("/orgs", allow=OPERATOR)
+@routes.get("/orgs", allow=READ)
+@Spec(paginated=True)
 async def list_organizations(call: Call) -> StreamResponse:
     """Every organization with its members."""
     with call.hub.store.view() as view:
-        return json_response(
+        return list_response(
+            call,
             [
                 {
                     "name": organization.name,
@@ -272,18 +314,19 @@ async def list_organizations(call: Call) -> StreamResponse:
                     "created_at": organization.created_at,
                 }
                 for organization in view.scan(Organization)
-            ]
+            ],
         )
 
 
-@routes.get("/unattended", allow=OPERATOR)
+@routes.get("/unattended", allow=READ)
+@Spec(paginated=True)
 async def without_administrators(call: Call) -> StreamResponse:
     """List the organizations, and the hub itself, that have no active administrator."""
     found = await missing_administrators.find(call.hub.store)
-    return json_response([{"name": name, "hub": name == HUB} for name in found])
+    return list_response(call, [{"name": name, "hub": name == HUB} for name in found])
 
 
-@routes.get("/public-key", allow=OPERATOR)
+@routes.get("/public-key", allow=READ)
 async def public_key(call: Call) -> StreamResponse:
     """The hub's key and fingerprint."""
     return json_response(

@@ -11,7 +11,12 @@ from hexhub.domain.core import audit
 from hexhub.errors import BadRequest
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.pipeline import (
+    READ,
+    json_response,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 from hexhub.tasks import audit_chain
 
 routes = Routes(operator_pipeline)
@@ -19,7 +24,8 @@ routes = Routes(operator_pipeline)
 LINES_MAX = 500
 
 
-@routes.get("/audit", allow=OPERATOR)
+@routes.get("/audit", allow=READ)
+@Spec(query={"since": str | None, "after": str | None})
 async def export(call: Call) -> StreamResponse:
     """Up to 500 records after the position `after`, not older than `since`."""
     store = call.hub.store

@@ -18,13 +18,21 @@ from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Hook, Identity, TwoFactor
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.pipeline import (
+    LOCAL,
+    READ,
+    WRITE,
+    json_response,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 SECRET_MIN = 32
 
 
-@routes.post("/backup", allow=OPERATOR)
+@routes.post("/backup", allow=WRITE)
+@Spec(body={"passphrase": str | None, "tables_only": bool}, audit=True, produces="application/gzip")
 async def create(call: Call) -> StreamResponse:
     """Stream a backup. Secrets are encrypted with `passphrase`, or omitted if it is null."""
     passphrase = call.body.get("passphrase")
@@ -47,7 +55,8 @@ async def _all(first: bytes, pieces: AsyncIterator[bytes]) -> AsyncIterator[byte
         yield piece
 
 
-@routes.post("/secret/rotate", allow=OPERATOR)
+@routes.post("/secret/rotate", allow=LOCAL)
+@Spec(body={"secret": str})
 async def rotate(call: Call) -> StreamResponse:
     """Encrypt the stored secrets with `secret`. Every node must be restarted with it."""
     hub, new = call.hub, _given_secret(call)
@@ -57,7 +66,8 @@ async def rotate(call: Call) -> StreamResponse:
     return json_response({"rewrapped": count, "unreadable": await _unreadable(call, new)})
 
 
-@routes.post("/secret/repair", allow=OPERATOR)
+@routes.post("/secret/repair", allow=WRITE)
+@Spec(body={"secret": str | None}, audit=True)
 async def repair(call: Call) -> StreamResponse:
     """Re-encrypt the values that the earlier root secret `secret` decrypts, and list the rest."""
     hub, count = call.hub, 0
@@ -68,7 +78,7 @@ async def repair(call: Call) -> StreamResponse:
     return json_response({"rewrapped": count, "unreadable": await _unreadable(call, hub.keys.root)})
 
 
-@routes.get("/secret/status", allow=OPERATOR)
+@routes.get("/secret/status", allow=READ)
 async def secret_status(call: Call) -> StreamResponse:
     """Report whether this node's root secret is stale, or else which values it cannot decrypt."""
     with call.hub.store.view() as view:

@@ -7,26 +7,34 @@ from aiohttp.web import StreamResponse
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.pipeline import (
+    LOCAL,
+    READ,
+    WRITE,
+    json_response,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import cluster_members, task_status
 
 routes = Routes(operator_pipeline)
 
 
-@routes.get("/cluster", allow=OPERATOR)
+@routes.get("/cluster", allow=READ)
 async def show(call: Call) -> StreamResponse:
     """The members as this node sees them."""
     value = cluster_members.state(call.hub.node, call.hub.storage.behind, insider=True)
     return json_response(value, 200 if value["quorum"] else 503)
 
 
-@routes.get("/cluster/clocks", allow=OPERATOR)
+@routes.get("/cluster/clocks", allow=READ)
 async def clocks(call: Call) -> StreamResponse:
     """Return each member's clock offset in seconds: positive if ahead, null if unreachable."""
     return json_response(await call.hub.clocks.measure_offsets() if call.hub.clocks else {})
 
 
-@routes.post("/cluster/join", allow=OPERATOR)
+@routes.post("/cluster/join", allow=LOCAL)
+@Spec(body={"target": str, "discard": str | None})
 async def join(call: Call) -> StreamResponse:
     """Join the cluster of `target`. `discard` must name this node to allow deleting its data."""
     return json_response(
@@ -34,43 +42,48 @@ async def join(call: Call) -> StreamResponse:
     )
 
 
-@routes.post("/cluster/leave", allow=OPERATOR)
+@routes.post("/cluster/leave", allow=WRITE)
+@Spec(audit=True)
 async def leave(call: Call) -> StreamResponse:
     """Leave the cluster."""
     return json_response(await cluster_members.leave(call.hub))
 
 
-@routes.post("/cluster/init", allow=OPERATOR)
+@routes.post("/cluster/init", allow=LOCAL)
 async def init(call: Call) -> StreamResponse:
     """Start a former member as a new hub."""
     return json_response(cluster_members.start_new_hub(call.hub))
 
 
-@routes.post("/cluster/drain", allow=OPERATOR)
+@routes.post("/cluster/drain", allow=WRITE)
+@Spec(audit=True)
 async def drain(call: Call) -> StreamResponse:
     """Fail the health checks and hand over leadership, but keep serving."""
     return json_response(await cluster_members.set_drained(call.hub, drained=True))
 
 
-@routes.post("/cluster/undrain", allow=OPERATOR)
+@routes.post("/cluster/undrain", allow=WRITE)
+@Spec(audit=True)
 async def undrain(call: Call) -> StreamResponse:
     """Pass the health checks again."""
     return json_response(await cluster_members.set_drained(call.hub, drained=False))
 
 
-@routes.get("/tasks", allow=OPERATOR)
+@routes.get("/tasks", allow=READ)
 async def tasks(call: Call) -> StreamResponse:
     """The status of this node's background tasks."""
     return json_response(task_status.report(call.hub.tasks))
 
 
-@routes.post("/cluster/members/{name}/remove", allow=OPERATOR)
+@routes.post("/cluster/members/{name}/remove", allow=WRITE)
+@Spec(audit=True)
 async def remove(call: Call) -> StreamResponse:
     """Remove a permanently failed member."""
     return json_response(await cluster_members.remove(call.hub, call.path["name"]))
 
 
-@routes.post("/cluster/transfer", allow=OPERATOR)
+@routes.post("/cluster/transfer", allow=WRITE)
+@Spec(body={"to": str | None}, audit=True)
 async def transfer(call: Call) -> StreamResponse:
     """Transfer leadership to the member `to`, or to the most up-to-date one."""
     to = call.body.get("to")
@@ -79,7 +92,8 @@ async def transfer(call: Call) -> StreamResponse:
     return json_response(await cluster_members.transfer(call.hub, to))
 
 
-@routes.post("/cluster/snapshot", allow=OPERATOR)
+@routes.post("/cluster/snapshot", allow=WRITE)
+@Spec(audit=True)
 async def snapshot(call: Call) -> StreamResponse:
     """Write a snapshot of the tables now."""
     folder = await call.hub.node.snapshot()

@@ -86,7 +86,7 @@ def _missing_below(call: Call, view: View) -> Iterator[str]:
         yield f"{path['who']} is not a member of {organization}"
     if "policy" in path and view.get(Policy, organization, path["policy"]) is None:
         yield f"{organization} has no policy {path['policy']}"
-    if call.route.pattern.startswith("/keys/"):
+    if "/keys/{name}" in call.route.pattern:
         yield f"there is no active key {path['name']}"
     if "client" in path:
         yield f"there is no client {path['client']}"

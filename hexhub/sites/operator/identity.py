@@ -6,9 +6,9 @@ import uuid
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.accounts import sessions, two_factor, users
+from hexhub import __version__
+from hexhub.domain.accounts import permissions, scopes, sessions, two_factor, users
 from hexhub.domain.auth import oauth_clients
-from hexhub.domain.core import audit
 from hexhub.domain.lifecycle import accounts
 from hexhub.domain.sso import identities
 from hexhub.errors import Invalid
@@ -16,9 +16,42 @@ from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import OauthClient
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.paging import list_response
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    is_remote,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
+
+
+@routes.get("/whoami", allow=READ)
+async def whoami(call: Call) -> StreamResponse:
+    """Describe the caller, their credential, and the node that served the request."""
+    hub, actor = call.hub, call.actor
+    credential, name, expires_at = "socket", None, None
+    if actor.key is not None:
+        credential, name, expires_at = "key", actor.key.name, actor.key.revoke_at
+    elif actor.token is not None:
+        credential, expires_at = "token", actor.token.refresh_until
+    writes = not is_remote(call) or permissions.allows(actor, scopes.ADMIN)
+    return json_response(
+        {
+            "username": actor.name,
+            "permission": scopes.ADMIN if writes else scopes.ADMIN_READ,
+            "credential": credential,
+            "name": name,
+            "expires_at": expires_at,
+            "url": hub.url,
+            "node": hub.node.settings.name,
+            "version": __version__,
+        }
+    )
 
 
 def _username(call: Call) -> str:
@@ -26,37 +59,39 @@ def _username(call: Call) -> str:
         return users.find(view, call.path["name"]).username
 
 
-@routes.post("/users/{name}/two-factor/off", allow=OPERATOR)
+@routes.post("/users/{name}/two-factor/off", allow=WRITE)
 async def two_factor_off(call: Call) -> StreamResponse:
     """Disable 2FA for a user who has lost their device and recovery codes."""
     username = _username(call)
-    await call.hub.store.transact(two_factor.disable, audit.OPERATOR, username, call.now)
+    await call.hub.store.transact(two_factor.disable, operator_origin(call), username, call.now)
     return json_response({"username": username})
 
 
-@routes.post("/users/{name}/sessions/end", allow=OPERATOR)
+@routes.post("/users/{name}/sessions/end", allow=WRITE)
 async def end_sessions(call: Call) -> StreamResponse:
     """Revoke a user's browser and client sessions. API keys stay valid."""
     username = _username(call)
-    await call.hub.store.revoke(sessions.sign_out, audit.OPERATOR, username, call.now)
+    await call.hub.store.revoke(sessions.sign_out, operator_origin(call), username, call.now)
     return json_response({"username": username})
 
 
-@routes.post("/users/{name}/unlink", allow=OPERATOR)
+@routes.post("/users/{name}/unlink", allow=WRITE)
 async def unlink(call: Call) -> StreamResponse:
     """Unlink an account's SSO identity and revoke its sessions. API keys stay valid."""
     username = _username(call)
-    identity = await call.hub.store.revoke(identities.unlink, audit.OPERATOR, username, call.now)
+    identity = await call.hub.store.revoke(
+        identities.unlink, operator_origin(call), username, call.now
+    )
     return json_response(
         {"username": username, "issuer": identity.issuer, "subject": identity.subject}
     )
 
 
-@routes.post("/users/{name}/delete", allow=OPERATOR)
+@routes.post("/users/{name}/delete", allow=WRITE)
 async def delete_user(call: Call) -> StreamResponse:
     """Permanently delete an account."""
     username = _username(call)
-    await call.hub.store.revoke(accounts.delete, audit.OPERATOR, username, call.now)
+    await call.hub.store.revoke(accounts.delete, operator_origin(call), username, call.now)
     return json_response({"username": username})
 
 
@@ -71,14 +106,19 @@ def _client(client: OauthClient) -> dict[str, object]:
     }
 
 
-@routes.get("/clients", allow=OPERATOR)
+@routes.get("/clients", allow=READ)
+@Spec(paginated=True)
 async def list_clients(call: Call) -> StreamResponse:
     """List OAuth clients, including the built-in ones for package managers."""
     with call.hub.store.view() as view:
-        return json_response([_client(client) for client in oauth_clients.list_all(view)])
+        return list_response(call, oauth_clients.list_all(view), _client)
 
 
-@routes.post("/clients", allow=OPERATOR)
+@routes.post("/clients", allow=WRITE)
+@Spec(
+    body={"name": str, "redirect_uris": list[str], "scopes": list[str], "confidential": bool},
+    status=201,
+)
 async def create_client(call: Call) -> StreamResponse:
     """Create a client for a web application; only this response contains its secret."""
     hub, body = call.hub, call.body
@@ -92,7 +132,7 @@ async def create_client(call: Call) -> StreamResponse:
         scopes=_texts(body.get("scopes"), "scopes"),
     )
     oauth_clients.check(client)
-    await hub.store.transact(oauth_clients.put, audit.OPERATOR, client, call.now)
+    await hub.store.transact(oauth_clients.put, operator_origin(call), client, call.now)
     return json_response(_client(client) | {"client_secret": secret}, 201)
 
 
@@ -108,10 +148,10 @@ def _texts(value: object, field: str) -> tuple[str, ...]:
     return tuple(value)
 
 
-@routes.post("/clients/{client}/remove", allow=OPERATOR)
+@routes.post("/clients/{client}/remove", allow=WRITE)
 async def remove_client(call: Call) -> StreamResponse:
     """Remove a client and revoke its sessions."""
     ended = await call.hub.store.revoke(
-        oauth_clients.remove, audit.OPERATOR, call.path["client"], call.now
+        oauth_clients.remove, operator_origin(call), call.path["client"], call.now
     )
     return json_response({"sessions": ended})

@@ -11,6 +11,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub.domain.catalog import owners
 from hexhub.domain.core.actors import NOBODY, Actor
+from hexhub.domain.core.audit import Origin
 from hexhub.domain.publishing import candidates, imports, releases, requirements
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import BadRequest, HubError, Invalid, Malformed, NotFound
@@ -19,9 +20,22 @@ from hexhub.http import bodies, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Owner, Package, Release, User
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.paging import list_response
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    is_remote,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
+
+
+def _importer(call: Call) -> Origin:
+    return operator_origin(call) if is_remote(call) else imports.IMPORTER
 
 
 def _repository(call: Call) -> str:
@@ -49,7 +63,21 @@ def _publisher(call: Call, repository: str, package: str) -> Actor:
     return _user(call, call.query.get("user", ""))
 
 
-@routes.post("/import/release", allow=OPERATOR)
+@routes.post("/import/release", allow=WRITE)
+@Spec(
+    query={
+        "repository": str | None,
+        "user": str | None,
+        "package": str | None,
+        "version": str | None,
+        "outer": str | None,
+        "inner": str | None,
+        "published_at": str | None,
+        "private_dependencies": str | None,
+        "dry_run": bool,
+    },
+    upload=True,
+)
 async def import_release(call: Call) -> StreamResponse:
     """Import a tarball. The returned `state` is "there" if the release already exists.
 
@@ -96,6 +124,7 @@ async def import_release(call: Call) -> StreamResponse:
             _published_at(call),
             hub.admission_settings,
             call.now,
+            _importer(call),
         )
     return json_response(value | {"state": "imported"})
 
@@ -149,13 +178,15 @@ def _compare(call: Call, read: tarball.Tarball) -> None:
             raise Invalid({"tar": f"the {field} field does not match the source registry"})
 
 
-@routes.get("/import/releases", allow=OPERATOR)
+@routes.get("/import/releases", allow=READ)
+@Spec(query={"repository": str | None, "package": str}, paginated=True)
 async def list_releases(call: Call) -> StreamResponse:
     """List the existing releases of `package`, so that an import can skip them."""
     repository = _repository(call)
     with call.hub.store.view() as view:
         found = list(view.scan(Release, repository, call.query.get("package", "")))
-    return json_response(
+    return list_response(
+        call,
         [
             {
                 "version": each.version,
@@ -164,11 +195,14 @@ async def list_releases(call: Call) -> StreamResponse:
                 "docs": each.has_docs,
             }
             for each in found
-        ]
+        ],
     )
 
 
-@routes.post("/import/docs", allow=OPERATOR)
+@routes.post("/import/docs", allow=WRITE)
+@Spec(
+    query={"repository": str | None, "package": str, "version": str, "dry_run": bool}, upload=True
+)
 async def import_docs(call: Call) -> StreamResponse:
     """Import the docs archive of `package` and `version`."""
     hub, repository = call.hub, _repository(call)
@@ -188,12 +222,13 @@ async def import_docs(call: Call) -> StreamResponse:
         await hub.store.transact_after(
             partial(hub.storage.put, spooled),
             imports.import_docs,
-            *(repository, package, version, spooled.checksum, call.now),
+            *(repository, package, version, spooled.checksum, call.now, _importer(call)),
         )
     return json_response({"state": "imported"})
 
 
-@routes.post("/import/owner", allow=OPERATOR)
+@routes.post("/import/owner", allow=WRITE)
+@Spec(body={"package": str, "username": str, "level": str | None}, query={"repository": str | None})
 async def import_owner(call: Call) -> StreamResponse:
     """Make `username` an owner of `package`, unless they are one."""
     body, repository = call.body, _repository(call)
@@ -205,7 +240,7 @@ async def import_owner(call: Call) -> StreamResponse:
             return json_response({"state": "there"})
     await call.hub.store.transact(
         owners.put,
-        imports.IMPORTER,
+        _importer(call),
         repository,
         package,
         username,
@@ -217,14 +252,18 @@ async def import_owner(call: Call) -> StreamResponse:
     return json_response({"state": "imported"})
 
 
-@routes.post("/import/retirement", allow=OPERATOR)
+@routes.post("/import/retirement", allow=WRITE)
+@Spec(
+    body={"package": str, "version": str, "reason": str, "message": str | None},
+    query={"repository": str | None},
+)
 async def import_retirement(call: Call) -> StreamResponse:
     """Retire `package` `version` for `reason`, with `message`."""
     body, repository = call.body, _repository(call)
     package = str(body.get("package"))
     await call.hub.store.transact(
         releases.retire,
-        imports.IMPORTER,
+        _importer(call),
         repository,
         package,
         str(body.get("version")),

@@ -5,10 +5,17 @@ from __future__ import annotations
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.accounts import invitations, organizations
-from hexhub.domain.core.audit import OPERATOR as BY_OPERATOR
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.paging import list_response
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import invitations as shared
 
 routes = Routes(operator_pipeline)
@@ -16,27 +23,31 @@ routes = Routes(operator_pipeline)
 PATH = "/orgs/{organization}/invitations"
 
 
-@routes.get(PATH, allow=OPERATOR)
+@routes.get(PATH, allow=READ)
+@Spec(paginated=True)
 async def index(call: Call) -> StreamResponse:
     """List pending invitations, sorted by email address."""
     with call.hub.store.view() as view:
         name = organizations.find(view, call.path["organization"]).name
-        return json_response(
-            [shared.serialize(row) for row in invitations.pending(view, name, call.now)]
-        )
+        return list_response(call, invitations.pending(view, name, call.now), shared.serialize)
 
 
-@routes.post(PATH, allow=OPERATOR)
+@routes.post(PATH, allow=WRITE)
+@Spec(body={"email": str, "role": str | None}, status=201)
 async def invite(call: Call) -> StreamResponse:
     """Send or resend an invitation."""
     where, given = call.path["organization"], call.body
-    row, link = await shared.invite(call, BY_OPERATOR, where, given.get("email"), given.get("role"))
+    row, link = await shared.invite(
+        call, operator_origin(call), where, given.get("email"), given.get("role")
+    )
     return json_response(shared.serialize(row, link), 201)
 
 
-@routes.delete(PATH + "/{email}", allow=OPERATOR)
+@routes.delete(PATH + "/{email}", allow=WRITE)
 async def withdraw(call: Call) -> StreamResponse:
     """Cancel an invitation."""
     where, email = call.path["organization"], call.path["email"]
-    await call.hub.store.transact(invitations.withdraw, BY_OPERATOR, where, email, call.now)
+    await call.hub.store.transact(
+        invitations.withdraw, operator_origin(call), where, email, call.now
+    )
     return json_response({"email": email})

@@ -7,11 +7,18 @@ from dataclasses import asdict
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.accounts import organizations, pending_members
-from hexhub.domain.core import audit
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupRole, Membership
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.paging import list_response
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 
@@ -22,34 +29,38 @@ def _shown(row: Membership) -> dict[str, str]:
     return {"organization": row.organization, "username": row.username, "role": row.role}
 
 
-@routes.get(MEMBERS, allow=OPERATOR)
+@routes.get(MEMBERS, allow=READ)
+@Spec(paginated=True)
 async def index(call: Call) -> StreamResponse:
     """Members by name."""
     with call.hub.store.view() as view:
         name = organizations.find(view, call.path["organization"]).name
         by_groups = {row.username: row.groups for row in view.scan(GroupRole, name)}
-        return json_response(
+        return list_response(
+            call,
             [
                 _shown(row) | {"groups": by_groups.get(row.username, ())}
                 for row in organizations.rows(view, name)
-            ]
+            ],
         )
 
 
-@routes.get("/orgs/{organization}/expected", allow=OPERATOR)
+@routes.get("/orgs/{organization}/expected", allow=READ)
+@Spec(paginated=True)
 async def list_pending(call: Call) -> StreamResponse:
     """List pending members, who join at their first sign-in."""
     with call.hub.store.view() as view:
         rows = pending_members.all_of(view, call.path["organization"])
-    return json_response([{"name": row.who, "role": row.role} for row in rows])
+    return list_response(call, [{"name": row.who, "role": row.role} for row in rows])
 
 
-@routes.post(MEMBERS, allow=OPERATOR)
+@routes.post(MEMBERS, allow=WRITE)
+@Spec(body={"name": str, "role": str | None}, status=201)
 async def add(call: Call) -> StreamResponse:
     """Add a member."""
     row = await call.hub.store.transact(
         organizations.add_member,
-        audit.OPERATOR,
+        operator_origin(call),
         call.path["organization"],
         call.body.get("name"),
         call.body.get("role"),
@@ -58,12 +69,13 @@ async def add(call: Call) -> StreamResponse:
     return json_response(_shown(row), 201)
 
 
-@routes.post(MEMBERS + "/{who}", allow=OPERATOR)
+@routes.post(MEMBERS + "/{who}", allow=WRITE)
+@Spec(body={"role": str})
 async def set_role(call: Call) -> StreamResponse:
     """Change a role."""
     row = await call.hub.store.revoke(
         organizations.set_role,
-        audit.OPERATOR,
+        operator_origin(call),
         call.path["organization"],
         call.path["who"],
         call.body.get("role"),
@@ -72,12 +84,12 @@ async def set_role(call: Call) -> StreamResponse:
     return json_response(_shown(row))
 
 
-@routes.delete(MEMBERS + "/{who}", allow=OPERATOR)
+@routes.delete(MEMBERS + "/{who}", allow=WRITE)
 async def remove(call: Call) -> StreamResponse:
     """Remove a member; returns the offboarding report."""
     report = await call.hub.store.revoke(
         organizations.remove_member,
-        audit.OPERATOR,
+        operator_origin(call),
         call.path["organization"],
         call.path["who"],
         call.now,

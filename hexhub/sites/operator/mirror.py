@@ -16,7 +16,14 @@ from hexhub.http.routes import Routes
 from hexhub.repositories.mirror import Mirror
 from hexhub.repositories.upstream import Fetched
 from hexhub.schema import PUBLIC, CachedFile, Package
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.paging import list_response
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 
@@ -44,7 +51,8 @@ def _row(mirror: Mirror, row: CachedFile) -> dict[str, object]:
     }
 
 
-@routes.post("/mirror/fetch", allow=OPERATOR)
+@routes.post("/mirror/fetch", allow=WRITE)
+@Spec(body={"name": str, "version": str, "checksum": str | None, "docs": bool})
 async def fetch(call: Call) -> StreamResponse:
     """Prefetch a release's registry entry, tarball and optional docs, with a result for each."""
     mirror, body = require_mirror(call), call.body
@@ -110,7 +118,7 @@ async def _fetch_docs(mirror: Mirror, name: str, version: str) -> dict[str, obje
     return _result(path, "fetched" if copy.state == "miss" else "had")
 
 
-@routes.post("/mirror/lists", allow=OPERATOR)
+@routes.post("/mirror/lists", allow=WRITE)
 async def fetch_lists(call: Call) -> StreamResponse:
     """Prefetch the upstream's `names` and `versions` into the cache, with a result for each."""
     mirror, results = require_mirror(call), []
@@ -125,18 +133,14 @@ async def fetch_lists(call: Call) -> StreamResponse:
     return json_response(results)
 
 
-@routes.get("/mirror/kept", allow=OPERATOR)
+@routes.get("/mirror/kept", allow=READ)
+@Spec(query={"package": str | None}, paginated=True)
 async def list_cached(call: Call) -> StreamResponse:
     """Every cached file, or those of one package."""
     mirror = require_mirror(call)
     name = call.query.get("package")
-    return json_response(
-        [
-            _row(mirror, row)
-            for row in mirror.copies.all()
-            if name is None or _belongs_to_package(row, name)
-        ]
-    )
+    rows = (row for row in mirror.copies.all() if name is None or _belongs_to_package(row, name))
+    return list_response(call, rows, lambda row: _row(mirror, row))
 
 
 def _belongs_to_package(row: CachedFile, name: str) -> bool:
@@ -145,7 +149,8 @@ def _belongs_to_package(row: CachedFile, name: str) -> bool:
     )
 
 
-@routes.get("/mirror/bytes", allow=OPERATOR)
+@routes.get("/mirror/bytes", allow=WRITE)
+@Spec(query={"path": str}, produces="application/octet-stream")
 async def read(call: Call) -> StreamResponse:
     """The bytes of a cached file."""
     row = _find_cached(call, str(call.query.get("path")))
@@ -161,7 +166,8 @@ def _find_cached(call: Call, path: str) -> CachedFile:
     return row
 
 
-@routes.post("/mirror/bring", allow=OPERATOR)
+@routes.post("/mirror/bring", allow=WRITE)
+@Spec(query={"path": str, "at": str, "etag": str | None}, upload=True, audit=True)
 async def import_file(call: Call) -> StreamResponse:
     """Import a file into the cache, verifying it like an upstream download."""
     mirror, path = require_mirror(call), str(call.query.get("path"))
@@ -182,7 +188,8 @@ async def import_file(call: Call) -> StreamResponse:
     return json_response(_result(path, "fetched" if new else "had"))
 
 
-@routes.post("/mirror/verify", allow=OPERATOR)
+@routes.post("/mirror/verify", allow=READ)
+@Spec(body={"path": str})
 async def verify(call: Call) -> StreamResponse:
     """Check the hash of one cached file, and the signature of a registry resource."""
     mirror = require_mirror(call)
@@ -203,7 +210,11 @@ async def verify(call: Call) -> StreamResponse:
     return json_response(_result(row.path, "good"))
 
 
-@routes.post("/mirror/evict", allow=OPERATOR)
+@routes.post("/mirror/evict", allow=WRITE)
+@Spec(
+    body={"path": str | None, "package": str | None, "quota": int | None, "dry_run": bool},
+    audit=True,
+)
 async def evict(call: Call) -> StreamResponse:
     """Evict a path, a package or the files over a quota. `dry_run` only lists them."""
     mirror, body = require_mirror(call), call.body
@@ -225,7 +236,7 @@ async def evict(call: Call) -> StreamResponse:
     return json_response(value)
 
 
-@routes.get("/mirror/stats", allow=OPERATOR)
+@routes.get("/mirror/stats", allow=READ)
 async def stats(call: Call) -> StreamResponse:
     """Return the cache size, request counts and upstream status."""
     return json_response(statistics(require_mirror(call)))

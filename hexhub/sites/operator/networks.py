@@ -4,12 +4,19 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.core import audit
 from hexhub.domain.operations import networks
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import KnownNetwork
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.paging import list_response
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 
@@ -23,20 +30,22 @@ def _shown(row: KnownNetwork) -> dict[str, object]:
     }
 
 
-@routes.get("/networks", allow=OPERATOR)
+@routes.get("/networks", allow=READ)
+@Spec(paginated=True)
 async def index(call: Call) -> StreamResponse:
     """Every network with a rule."""
     with call.hub.store.view() as view:
-        return json_response([_shown(row) for row in networks.list_all(view)])
+        return list_response(call, networks.list_all(view), _shown)
 
 
-@routes.post("/networks", allow=OPERATOR)
+@routes.post("/networks", allow=WRITE)
+@Spec(body={"network": str, "rule": str, "reason": str | None}, status=201)
 async def put(call: Call) -> StreamResponse:
     """Block a network, or exempt it from rate limits."""
     body = call.body
     row = await call.hub.store.revoke(
         networks.put,
-        audit.OPERATOR,
+        operator_origin(call),
         body.get("network"),
         body.get("rule"),
         body.get("reason"),
@@ -45,10 +54,11 @@ async def put(call: Call) -> StreamResponse:
     return json_response(_shown(row), 201)
 
 
-@routes.post("/networks/forget", allow=OPERATOR)
+@routes.post("/networks/forget", allow=WRITE)
+@Spec(body={"network": str})
 async def forget(call: Call) -> StreamResponse:
     """Remove the rule for a network."""
     await call.hub.store.transact(
-        networks.remove, audit.OPERATOR, call.body.get("network"), call.now
+        networks.remove, operator_origin(call), call.body.get("network"), call.now
     )
     return json_response({"network": call.body.get("network")})

@@ -4,11 +4,17 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.core import audit
 from hexhub.domain.operations import notices
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 
@@ -20,25 +26,26 @@ def _shown(notice: notices.Notice | None) -> dict[str, str | None]:
     }
 
 
-@routes.get("/notice", allow=OPERATOR)
+@routes.get("/notice", allow=READ)
 async def show(call: Call) -> StreamResponse:
     """The current notice."""
     with call.hub.store.view() as view:
         return json_response(_shown(notices.current(view)))
 
 
-@routes.put("/notice", allow=OPERATOR)
+@routes.put("/notice", allow=WRITE)
+@Spec(body={"text": str, "level": str | None})
 async def put(call: Call) -> StreamResponse:
     """Set the notice."""
     body = call.body
     notice = await call.hub.store.transact(
-        notices.put, audit.OPERATOR, body.get("text"), body.get("level", "warn"), call.now
+        notices.put, operator_origin(call), body.get("text"), body.get("level", "warn"), call.now
     )
     return json_response(_shown(notice))
 
 
-@routes.delete("/notice", allow=OPERATOR)
+@routes.delete("/notice", allow=WRITE)
 async def clear(call: Call) -> StreamResponse:
     """Remove the notice."""
-    await call.hub.store.transact(notices.clear, audit.OPERATOR, call.now)
+    await call.hub.store.transact(notices.clear, operator_origin(call), call.now)
     return json_response(_shown(None))

@@ -1,21 +1,39 @@
 """The JSON request pipeline for operator routes.
 
-The socket's file mode is the only access control: any process that can open it has full access.
+Any process that can open the control socket has full access. `remote.py` enforces each route's
+access level in the admin API.
 """
 
 from __future__ import annotations
+
+from dataclasses import replace
 
 import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
+from hexhub.domain.core import audit
 from hexhub.errors import HubError
 from hexhub.http import responses
 from hexhub.http.call import Call
-from hexhub.http.routes import OPERATOR_SOCKET, Handler
+from hexhub.http.routes import ADMIN_API, Access, Handler
 from hexhub.sites.operator.error_details import explain_error
 
-OPERATOR = OPERATOR_SOCKET
+READ = Access("a hub administrator with admin:read", credentials=True, operator=True)
+"""The route changes nothing, and returns no secret and no package content."""
+WRITE = Access("a hub administrator with admin", credentials=True, operator=True)
+LOCAL = Access("the owner of the data directory", credentials=True, operator=True)
+"""The admin API refuses the route."""
+
+
+def is_remote(call: Call) -> bool:
+    """Whether the request came through the admin API instead of the control socket."""
+    return call.route.pattern.startswith(ADMIN_API)
+
+
+def operator_origin(call: Call) -> audit.Origin:
+    """Return an origin with operator authority, which names the user of a remote request."""
+    return replace(call.origin, operator=True) if is_remote(call) else audit.OPERATOR
 
 
 async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:

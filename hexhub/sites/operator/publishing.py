@@ -5,20 +5,27 @@ from __future__ import annotations
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.catalog import publishing_rules
-from hexhub.domain.core.audit import OPERATOR as BY_OPERATOR
 from hexhub.domain.operations import jobs
 from hexhub.domain.publishing import approvals, secret_scans
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Package, Release, StagedRelease
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.paging import list_response
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 from hexhub.tasks.secret_scans import rescan_job
 
 routes = Routes(operator_pipeline)
 
 
-@routes.get("/orgs/{organization}/publishing", allow=OPERATOR)
+@routes.get("/orgs/{organization}/publishing", allow=READ)
 async def show(call: Call) -> StreamResponse:
     """Return an organization's publishing requirements."""
     with call.hub.store.view() as view:
@@ -26,13 +33,20 @@ async def show(call: Call) -> StreamResponse:
     return json_response(publishing_rules.serialize_with_votes(rules))
 
 
-@routes.add("PATCH", "/orgs/{organization}/publishing", allow=OPERATOR)
+@routes.add("PATCH", "/orgs/{organization}/publishing", allow=WRITE)
+@Spec(
+    body={
+        "approvals": int | None,
+        "secret_scan": str | None,
+        "secret_scan_ignore": list[str] | None,
+    }
+)
 async def change(call: Call) -> StreamResponse:
     """Update an organization's publishing requirements."""
     return await _change(call, call.path["organization"], "")
 
 
-@routes.get("/repos/{repository}/packages/{name}/publishing", allow=OPERATOR)
+@routes.get("/repos/{repository}/packages/{name}/publishing", allow=READ)
 async def show_of_package(call: Call) -> StreamResponse:
     """Return a package's own publishing requirements."""
     with call.hub.store.view() as view:
@@ -40,7 +54,8 @@ async def show_of_package(call: Call) -> StreamResponse:
     return json_response(publishing_rules.serialize_with_votes(rules))
 
 
-@routes.add("PATCH", "/repos/{repository}/packages/{name}/publishing", allow=OPERATOR)
+@routes.add("PATCH", "/repos/{repository}/packages/{name}/publishing", allow=WRITE)
+@Spec(body={"approvals": int | None, "secret_scan_ignore": list[str] | None})
 async def change_of_package(call: Call) -> StreamResponse:
     """Update a package's publishing requirements."""
     return await _change(call, call.path["repository"], call.path["name"])
@@ -48,19 +63,21 @@ async def change_of_package(call: Call) -> StreamResponse:
 
 async def _change(call: Call, repository: str, package: str) -> StreamResponse:
     rules = await call.hub.store.transact(
-        publishing_rules.change, BY_OPERATOR, repository, package, call.body, call.now
+        publishing_rules.change, operator_origin(call), repository, package, call.body, call.now
     )
     return json_response(publishing_rules.serialize_with_votes(rules))
 
 
-@routes.get("/staged", allow=OPERATOR)
+@routes.get("/staged", allow=READ)
+@Spec(query={"repository": str | None}, paginated=True)
 async def list_staged(call: Call) -> StreamResponse:
     """List releases awaiting approval, optionally in one `repository`."""
     wanted = call.query.get("repository")
     with call.hub.store.view() as view:
         stored = view.scan(StagedRelease, wanted) if wanted else view.scan(StagedRelease)
         rows = [approvals.current(view, row) for row in stored]
-    return json_response(
+    return list_response(
+        call,
         [
             {
                 "repository": row.repository,
@@ -74,11 +91,12 @@ async def list_staged(call: Call) -> StreamResponse:
                 "html_url": call.hub.url + approvals.path_of(row),
             }
             for row in rows
-        ]
+        ],
     )
 
 
-@routes.post("/staged/{repository}/{name}/{version}/{act}", allow=OPERATOR)
+@routes.post("/staged/{repository}/{name}/{version}/{act}", allow=WRITE)
+@Spec(body={"reason": str | None})
 async def decide(call: Call) -> StreamResponse:
     """Approve or reject a staged release as the operator."""
     path, store = call.path, call.hub.store
@@ -86,7 +104,7 @@ async def decide(call: Call) -> StreamResponse:
     if path["act"] == "approve":
         await store.revoke(
             approvals.approve,
-            BY_OPERATOR,
+            operator_origin(call),
             *where,
             approvals.ReviewedChecksums(),
             call.hub.admission_settings,
@@ -94,27 +112,30 @@ async def decide(call: Call) -> StreamResponse:
         )
     elif path["act"] == "reject":
         reason = call.body.get("reason")
-        await store.transact(approvals.reject, BY_OPERATOR, *where, reason, call.now)
+        await store.transact(approvals.reject, operator_origin(call), *where, reason, call.now)
     else:
         raise NotFound
     return json_response({"repository": where[0], "package": where[1], "version": where[2]})
 
 
-@routes.get("/secrets", allow=OPERATOR)
+@routes.get("/secrets", allow=READ)
+@Spec(query={"repository": str | None}, paginated=True)
 async def list_findings(call: Call) -> StreamResponse:
     """List releases with secret scan findings or an incomplete scan."""
     with call.hub.store.view() as view:
         found = list(secret_scans.flagged_scans(view, call.query.get("repository")))
-    return json_response(
+    return list_response(
+        call,
         [
             {"repository": row.repository, "package": row.package, "version": row.version}
             | secret_scans.serialize(row)
             for row in found
-        ]
+        ],
     )
 
 
-@routes.post("/secrets/scan", allow=OPERATOR)
+@routes.post("/secrets/scan", allow=WRITE)
+@Spec(body={"repository": str | None, "package": str | None}, status=202)
 async def scan(call: Call) -> StreamResponse:
     """Start a background secret scan of all releases, or those of one package."""
     hub = call.hub
@@ -135,7 +156,9 @@ async def scan(call: Call) -> StreamResponse:
         repository,
         package,
     )
-    id = await hub.jobs.begin(BY_OPERATOR, "release.scan", about, work, total=total, unit="release")
+    id = await hub.jobs.begin(
+        operator_origin(call), "release.scan", about, work, total=total, unit="release"
+    )
     return json_response({"job": id}, 202)
 
 
@@ -143,7 +166,7 @@ def _optional(value: object) -> str | None:
     return str(value) if value else None
 
 
-@routes.get("/jobs/{id}", allow=OPERATOR)
+@routes.get("/jobs/{id}", allow=READ)
 async def show_job(call: Call) -> StreamResponse:
     """Return a job's progress."""
     with call.hub.store.view() as view:

@@ -2,46 +2,52 @@
 
 from __future__ import annotations
 
-import asyncio
 from dataclasses import asdict
 
 from aiohttp.web import StreamResponse
 
 from cluster import View
-from hexhub.derived import table_scans
+from hexhub.derived import table_scans, time_slices
 from hexhub.domain.catalog import downloads, owners, packages
-from hexhub.domain.core import audit
 from hexhub.domain.lifecycle import package_moves, removals
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.version import sort_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Package
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.paging import list_response, select_page
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 
 PACKAGE = "/repos/{repository}/packages/{name}"
 
 
-@routes.get("/packages", allow=OPERATOR)
+@routes.get("/packages", allow=READ)
+@Spec(query={"repository": str | None}, paginated=True)
 async def list_packages(call: Call) -> StreamResponse:
     """Every package, or those of one `repository`, with versions, owners and downloads."""
     store, wanted = call.hub.store, call.query.get("repository")
     with store.view() as view:
         if wanted not in (None, PUBLIC) and view.get(Organization, str(wanted)) is None:
             raise NotFound(f"there is no repository {wanted}")
-    found: list[dict[str, object]] = []
+    matching: list[Package] = []
     async for some in table_scans.rows(store, Package, pause_s=0):
-        for package in some:
-            if wanted in (None, package.repository):
-                await asyncio.sleep(0)  # yield to the event loop between packages
-                with store.view() as view:
-                    found.append(_shown(view, package, call))
+        matching += (package for package in some if wanted in (None, package.repository))
+    found = await time_slices.read(
+        store, select_page(call, matching), lambda view, package: _shown(view, package, call)
+    )
     return json_response(found)
 
 
-@routes.get(PACKAGE, allow=OPERATOR)
+@routes.get(PACKAGE, allow=READ)
 async def show_package(call: Call) -> StreamResponse:
     """A package with its versions, owners and downloads."""
     with call.hub.store.view() as view:
@@ -51,14 +57,15 @@ async def show_package(call: Call) -> StreamResponse:
         return json_response(_shown(view, package, call))
 
 
-@routes.get(f"{PACKAGE}/versions", allow=OPERATOR)
+@routes.get(f"{PACKAGE}/versions", allow=READ)
+@Spec(paginated=True)
 async def versions(call: Call) -> StreamResponse:
     """The published, staged and expired versions of a package, newest first."""
     with call.hub.store.view() as view:
         rows = removals.stored_releases(view, call.path["repository"], call.path["name"])
     if not rows:
         raise NotFound
-    return json_response(sorted({row.version for row in rows}, key=sort_key, reverse=True))
+    return list_response(call, sorted({row.version for row in rows}, key=sort_key, reverse=True))
 
 
 def _shown(view: View, package: Package, call: Call) -> dict[str, object]:
@@ -73,13 +80,14 @@ def _shown(view: View, package: Package, call: Call) -> dict[str, object]:
     }
 
 
-@routes.post(f"{PACKAGE}/remove", allow=OPERATOR)
+@routes.post(f"{PACKAGE}/remove", allow=WRITE)
+@Spec(body={"reason": str | None})
 async def remove_package(call: Call) -> StreamResponse:
     """Remove a package."""
     repository, name = call.path["repository"], call.path["name"]
     await call.hub.store.transact(
         removals.remove_package,
-        audit.OPERATOR,
+        operator_origin(call),
         repository,
         name,
         call.body.get("reason"),
@@ -88,12 +96,13 @@ async def remove_package(call: Call) -> StreamResponse:
     return json_response({"repository": repository, "name": name})
 
 
-@routes.post(f"{PACKAGE}/move", allow=OPERATOR)
+@routes.post(f"{PACKAGE}/move", allow=WRITE)
+@Spec(body={"to": str})
 async def move(call: Call) -> StreamResponse:
     """Move a package to another repository."""
     moved = await call.hub.store.transact(
         package_moves.move,
-        audit.OPERATOR,
+        operator_origin(call),
         call.path["repository"],
         call.path["name"],
         str(call.body.get("to")),
@@ -102,13 +111,14 @@ async def move(call: Call) -> StreamResponse:
     return json_response({"repository": moved.repository, "name": moved.name})
 
 
-@routes.post(f"{PACKAGE}/releases/{{version}}/remove", allow=OPERATOR)
+@routes.post(f"{PACKAGE}/releases/{{version}}/remove", allow=WRITE)
+@Spec(body={"reason": str | None})
 async def remove_release(call: Call) -> StreamResponse:
     """Remove a release."""
     path = call.path
     await call.hub.store.transact(
         removals.remove_release,
-        audit.OPERATOR,
+        operator_origin(call),
         path["repository"],
         path["name"],
         path["version"],
@@ -118,14 +128,15 @@ async def remove_release(call: Call) -> StreamResponse:
     return json_response(dict(path))
 
 
-@routes.get("/orgs/{organization}/extent", allow=OPERATOR)
+@routes.get("/orgs/{organization}/extent", allow=READ)
 async def preview_organization_removal(call: Call) -> StreamResponse:
     """What would be removed with an organization."""
     with call.hub.store.view() as view:
         return json_response(asdict(removals.preview_removal(view, call.path["organization"])))
 
 
-@routes.post("/orgs/{organization}/remove", allow=OPERATOR)
+@routes.post("/orgs/{organization}/remove", allow=WRITE)
+@Spec(body={"reason": str | None})
 async def remove_organization(call: Call) -> StreamResponse:
     """Remove an organization: its packages one by one, then the organization itself."""
     store, name, reason = call.hub.store, call.path["organization"], call.body.get("reason")
@@ -135,6 +146,10 @@ async def remove_organization(call: Call) -> StreamResponse:
         listed = ", ".join(there.left_without_owner[:10])
         raise Invalid({"organization": f"is the only owner of public packages: {listed}"})
     for each in there.packages:
-        await store.transact(removals.remove_package, audit.OPERATOR, name, each, reason, call.now)
-    await store.transact(removals.remove_organization, audit.OPERATOR, name, reason, call.now)
+        await store.transact(
+            removals.remove_package, operator_origin(call), name, each, reason, call.now
+        )
+    await store.transact(
+        removals.remove_organization, operator_origin(call), name, reason, call.now
+    )
     return json_response(asdict(there))

@@ -7,13 +7,19 @@ import asyncio
 import msgspec
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.core.audit import OPERATOR as BY_OPERATOR
 from hexhub.domain.lifecycle import retention
 from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import ExpiredRelease, Retention
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 from hexhub.tasks import retention as retention_task
 
 routes = Routes(operator_pipeline)
@@ -24,7 +30,7 @@ def _place(call: Call) -> tuple[str, str]:
     return call.path["repository"], str(call.query.get("package") or "")
 
 
-@routes.get("/retention", allow=OPERATOR)
+@routes.get("/retention", allow=READ)
 async def index(call: Call) -> StreamResponse:
     """List every policy and every restorable release."""
     return await asyncio.to_thread(_index, call)
@@ -54,12 +60,13 @@ def _index(call: Call) -> StreamResponse:
     )
 
 
-@routes.get("/retention/{repository}", allow=OPERATOR)
+@routes.get("/retention/{repository}", allow=READ)
+@Spec(query={"package": str | None})
 async def show(call: Call) -> StreamResponse:
     """Return the effective policy and the versions that it would delete now."""
     store, (repository, package) = call.hub.store, _place(call)
     with store.view() as view:
-        retention.require_manager(view, BY_OPERATOR, repository, package)
+        retention.require_manager(view, operator_origin(call), repository, package)
         row = retention.effective(view, repository, package)
         effective = retention.describe(view, repository, package)
     going = {}
@@ -70,25 +77,30 @@ async def show(call: Call) -> StreamResponse:
     return json_response({"effective": effective, "going": going})
 
 
-@routes.put("/retention/{repository}", allow=OPERATOR)
+@routes.put("/retention/{repository}", allow=WRITE)
+@Spec(
+    body={"keep": int | None, "keep_days": int | None, "only": str | None, "dry_run": bool},
+    query={"package": str | None},
+)
 async def put(call: Call) -> StreamResponse:
     """Set the policy, or with `dry_run` only preview it."""
     store, dry_run = call.hub.store, parameters.dry_run(call)
     given = {key: value for key, value in call.body.items() if key not in parameters.DRY_RUN}
     row = retention.build_policy(*_place(call), given, call.now)
     with store.view() as view:
-        retention.require_manager(view, BY_OPERATOR, *_place(call))
+        retention.require_manager(view, operator_origin(call), *_place(call))
     going = await retention_task.preview(store, row, call.now)
     if not dry_run:
-        await store.transact(retention.put, BY_OPERATOR, row, call.now)
+        await store.transact(retention.put, operator_origin(call), row, call.now)
     return json_response({"rules": retention.serialize(row), "going": going})
 
 
-@routes.delete("/retention/{repository}", allow=OPERATOR)
+@routes.delete("/retention/{repository}", allow=WRITE)
+@Spec(query={"package": str | None})
 async def remove(call: Call) -> StreamResponse:
     """Remove the policy, and return the one that applies instead."""
     where = _place(call)
-    await call.hub.store.transact(retention.remove, BY_OPERATOR, *where, call.now)
+    await call.hub.store.transact(retention.remove, operator_origin(call), *where, call.now)
     with call.hub.store.view() as view:
         effective = retention.describe(view, *where)
     return json_response(
@@ -96,7 +108,8 @@ async def remove(call: Call) -> StreamResponse:
     )
 
 
-@routes.post("/retention/{repository}/run", allow=OPERATOR)
+@routes.post("/retention/{repository}/run", allow=WRITE)
+@Spec(query={"package": str | None}, audit=True)
 async def run(call: Call) -> StreamResponse:
     """Run a retention policy now, and report the releases that it expired."""
     store, where = call.hub.store, _place(call)
@@ -105,11 +118,17 @@ async def run(call: Call) -> StreamResponse:
     return json_response({"gone": await retention_task.apply(store, row, call.now)})
 
 
-@routes.post("/retention/{repository}/restore", allow=OPERATOR)
+@routes.post("/retention/{repository}/restore", allow=WRITE)
+@Spec(body={"version": str}, query={"package": str})
 async def restore(call: Call) -> StreamResponse:
     """Restore a release that a retention policy deleted."""
     where, version = _place(call), str(call.body.get("version"))
     await call.hub.store.transact(
-        retention.restore, BY_OPERATOR, *where, version, call.hub.admission_settings, call.now
+        retention.restore,
+        operator_origin(call),
+        *where,
+        version,
+        call.hub.admission_settings,
+        call.now,
     )
     return json_response({"repository": where[0], "package": where[1], "version": version})

@@ -6,13 +6,20 @@ from collections.abc import Mapping
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.core.audit import OPERATOR as BY_OPERATOR
 from hexhub.domain.rules import release_rules
 from hexhub.errors import Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Rule
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.paging import list_response
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import rule_verdicts
 
 routes = Routes(operator_pipeline)
@@ -45,31 +52,51 @@ def _build_rule(call: Call, values: Mapping[str, object]) -> Rule:
     )
 
 
-@routes.get("/rules", allow=OPERATOR)
+@routes.get("/rules", allow=READ)
+@Spec(paginated=True)
 async def list_rules(call: Call) -> StreamResponse:
     """Every rule of every repository."""
     with call.hub.store.view() as view:
-        return json_response([_rule_json(rule) for rule in release_rules.list_all(view)])
+        return list_response(call, release_rules.list_all(view), _rule_json)
 
 
-@routes.post("/rules", allow=OPERATOR)
+@routes.post("/rules", allow=WRITE)
+@Spec(
+    body={
+        "kind": str,
+        "pattern": str | None,
+        "requirement": str | None,
+        "value": str | int | float | None,
+        "repository": str | None,
+    },
+    status=201,
+)
 async def add(call: Call) -> StreamResponse:
     """Add a rule."""
     rule = await call.hub.store.transact(
-        release_rules.add, BY_OPERATOR, _build_rule(call, call.body)
+        release_rules.add, operator_origin(call), _build_rule(call, call.body)
     )
     return json_response(_rule_json(rule), 201)
 
 
-@routes.post("/rules/remove", allow=OPERATOR)
+@routes.post("/rules/remove", allow=WRITE)
+@Spec(body={"id": str, "repository": str | None})
 async def remove(call: Call) -> StreamResponse:
     """Remove a rule."""
     id, where = str(call.body.get("id")), _repository(call.body)
-    await call.hub.store.transact(release_rules.remove, BY_OPERATOR, id, call.now, where)
+    await call.hub.store.transact(release_rules.remove, operator_origin(call), id, call.now, where)
     return json_response({"id": id, "repository": where})
 
 
-@routes.post("/rules/judge", allow=OPERATOR)
+@routes.post("/rules/judge", allow=READ)
+@Spec(
+    body={
+        "name": str,
+        "version": str,
+        "repository": str | None,
+        "extra": list[dict[str, object]] | None,
+    }
+)
 async def evaluate(call: Call) -> StreamResponse:
     """Evaluate a release against the stored rules and the simulated rules in `extra`."""
     body = call.body

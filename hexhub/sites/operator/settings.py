@@ -9,12 +9,18 @@ from aiohttp.web import StreamResponse
 from hexhub.errors import BadRequest, CannotStart, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.pipeline import (
+    WRITE,
+    json_response,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 
 
-@routes.post("/config/reload", allow=OPERATOR)
+@routes.post("/config/reload", allow=WRITE)
+@Spec(audit=True)
 async def reload(call: Call) -> StreamResponse:
     """Apply reloadable settings. `needs_restart` lists the other changed settings."""
     if call.hub.reload is None:

@@ -8,14 +8,19 @@ from typing import TYPE_CHECKING
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.core import audit
 from hexhub.domain.operations import signing_keys
 from hexhub.errors import Invalid, Malformed
 from hexhub.formats import signing_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
@@ -23,13 +28,13 @@ if TYPE_CHECKING:
 routes = Routes(operator_pipeline)
 
 
-@routes.get("/signing-keys", allow=OPERATOR)
+@routes.get("/signing-keys", allow=READ)
 async def list_signing_keys(call: Call) -> StreamResponse:
     """List the current public key and then the retired ones, newest first."""
     return json_response(_describe(call.hub))
 
 
-@routes.post("/signing-keys/rotate", allow=OPERATOR)
+@routes.post("/signing-keys/rotate", allow=WRITE)
 async def rotate_signing_key(call: Call) -> StreamResponse:
     """Replace the key whose fingerprint is `replaces` with `private_key` or a generated key."""
     hub, replaces = call.hub, call.body.get("replaces")
@@ -38,7 +43,7 @@ async def rotate_signing_key(call: Call) -> StreamResponse:
     new = await asyncio.to_thread(_new_key, call.body.get("private_key"))
     nonce = secrets.token_bytes(12)
     await hub.store.transact(
-        signing_keys.rotate, audit.OPERATOR, hub.keys.root, replaces, new, nonce, call.now
+        signing_keys.rotate, operator_origin(call), hub.keys.root, replaces, new, nonce, call.now
     )
     unreachable = [member.name for member in hub.node.status().members if not member.reachable]
     return json_response(_describe(hub) | {"unreachable": unreachable})

@@ -6,12 +6,19 @@ from dataclasses import asdict
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.core.audit import OPERATOR as BY_OPERATOR
 from hexhub.domain.sso import group_roles
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupMapping
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.paging import list_response
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import sso_status
 from hexhub.tasks.sso_group_roles import apply_to_all
 
@@ -28,37 +35,40 @@ def _shown(row: GroupMapping) -> dict[str, object]:
     }
 
 
-@routes.get("/sso/status", allow=OPERATOR)
+@routes.get("/sso/status", allow=READ)
 async def status(call: Call) -> StreamResponse:
     """List the users whom re-checks or SCIM would fail to deprovision."""
     return json_response(asdict(await sso_status.load(call.hub)))
 
 
-@routes.get("/sso/groups", allow=OPERATOR)
+@routes.get("/sso/groups", allow=READ)
+@Spec(paginated=True)
 async def index(call: Call) -> StreamResponse:
     """List group-to-role mappings."""
     with call.hub.store.view() as view:
-        return json_response([_shown(row) for row in group_roles.mappings(view)])
+        return list_response(call, group_roles.mappings(view), _shown)
 
 
-@routes.post("/sso/groups", allow=OPERATOR)
+@routes.post("/sso/groups", allow=WRITE)
+@Spec(body={"group": str, "right": str}, status=201)
 async def put(call: Call) -> StreamResponse:
     """Map a group to a role, and grant it to the group's known members immediately."""
     store, body = call.hub.store, call.body
     organization, role = group_roles.parse(body.get("right"))
     row = await store.transact(
-        group_roles.put, BY_OPERATOR, body.get("group"), organization, role, call.now
+        group_roles.put, operator_origin(call), body.get("group"), organization, role, call.now
     )
     return json_response(_shown(row) | {"people": await apply_to_all(store, call.now)}, 201)
 
 
-@routes.post("/sso/groups/remove", allow=OPERATOR)
+@routes.post("/sso/groups/remove", allow=WRITE)
+@Spec(body={"group": str, "right": str | None})
 async def remove(call: Call) -> StreamResponse:
     """Remove a group's mapping to `right`, or all its mappings, with immediate effect."""
     store, right = call.hub.store, call.body.get("right")
     given = None if right is None else group_roles.parse(right)
     rows = await store.transact(
-        group_roles.remove, BY_OPERATOR, str(call.body.get("group", "")), given, call.now
+        group_roles.remove, operator_origin(call), str(call.body.get("group", "")), given, call.now
     )
     people = await apply_to_all(store, call.now)
     return json_response({"removed": [_shown(row) for row in rows], "people": people})

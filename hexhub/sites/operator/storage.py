@@ -17,7 +17,14 @@ from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.hub import Hub
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 from hexhub.tasks.garbage_collection import GRACE_S
 from hexhub.tasks.storage_integrity import Report
 
@@ -42,7 +49,7 @@ async def _pipeline(call: Call, handler: Handler) -> StreamResponse:
 routes = Routes(_pipeline)
 
 
-@routes.get("/storage", allow=OPERATOR)
+@routes.get("/storage", allow=READ)
 async def stats(call: Call) -> StreamResponse:
     """Number and size of all stored objects, and of the unused ones."""
     hub = call.hub
@@ -66,7 +73,8 @@ async def stats(call: Call) -> StreamResponse:
     )
 
 
-@routes.post("/storage/sweep", allow=OPERATOR)
+@routes.post("/storage/sweep", allow=WRITE)
+@Spec(body={"older_than_s": int | None, "dry_run": bool}, audit=True)
 async def sweep(call: Call) -> StreamResponse:
     """Delete unused objects older than `older_than_s`; `dry_run` only lists them."""
     hub = call.hub
@@ -88,14 +96,15 @@ async def sweep(call: Call) -> StreamResponse:
     return json_response({"would_delete": len(garbage), "objects": listed, "skipped": problem})
 
 
-@routes.get("/storage/status", allow=OPERATOR)
+@routes.get("/storage/status", allow=READ)
 async def status(call: Call) -> StreamResponse:
     """The owner of the storage, other writers, and known damage."""
     await call.hub.files.collector.ownership.refresh()
     return json_response(_status(call.hub))
 
 
-@routes.post("/storage/claim", allow=OPERATOR)
+@routes.post("/storage/claim", allow=WRITE)
+@Spec(body={"dry_run": bool})
 async def claim(call: Call) -> StreamResponse:
     """Make this cluster the owner of the object storage, and report the displaced clusters.
 
@@ -111,7 +120,9 @@ async def claim(call: Call) -> StreamResponse:
         ownership.require_member()
         # Recorded first: a claim allows deletion, so it must never take effect without a record.
         details = {"node": hub.node.settings.name, "displaced": ", ".join(sorted(displaced))}
-        await hub.store.transact(audit.record, audit.OPERATOR, "storage.claim", details, call.now)
+        await hub.store.transact(
+            audit.record, operator_origin(call), "storage.claim", details, call.now
+        )
         await ownership.claim()
     return json_response(
         _status(hub) | {"claimed": not dry_run, "displaced": list(displaced.values())}
@@ -132,7 +143,8 @@ def _status(hub: Hub) -> dict[str, object]:
     }
 
 
-@routes.post("/storage/verify", allow=OPERATOR)
+@routes.post("/storage/verify", allow=WRITE)
+@Spec(body={"deep": bool, "repair": bool}, audit=True, produces="application/x-ndjson")
 async def verify(call: Call) -> StreamResponse:
     """Verify every referenced object. Streams JSON lines: progress, then `result` or `error`."""
     deep, repair = parameters.flag(call, "deep"), parameters.flag(call, "repair")

@@ -4,12 +4,19 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.core.audit import OPERATOR as BY_OPERATOR
 from hexhub.domain.webhooks import webhooks as domain_webhooks
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Hook
-from hexhub.sites.operator.pipeline import OPERATOR, json_response, operator_pipeline
+from hexhub.sites.operator.paging import list_response
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import webhooks
 
 routes = Routes(operator_pipeline)
@@ -24,22 +31,28 @@ def _organization(call: Call) -> str:
         return next((row.organization for row in view.scan(Hook) if row.id == id), named)
 
 
-@routes.get("/hooks", allow=OPERATOR)
+@routes.get("/hooks", allow=READ)
+@Spec(query={"org": str | None}, paginated=True)
 async def index(call: Call) -> StreamResponse:
     """The webhooks, oldest first."""
     with call.hub.store.view() as view:
-        return json_response(
-            [webhooks.serialize(row) for row in domain_webhooks.all_of(view, _organization(call))]
+        return list_response(
+            call, domain_webhooks.all_of(view, _organization(call)), webhooks.serialize
         )
 
 
-@routes.post("/hooks", allow=OPERATOR)
+@routes.post("/hooks", allow=WRITE)
+@Spec(
+    body={"url": str, "format": str | None, "events": list[str] | None},
+    query={"org": str | None},
+    status=201,
+)
 async def add(call: Call) -> StreamResponse:
     """Create a webhook. Only this response contains its secret."""
     given = call.body
     row, secret = await webhooks.add(
         call,
-        BY_OPERATOR,
+        operator_origin(call),
         _organization(call),
         given.get("url"),
         given.get("format"),
@@ -48,58 +61,71 @@ async def add(call: Call) -> StreamResponse:
     return json_response(webhooks.serialize(row) | {"secret": secret}, 201)
 
 
-@routes.post("/hooks/{id}/active", allow=OPERATOR)
+@routes.post("/hooks/{id}/active", allow=WRITE)
+@Spec(body={"active": bool}, query={"org": str | None})
 async def switch(call: Call) -> StreamResponse:
     """Enable or disable a webhook."""
     where, id, active = _organization(call), call.path["id"], call.body.get("active")
     row = await call.hub.store.transact(
-        domain_webhooks.change, BY_OPERATOR, where, id, call.now, active=active
+        domain_webhooks.change, operator_origin(call), where, id, call.now, active=active
     )
     return json_response(webhooks.serialize(row))
 
 
-@routes.post("/hooks/{id}/secret", allow=OPERATOR)
+@routes.post("/hooks/{id}/secret", allow=WRITE)
+@Spec(query={"org": str | None})
 async def new_secret(call: Call) -> StreamResponse:
     """Rotate the secret. Deliveries carry both signatures for one day."""
     row, secret = await webhooks.rotate_secret(
-        call, BY_OPERATOR, _organization(call), call.path["id"]
+        call, operator_origin(call), _organization(call), call.path["id"]
     )
     return json_response(webhooks.serialize(row) | {"secret": secret})
 
 
-@routes.delete("/hooks/{id}", allow=OPERATOR)
+@routes.delete("/hooks/{id}", allow=WRITE)
+@Spec(query={"org": str | None})
 async def remove(call: Call) -> StreamResponse:
     """Remove a webhook."""
     where, id = _organization(call), call.path["id"]
-    await call.hub.store.transact(domain_webhooks.remove, BY_OPERATOR, where, id, call.now)
+    await call.hub.store.transact(
+        domain_webhooks.remove, operator_origin(call), where, id, call.now
+    )
     return json_response({"id": id})
 
 
-@routes.post("/hooks/{id}/test", allow=OPERATOR)
+@routes.post("/hooks/{id}/test", allow=WRITE)
+@Spec(query={"org": str | None}, status=202, audit=True)
 async def test(call: Call) -> StreamResponse:
     """Send a test event."""
     where, id = _organization(call), call.path["id"]
     row = await call.hub.store.transact(
-        domain_webhooks.queue_test_event, BY_OPERATOR, where, id, call.now
+        domain_webhooks.queue_test_event, operator_origin(call), where, id, call.now
     )
     return json_response(webhooks.serialize_delivery(row), 202)
 
 
-@routes.get("/hooks/{id}/deliveries", allow=OPERATOR)
+@routes.get("/hooks/{id}/deliveries", allow=WRITE)
+@Spec(query={"org": str | None}, paginated=True)
 async def deliveries(call: Call) -> StreamResponse:
     """List recent and pending deliveries, newest first."""
     with call.hub.store.view() as view:
         rows = domain_webhooks.deliveries(
             view, domain_webhooks.find(view, _organization(call), call.path["id"])
         )
-    return json_response([webhooks.serialize_delivery(row) for row in rows])
+    return list_response(call, rows, webhooks.serialize_delivery)
 
 
-@routes.post("/hooks/{id}/deliveries/{delivery}/redeliver", allow=OPERATOR)
+@routes.post("/hooks/{id}/deliveries/{delivery}/redeliver", allow=WRITE)
+@Spec(query={"org": str | None}, status=202, audit=True)
 async def redeliver(call: Call) -> StreamResponse:
     """Send an event again, with the same id."""
     where, path = _organization(call), call.path
     row = await call.hub.store.transact(
-        domain_webhooks.redeliver, BY_OPERATOR, where, path["id"], path["delivery"], call.now
+        domain_webhooks.redeliver,
+        operator_origin(call),
+        where,
+        path["id"],
+        path["delivery"],
+        call.now,
     )
     return json_response(webhooks.serialize_delivery(row), 202)

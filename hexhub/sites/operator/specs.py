@@ -1,0 +1,52 @@
+"""Declares the parameters and response of an operator route, for validation and OpenAPI."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from types import NoneType
+from typing import Any, get_args
+
+from hexhub.http import parameters
+from hexhub.http.routes import Handler
+
+JSON = "application/json"
+BYTES = "application/octet-stream"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Spec:
+    """A decorator for a handler. `body` and `query` map names to types that msgspec supports."""
+
+    body: Mapping[str, Any] = field(default_factory=dict)
+    query: Mapping[str, Any] = field(default_factory=dict)
+    status: int = 200
+    upload: bool = False
+    """Whether the request body is a file."""
+    produces: str = JSON
+    paginated: bool = False
+    """Whether the handler returns `list_response`."""
+    audit: bool = False
+    """Whether to record a remote request, because the handler writes no audit record itself."""
+
+    def __call__(self, handler: Handler) -> Handler:
+        _specs[handler] = self
+        return parameters.supports_dry_run(handler) if self.has_dry_run else handler
+
+    @property
+    def has_dry_run(self) -> bool:
+        """Whether the route can preview its change."""
+        return "dry_run" in self.body or "dry_run" in self.query
+
+
+_specs: dict[Handler, Spec] = {}
+
+
+def spec_of(handler: Handler) -> Spec:
+    """Return a handler's declaration. A handler without one takes no parameters."""
+    return _specs.get(handler) or Spec()
+
+
+def is_required(kind: object) -> bool:
+    """Whether a parameter of this type must be sent. Flags and nullable types are optional."""
+    return kind is not bool and NoneType not in get_args(kind)
