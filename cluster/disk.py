@@ -276,6 +276,11 @@ class RowReader:
         value = self._txn.get(state_machine.SCHEMA, db=self._meta)
         return int.from_bytes(value[:8], "big") if value else 0
 
+    def metadata(self) -> list[tuple[bytes, bytes]]:
+        """The raw applied index, schema and entry version."""
+        with self._txn.cursor(self._meta) as cursor:
+            return list(cursor.iternext())
+
     def history(self) -> bytes:
         """Index and proposal ids of the newest entry that changed something."""
         with self._txn.cursor(self._recent) as cursor:
@@ -508,6 +513,31 @@ def read_state(path: Path) -> StateSummary:
             rows = _RowWriter(txn, env)
             applied, words = state_machine.applied(rows)[0], state_machine.entry_version_of(rows)
             return StateSummary(applied, words, *state_machine.schema_of(rows), env.size())
+    finally:
+        env.close()
+
+
+def build_state(
+    path: Path, metadata: list[tuple[bytes, bytes]], chunks: Iterable[list[tuple[bytes, bytes]]]
+) -> tuple[int, int]:
+    """Create a state file from exported rows, with their indexes. Returns its index and term."""
+    env = Environment(path, STATE_SPACES, map_size=1 << 30, metasync=False)
+
+    def put(space: Space, items: list[tuple[bytes, bytes]]) -> None:
+        env.write(lambda txn: txn.cursor(env.dbs[space]).putmulti(items))
+
+    try:
+        pending: list[tuple[bytes, bytes]] = []
+        for number, chunk in enumerate(chunks, start=1):
+            for key, row in chunk:
+                pending += [(key, row), *state_machine.index_rows(key, row)]
+            if not number % 64:  # every transaction costs an fsync
+                put(Space.ROWS, pending)
+                pending = []
+        put(Space.ROWS, pending)
+        put(Space.META, metadata)
+        with env.reading() as txn:
+            return state_machine.applied(_RowWriter(txn, env))
     finally:
         env.close()
 

@@ -155,6 +155,11 @@ def record_of(row: bytes) -> bytes:
     return row[HEADER + int.from_bytes(row[8:HEADER], "big") :]
 
 
+def index_rows(key: bytes, row: bytes) -> list[tuple[bytes, bytes]]:
+    """The index rows that point at a row."""
+    return [(index_key, row[:8] + key) for index_key in _index_keys(row)]
+
+
 def key_of_index_row(row: bytes) -> bytes:
     """The packed key an index row points at."""
     return row[8:]

@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar
 
 from cluster import log_entries
-from cluster.disk import State
+from cluster.disk import RowReader, State
 from cluster.errors import (
     ClusterError,
     Conflict,
@@ -196,6 +196,10 @@ class Store:
     def view(self) -> View:
         """Return a read-only view of the local tables. Do not await inside its `with` block."""
         return View(self._state.read, self.schema, self.members)
+
+    def read_rows(self) -> RowReader:
+        """Open a reader on the encoded rows, for exports. The caller must call its `leave`."""
+        return self._state.read()
 
     def subscribe(
         self, callback: Callable[[Change], None], *, at_once: bool = False
