@@ -114,6 +114,10 @@ class Unreachable(Unavailable):
     """The upstream is unavailable, or requests to it are paused (503)."""
 
 
+class NoResponse(HubError):
+    """A member did not respond to a forwarded request, which may have taken effect (504)."""
+
+
 class BadUpstreamResponse(HubError):
     """The upstream's response is invalid, and is neither cached nor served (502)."""
 

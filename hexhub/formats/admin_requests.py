@@ -57,7 +57,7 @@ ROUTES = {
     "GET /storage": Behavior(Scope.NODE_STATE, "storage stats"),
     "GET /storage/status": Behavior(Scope.NODE_STATE),
     "POST /storage/claim": Behavior(Scope.STORAGE),
-    "POST /storage/sweep": Behavior(Scope.STORAGE, "storage sweep", stoppable=True),
+    "POST /storage/sweep": Behavior(Scope.NODE, "storage sweep", stoppable=True),
     "POST /storage/verify": Behavior(Scope.STORAGE, "storage verify", stoppable=True),
     "POST /backup": Behavior(Scope.NODE_STATE),
     "GET /secret/status": Behavior(Scope.NODE_STATE, "secret status"),

@@ -209,6 +209,13 @@ async def _read(request: BaseRequest, size_max: int) -> bytes:
         return bytes(data)
 
 
+async def stream(request: BaseRequest) -> AsyncIterator[bytes]:
+    """Yield the body of an authorized request. Raises BadRequest, TimedOut."""
+    await send_continue(request)
+    async for chunk in _chunks(request):
+        yield chunk
+
+
 async def _chunks(request: BaseRequest) -> AsyncIterator[bytes]:
     """Yield the raw body, with a timeout for each chunk and one for the whole body."""
     loop = asyncio.get_running_loop()

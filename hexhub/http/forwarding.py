@@ -19,7 +19,8 @@ from aiohttp.client_proto import ResponseHandler
 from aiohttp.web import BaseRequest, StreamResponse
 from yarl import URL
 
-from cluster import ClusterError, FrameReader, FrameWriter, Member, Node, StreamPeer
+from cluster import ClusterError, Member, Node
+from cluster.streams import FrameReader, FrameWriter, StreamPeer
 from hexhub.errors import MemberTooOld, NoResponse, NotFound, Unavailable
 from hexhub.http import bodies
 from hexhub.http.blobs import Streamed
@@ -111,8 +112,8 @@ async def _send(call: Call, session: aiohttp.ClientSession) -> aiohttp.ClientRes
     body: bytes | AsyncIterator[bytes] | None = None
     if request.body_exists and bodies.kind(request) is None:
         body = bodies.stream(request)
-    elif request.body_exists:  # The dispatcher has already consumed and parsed it.
-        body = msgspec.json.encode(call.body, enc_hook=str)
+    elif request.body_exists:  # It was already consumed and parsed.
+        body = msgspec.json.encode(call.body)
         headers |= {"content-type": "application/json", "content-length": str(len(body))}
     url = URL(f"http://member{request.rel_url.raw_path_qs}", encoded=True)
     return await session.request(

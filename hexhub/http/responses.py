@@ -50,6 +50,7 @@ _STATUSES: tuple[tuple[type[Exception], int, str | None], ...] = (
     (errors.TooManyRequests, 429, "Too many requests"),
     (KeyInvalid, 404, "Page not found"),
     (errors.BadUpstreamResponse, 502, "Bad gateway"),
+    (errors.NoResponse, 504, None),
     (errors.Unavailable, 503, "Service unavailable"),
     (Conflict, 503, "too many concurrent changes; try again"),
     (NoLeader, 503, "the cluster has no leader and nothing was changed; try again"),

@@ -356,6 +356,12 @@ class HttpServer(Server):
     def __call__(self) -> RequestHandler:
         return Connection(self, self._response_cache, None, loop=self._loop, **self._kwargs)
 
+    def forwarded_connection(self, client_ip: str) -> RequestHandler:
+        """Create the protocol for a request that another member received from `client_ip`."""
+        connection = Connection(self, None, None, loop=self._loop, **self._kwargs)
+        connection._cache["peername"] = (client_ip, 0)
+        return connection
+
     def adopt_connection(self, handed: TransferredConnection) -> RequestHandler:
         """Create the protocol for a connection that another process accepted."""
         return Connection(self, self._response_cache, handed, loop=self._loop, **self._kwargs)

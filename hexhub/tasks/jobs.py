@@ -7,6 +7,7 @@ interrupted by a node's shutdown is not resumed.
 from __future__ import annotations
 
 import asyncio
+import secrets
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from datetime import datetime
@@ -14,11 +15,12 @@ from typing import TYPE_CHECKING, TypeAlias
 
 import msgspec
 import structlog
+from cachetools import TTLCache
 
 from cluster import Change, ClusterError
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import jobs
-from hexhub.errors import HubError, StateConflict
+from hexhub.errors import HubError, StateConflict, TooLarge
 from hexhub.schema import Job
 
 if TYPE_CHECKING:
@@ -28,6 +30,10 @@ WRITE_EVERY_S = 0.5
 BEAT_EVERY_S = 15.0
 FINAL_WRITE_TIMEOUT_S = 3.0
 AT_ONCE_MAX = 4
+OUTPUTS_SIZE_MAX = 64 << 20
+OUTPUTS_TTL_S = 24 * 3600
+ROW_SIZE = 16 << 10
+"""Counted for each finished job in addition to its output, which bounds their number."""
 
 
 class Progress:
@@ -36,6 +42,9 @@ class Progress:
     def __init__(self, job: Job) -> None:
         self.job = job
         self.moved = asyncio.Event()
+        self.ended = asyncio.Event()
+        self.output = b""
+        """A command's encoded response. It can be large, so it stays in this node's memory."""
 
     def step(self, count: int = 1, *, failed: bool = False, note: str = "") -> None:
         """Report completed items. `note` is shown to the user, typically for a failure."""
@@ -45,6 +54,12 @@ class Progress:
             job, done=job.done + count, failed=job.failed + failed, notes=notes
         )
         self.moved.set()
+
+    def set_output(self, output: bytes) -> None:
+        """Store a command's response. Raises TooLarge."""
+        if len(output) + ROW_SIZE > OUTPUTS_SIZE_MAX:
+            raise TooLarge("the command finished, but its output is too large to retain")
+        self.output = output
 
     def set_total(self, total: int) -> None:
         """Report the total."""
@@ -62,6 +77,10 @@ class Jobs:
         self._node = node
         self._now = now
         self._running: dict[str, asyncio.Task[None]] = {}
+        self._active: dict[str, Progress] = {}
+        self._finished: TTLCache[str, Progress] = TTLCache(
+            OUTPUTS_SIZE_MAX, OUTPUTS_TTL_S, getsizeof=lambda each: len(each.output) + ROW_SIZE
+        )
         store.subscribe(self._changed)
 
     async def begin(
@@ -73,31 +92,48 @@ class Jobs:
         *,
         total: int | None = None,
         unit: str = "",
+        key: str = "",
     ) -> str:
         """Start a job and return its ID. `unit` is `bytes` or a noun for the counted items.
 
         Raises StateConflict while the same job, or too many, are running here.
         """
-        if len(self._running) >= AT_ONCE_MAX:
+        job = msgspec.structs.replace(self.new_job(kind, about), total=total, unit=unit, key=key)
+        return (await self.start(origin, job, work)).id
+
+    def new_job(self, kind: str, about: str) -> Job:
+        """Return the row of a job that has not started."""
+        now = self._now()
+        id = f"{now:%Y%m%dT%H%M%S%f}-{secrets.token_hex(2)}-{self._node}"
+        return Job(id=id, kind=kind, about=about, node=self._node, started_at=now, seen_at=now)
+
+    async def start(self, origin: Origin, job: Job, work: Work) -> Job:
+        """Start a job, unless one with its key exists on any node. Returns whichever runs."""
+        with self._store.view() as view:
+            if (earlier := jobs.find_by_key(view, job.key)) is not None:
+                return earlier
+        # Counted separately, so that a read-only key cannot block administrators.
+        similar = [each for each in self._active.values() if each.job.read_only == job.read_only]
+        if len(similar) >= AT_ONCE_MAX:
             raise StateConflict(
                 "too many jobs are running on this node: wait until one has finished"
             )
-        now = self._now()
-        job = Job(
-            id=f"{now:%Y%m%dT%H%M%S%f}-{self._node}",
-            kind=kind,
-            about=about,
-            node=self._node,
-            total=total,
-            unit=unit,
-            started_at=now,
-            seen_at=now,
-        )
-        job = await self._store.transact(jobs.begin, origin, job)
-        task = asyncio.create_task(self._run(Progress(job), work))
-        self._running[job.id] = task
-        task.add_done_callback(lambda _: self._running.pop(job.id, None))
-        return job.id
+        # Registered first: a row that is visible without local progress means a lost job.
+        progress = self._active[job.id] = Progress(job)
+        try:
+            stored = await self._store.transact(jobs.begin, origin, job)
+            if stored.id == job.id:
+                progress.job = stored
+                task = self._running[job.id] = asyncio.create_task(self._run(progress, work))
+                task.add_done_callback(lambda _: self._finish(progress))
+            return stored
+        finally:
+            if job.id not in self._running:
+                del self._active[job.id]
+
+    def progress_of(self, id: str) -> Progress | None:
+        """Return a job that runs in this process, or that finished here recently."""
+        return self._active.get(id) or self._finished.get(id)
 
     async def _run(self, progress: Progress, work: Work) -> None:
         writing = asyncio.create_task(self._write_progress(progress))
@@ -122,6 +158,13 @@ class Jobs:
         with suppress(TimeoutError):
             async with asyncio.timeout(FINAL_WRITE_TIMEOUT_S):
                 await self._write(progress.job)
+
+    def _finish(self, progress: Progress) -> None:
+        id = progress.job.id
+        del self._running[id], self._active[id]
+        if progress.job.ended_at is not None:  # Otherwise, it was canceled before it started.
+            self._finished[id] = progress
+        progress.ended.set()
 
     async def _write_progress(self, progress: Progress) -> None:
         while True:

@@ -19,6 +19,9 @@ from hexhub.schema import Job
 
 HISTORY_MAX = 100
 """The number of jobs that are retained."""
+RETRY_WINDOW = timedelta(minutes=10)
+"""A job with a key is retained this long after it ends, so that a retry cannot start it again."""
+ROWS_MAX = 1000
 HEARTBEAT_TIMEOUT = timedelta(seconds=45)
 """A job without a progress update for this long is considered interrupted."""
 NOTES_MAX = 50
@@ -32,18 +35,37 @@ def is_running(job: Job, now: datetime) -> bool:
     return job.state == "running" and now - job.seen_at < HEARTBEAT_TIMEOUT
 
 
+def find_by_key(view: View, key: str) -> Job | None:
+    """Return the job that an earlier attempt of the same request started."""
+    return next((job for job in view.scan(Job) if job.key == key), None) if key else None
+
+
 def begin(tx: Transaction, origin: Origin, job: Job) -> Job:
-    """Record the start of a job. Raises StateConflict while the same job is running."""
-    for other in list(tx.scan(Job)):
-        if (other.kind, other.about) == (job.kind, job.about) and is_running(other, job.started_at):
+    """Record the start of a job, or return the existing job with the same key.
+
+    Raises StateConflict while the same job is running. Commands may overlap, and write their own
+    audit records, as they do on the control socket.
+    """
+    if (earlier := find_by_key(tx, job.key)) is not None:
+        return earlier
+    now, others = job.started_at, list(tx.scan(Job, reverse=True))
+    for other in () if job.command else others:
+        if (other.kind, other.about) == (job.kind, job.about) and is_running(other, now):
             raise StateConflict(f"this job is already running on {other.node}")
-    for old in list(islice(tx.scan(Job, reverse=True), HISTORY_MAX - 1, None)):
-        if not is_running(old, job.started_at):
-            tx.delete(old)
+    expired = [old for old in others[HISTORY_MAX - 1 :] if not _is_needed(old, now)]
+    if len(others) - len(expired) >= ROWS_MAX:
+        raise StateConflict("too many jobs were started recently: try again in a few minutes")
+    for old in expired:
+        tx.delete(old)
     job = msgspec.structs.replace(job, about=job.about[:ABOUT_LENGTH_MAX], by=origin.by)
     tx.put(job)
-    audit.record(tx, origin, job.kind, {"about": job.about, "node": job.node}, job.started_at)
+    if not job.command:
+        audit.record(tx, origin, job.kind, {"about": job.about, "node": job.node}, now)
     return job
+
+
+def _is_needed(job: Job, now: datetime) -> bool:
+    return is_running(job, now) or (bool(job.key) and now - job.seen_at < RETRY_WINDOW)
 
 
 def save_progress(tx: Transaction, job: Job) -> bool:
@@ -62,9 +84,11 @@ def save_progress(tx: Transaction, job: Job) -> bool:
 
 
 def stop(tx: Transaction, origin: Origin, id: str, now: datetime) -> None:
-    """Ask the working node to stop a job. Raises NotFound; a finished job stays as it is."""
+    """Ask the working node to stop a job. Raises NotFound, StateConflict."""
     job = find(tx, id)
     if job.state == "running" and not job.stop:
+        if not job.stoppable:
+            raise StateConflict(f"{job.kind} cannot be stopped safely: wait until it has finished")
         tx.put(msgspec.structs.replace(job, stop=True))
         audit.record(tx, origin, "job.stop", {"job": job.kind, "about": job.about}, now)
 
