@@ -27,5 +27,6 @@ USER 10001:10001
 VOLUME ["/data"]
 EXPOSE 4000 5000
 STOPSIGNAL SIGTERM
-HEALTHCHECK --interval=10s --timeout=5s --start-period=60s --retries=3 CMD ["hexhub", "health", "live"]
+# The empty --hub selects this container's node even if HEXHUB_HUB is set.
+HEALTHCHECK --interval=10s --timeout=5s --start-period=60s --retries=3 CMD ["hexhub", "health", "live", "--hub="]
 CMD ["hexhub", "serve"]

@@ -11,6 +11,7 @@ import click
 from hexhub import __version__
 from hexhub.cli import node
 from hexhub.cli.commands import EXIT_CODES, SECTIONS, Commands
+from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.global_options import add_global_options
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.progress import Progress
@@ -33,6 +34,12 @@ class _Hexhub(CommandGroup):
         if command is not None:
             add_global_options(command)
         return command
+
+    def invoke(self, ctx: click.Context) -> Any:
+        try:
+            return super().invoke(ctx)
+        except node.Failed as error:
+            raise node.Failed(with_hub(str(error)), error.exit_code) from error
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
@@ -69,7 +76,8 @@ class _Hexhub(CommandGroup):
 def hexhub(context: click.Context, /, **global_options: Any) -> None:
     """Run and administer HexHub, a private Hex package repository.
 
-    Most commands connect to the running node through the control socket in its DATA_DIR.
+    Most commands connect to the running node through the control socket in its DATA_DIR, or to
+    the hub that --hub selects.
     Run `hexhub COMMAND --help` for options and examples.
     """
     context.obj = node.Options(**global_options)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import re
 import sys
 from pathlib import Path
@@ -13,7 +12,8 @@ import msgspec
 from aiohttp import ClientError
 
 from hexhub import __version__
-from hexhub.cli.node import Failed, as_json
+from hexhub.cli.node import Failed, Options, as_json
+from hexhub.cli.remote.package_access import PackageAccess, select_access
 from hexhub.domain.projects.lock_findings import LEVELS
 from hexhub.formats.control_characters import for_terminal, json_for_terminal
 from hexhub.outbound import Client, NotAllowed, TooLarge, read
@@ -32,9 +32,7 @@ REPORT = re.compile(r'\A[0-9 of]{2,20}releases in |"not_judged":|"runs":')
 
 @click.command("check")
 @click.argument("lock", type=click.Path(exists=True, dir_okay=False))
-@click.option(
-    "--hub", envvar="HEX_API_URL", metavar="URL", help="The hub's URL.  [env: HEX_API_URL]"
-)
+@click.option("--hub", metavar="URL", help="The hub's URL.  [env: HEX_API_URL, HEXHUB_HUB]")
 @click.option(
     "--fail",
     type=click.Choice(LEVELS),
@@ -65,7 +63,9 @@ REPORT = re.compile(r'\A[0-9 of]{2,20}releases in |"not_judged":|"runs":')
     help="Output format.",
 )
 @as_json
+@click.pass_obj
 def check(
+    options: Options,
     lock: str,
     hub: str | None,
     fail: str | None,
@@ -81,10 +81,9 @@ def check(
     checksum mismatches and rule violations, each with the lowest fixed version. The hub does not
     store the file. Set HEX_API_KEY to a key with read access.
     """
-    if not hub:
-        raise Failed("no hub specified: use --hub URL or set HEX_API_URL", 2)
+    access = select_access(options, hub, hex_url=True)
     format = "json" if as_json else format
-    url = hub.rstrip("/").removesuffix("/api")
+    url = access.url
     data = Path(lock).read_bytes()
     query = {"format": format, "file": _source_path(Path(lock))}
     query |= {"fail": fail} if fail else {}
@@ -92,7 +91,7 @@ def check(
     query |= {"allow_incomplete": "true"} if allow_incomplete else {}
     query |= {"third_party": ",".join(third_party)} if third_party else {}
     try:
-        status, outcome, body = asyncio.run(_request(url, data, query))
+        status, outcome, body = asyncio.run(_request(access, data, query))
     except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
         raise Failed(f"cannot reach {url}: {str(error) or type(error).__name__}", 6) from None
     text = body.decode("utf-8", "replace")
@@ -128,14 +127,18 @@ def _message(body: bytes) -> str:
     return str(value.get("message", "")) if isinstance(value, dict) else ""
 
 
-async def _request(url: str, data: bytes, query: dict[str, str]) -> tuple[int, str | None, bytes]:
-    client = Client(user_agent=f"HexHub/{__version__} (check)", time_s=REQUEST_TIMEOUT_S)
-    secret = os.environ.get("HEX_API_KEY")
+async def _request(
+    access: PackageAccess, data: bytes, query: dict[str, str]
+) -> tuple[int, str | None, bytes]:
+    client = Client(
+        user_agent=f"HexHub/{__version__} (check)", time_s=REQUEST_TIMEOUT_S, ca_file=access.ca_file
+    )
+    secret = access.key
     headers = {"Content-Type": "application/octet-stream"}
     headers |= {"Authorization": secret} if secret else {}
     try:
         async with client.open(
-            "POST", f"{url}/api/check", params=query, data=data, headers=headers
+            "POST", f"{access.url}/api/check", params=query, data=data, headers=headers
         ) as answer:
             return (
                 answer.status,

@@ -12,10 +12,7 @@ from hexhub.cli.node import Failed, Options
 
 def check_membership(options: Options) -> Iterator[Finding]:
     """Yield findings on this node's membership and on version differences between members."""
-    try:
-        state = read_state(options)
-    except Failed:
-        return  # the check of the node reports this
+    state = read_state(options)
     if state.get("former_member"):
         yield Finding("membership", "bad", "this node is no longer a cluster member", REJOIN)
     elif state.get("drained"):

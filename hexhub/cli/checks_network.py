@@ -48,7 +48,7 @@ def check_dns(config: Config) -> Iterator[Finding]:
 
 
 def check_node(options: Options) -> Iterator[Finding]:
-    """Check the health endpoint of the local node."""
+    """Check the health endpoint of the node."""
     try:
         began = now()
         status, body = health.request_health(options, "/health")
@@ -73,11 +73,8 @@ def check_signing_key(options: Options) -> Iterator[Finding]:
     """Check that SIGNING_KEY_FILE matches the hub's signing key."""
     from hexhub.formats import signing_key
 
-    try:
-        seen = options.request("GET", "/public-key")["fingerprint"]
-    except Failed:
-        return
-    file = options.config.signing_key_file
+    seen = options.request("GET", "/public-key")["fingerprint"]
+    file = None if options.is_remote else options.config.signing_key_file
     yield Finding("keys", "ok", f"the registry is signed by {seen}")
     if file is None:
         return
@@ -92,11 +89,8 @@ def check_signing_key(options: Options) -> Iterator[Finding]:
 
 def check_members(options: Options) -> Iterator[Finding]:
     """Check each member's reachability, replication lag and clock skew."""
-    try:
-        seen = read_state(options)
-        clocks = options.request("GET", "/cluster/clocks")
-    except Failed:
-        return
+    seen = read_state(options)
+    clocks = options.request("GET", "/cluster/clocks")
     refused = dict(seen.get("refused", {}))
     for member in seen["members"]:
         name = member["name"]
@@ -105,7 +99,9 @@ def check_members(options: Options) -> Iterator[Finding]:
         about = f"member {name}"
         if not member["reachable"]:
             refusal = refused.pop(member["address"], None)
-            if refusal is None:
+            if refusal is None and options.is_remote:  # cluster addresses mean nothing here
+                yield Finding(about, "bad", f"unreachable from {seen['node']}", _REACH)
+            elif refusal is None:
                 yield Finding(about, "bad", _unreachable(member["address"]), _REACH)
             else:
                 yield Finding(about, "bad", f"handshake failed: {refusal}", _REFUSED)

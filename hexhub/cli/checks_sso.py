@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hexhub.cli.checks_local import Finding
-from hexhub.cli.node import Failed, Options
+from hexhub.cli.node import Options
 
 NAMES_SHOWN = 10
 GAPS = {
@@ -25,10 +25,7 @@ def _names(rows: list[dict[str, str]]) -> str:
 
 def check_deprovisioning(options: Options) -> Iterator[Finding]:
     """Report users who would retain access after leaving."""
-    try:
-        status = options.request("GET", "/sso/status")
-    except Failed:
-        return  # The node check reports an unreachable node.
+    status = options.request("GET", "/sso/status")
     for key, (title, advice) in GAPS.items():
         if status[key]:
             fix = f"{advice}; for details run `hexhub sso status`"
@@ -37,10 +34,7 @@ def check_deprovisioning(options: Options) -> Iterator[Finding]:
 
 def check_encrypted_values(options: Options) -> Iterator[Finding]:
     """Report a stale root secret, and values that the current one does not decrypt."""
-    try:
-        status = options.request("GET", "/secret/status")
-    except Failed:
-        return
+    status = options.request("GET", "/secret/status")
     if status["stale"]:
         fix = "restart every node with the new SECRET_KEY_BASE"
         yield Finding("encryption", "bad", "this node still uses the previous root secret", fix)

@@ -12,6 +12,7 @@ from importlib import import_module
 import click
 
 from hexhub.cli.examples import examples_for
+from hexhub.cli.targets import enforce_targets
 
 COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
     "advisory": ("advisory",),
@@ -33,6 +34,8 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
     "import": ("importing", "import_hub"),
     "issuer": ("trusted_publishing",),
     "key": ("key",),
+    "login": ("login",),
+    "logout": ("login",),
     "man": ("manual",),
     "mcp": ("mcp",),
     "mirror": ("bundle",),
@@ -55,11 +58,13 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
     "user": ("user",),
     "verify": ("verify",),
     "version": ("version",),
+    "whoami": ("login",),
 }
 """The first module has the command (in its COMMANDS), the others add subcommands to it."""
 
 SECTIONS: Mapping[str, tuple[str, ...]] = {
     "Server": ("serve", "config", "gen-config", "health", "doctor", "cluster"),
+    "Remote administration": ("login", "logout", "whoami"),
     "Users and access": ("user", "org", "key", "sso", "client", "network"),
     "Packages": ("package", "mirror", "import", "retention", "quota", "public-key"),
     "Supply chain security": (
@@ -113,6 +118,7 @@ class Commands(MutableMapping[str, click.Command]):
         declared: tuple[click.Command, ...] = home.COMMANDS
         command = next(command for command in declared if command.name == word)
         _set_epilogs(command, word)
+        enforce_targets(command, word)
         return command
 
     def __iter__(self) -> Iterator[str]:

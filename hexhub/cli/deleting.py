@@ -10,7 +10,7 @@ from typing import Any
 
 import click
 
-from hexhub.cli.node import Failed, show
+from hexhub.cli.node import Failed, Options, show
 
 
 @dataclass(frozen=True)
@@ -30,9 +30,17 @@ class Consent:
             return False
         if self.yes or not (asks_always or at_terminal()):
             return True
-        if click.confirm(f"Delete {what}?", err=True):
+        if confirm(f"Delete {what}?"):
             return True
         raise Failed("nothing was deleted")
+
+
+def confirm(question: str, *, abort: bool = False) -> bool:
+    """Ask a yes-or-no question, and name the hub if it is remote. `abort` raises Abort for no."""
+    options = click.get_current_context().find_object(Options)
+    if options is not None and options.is_remote:
+        question = f"[{options.hub_url}] {question}"
+    return click.confirm(question, abort=abort, err=True)
 
 
 def at_terminal() -> bool:

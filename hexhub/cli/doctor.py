@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import asdict
+from dataclasses import asdict, replace
 from importlib.resources import files
 from string import Template
 
@@ -13,14 +13,23 @@ from hexhub import snippets
 from hexhub.cli import checks_cluster, checks_local, checks_network, checks_sso
 from hexhub.cli.checks_local import Finding, now
 from hexhub.cli.checks_storage import check_storage
+from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 
 LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
+MACHINE_CHECKS = "settings, disk, file limit, key files, certificate, DNS, bucket, SMTP, upstream"
 
 
 def run_checks(options: Options) -> Iterator[Finding]:
     """Run all checks in order. They do not modify the hub."""
+    if options.is_remote:
+        node = options.request("GET", "/whoami")["node"]  # fails once for invalid credentials
+        yield from _check_hub(options)
+        yield from check_storage(options)
+        fix = "run doctor on each node's machine"
+        yield Finding("machine", "note", f"not checked on {node}: {MACHINE_CHECKS}", fix)
+        return
     config = options.config
     yield from checks_local.check_settings(config)
     yield from checks_local.check_disk(config, options.node_dir)
@@ -29,29 +38,39 @@ def run_checks(options: Options) -> Iterator[Finding]:
     yield from checks_local.check_key_files(config)
     yield from checks_local.check_certificate(config)
     yield from checks_network.check_dns(config)
-    yield from checks_network.check_node(options)
-    yield from checks_network.check_signing_key(options)
-    yield from check_organization_keys(options)
-    yield from check_grants(options)
-    yield from check_administrators(options)
-    yield from checks_sso.check_deprovisioning(options)
-    yield from checks_sso.check_encrypted_values(options)
-    yield from check_hub_config(options)
-    yield from checks_cluster.check_membership(options)
-    yield from checks_network.check_members(options)
-    yield from checks_cluster.check_background_tasks(options)
+    yield from _check_hub(options)
     yield from checks_network.check_bucket(config)
     yield from check_storage(options)
     yield from checks_network.check_smtp(config)
     yield from checks_network.check_upstream(config)
 
 
+def _check_hub(options: Options) -> Iterator[Finding]:
+    """Run the checks that only send requests to the node."""
+    for about, check in (
+        ("node", checks_network.check_node),
+        ("keys", checks_network.check_signing_key),
+        ("keys", check_organization_keys),
+        ("grants", check_grants),
+        ("administrators", check_administrators),
+        ("sso", checks_sso.check_deprovisioning),
+        ("encryption", checks_sso.check_encrypted_values),
+        ("set-up", check_hub_config),
+        ("membership", checks_cluster.check_membership),
+        ("members", checks_network.check_members),
+        ("tasks", checks_cluster.check_background_tasks),
+    ):
+        try:
+            yield from check(options)
+        except Failed as error:
+            # The node check reports an unreachable local node. Remote requests fail individually.
+            if options.is_remote:
+                yield Finding(about, "bad", f"not checked: {error}")
+
+
 def check_organization_keys(options: Options) -> Iterator[Finding]:
     """Report organization keys that lost administrative access in an upgrade."""
-    try:
-        found = options.request("GET", "/keys/narrowed")
-    except Failed:
-        return
+    found = options.request("GET", "/keys/narrowed")
     for key in found:
         said = (
             f"{key['name']} of {key['organization']} can no longer administer the organization, "
@@ -75,10 +94,7 @@ def check_grants(options: Options) -> Iterator[Finding]:
 
 def check_administrators(options: Options) -> Iterator[Finding]:
     """Report organizations, or the hub, whose administrators are all disabled or suspended."""
-    try:
-        found = options.request("GET", "/unattended")
-    except Failed:
-        return
+    found = options.request("GET", "/unattended")
     for row in found:
         said = f"{row['name']} has no active administrator"
         give = f"hexhub org member add {row['name']} NAME --role admin"
@@ -89,10 +105,7 @@ def check_administrators(options: Options) -> Iterator[Finding]:
 
 def check_hub_config(options: Options) -> Iterator[Finding]:
     """Check that the configuration in HEXHUB_APPLY has been applied."""
-    try:
-        found = options.request("GET", "/setup/file")
-    except Failed:
-        return
+    found = options.request("GET", "/setup/file")
     if found is not None:
         fix = f"run `hexhub apply -f {found['path']} --plan` to list pending changes"
         yield Finding("set-up", found["level"], f"{found['path']}: {found['state']}", fix)
@@ -106,11 +119,12 @@ def doctor(context: click.Context, as_json: bool) -> None:
 
     Checks settings, disk space, file limits, secrets, keys, TLS, DNS, storage, cluster members,
     clocks, background tasks, SMTP and the upstream. Makes no changes. Exit code 1: a check failed.
+    With --hub, the checks that need the node's machine are skipped and listed.
     """
     if context.invoked_subcommand is not None:
         return
     options: Options = context.obj
-    found = list(run_checks(options))
+    found = [replace(each, fix=with_hub(each.fix)) for each in run_checks(options)]
     lines = []
     for each in found:
         lines.append(f"{LEVELS[each.level]}  {each.about}: {each.said}")
@@ -129,15 +143,26 @@ def client(options: Options, url: str | None) -> None:
     """Print a POSIX script that checks a developer's machine against this hub."""
     fingerprint = options.request("GET", "/public-key")["fingerprint"]
     text = (files("hexhub.cli") / "generated" / "doctor_client.txt").read_text("utf-8")
-    given = (url or options.config.url).rstrip("/")
+    public_url, has_mirror = _client_settings(options)
+    given = (url or public_url).rstrip("/")
     if "'" in given:
         raise Failed("the URL must not contain a quote", 2)
-    mirrors = "yes" if options.config.upstream_enabled else "no"
+    mirrors = "yes" if has_mirror else "no"
     add = snippets.render("mix-repository", snippets.Target("$URL", "ORG", "$FINGERPRINT"))
     filled = Template(text).substitute(
         url=given, fingerprint=fingerprint, mirrors=mirrors, add_repository=add
     )
     click.echo(filled, nl=False)
+
+
+def _client_settings(options: Options) -> tuple[str, bool]:
+    """Return the hub's public URL, and whether it mirrors an upstream."""
+    if not options.is_remote:
+        return options.config.url, options.config.upstream_enabled
+    with options.open("GET", "/mirror/stats", check=False) as response:
+        if response.status not in (200, 422):  # 422: the mirror is disabled
+            raise response.failure()
+    return options.request("GET", "/whoami")["url"], response.status == 200
 
 
 COMMANDS = (doctor,)

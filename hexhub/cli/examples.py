@@ -43,6 +43,8 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "key grant": ("ci docs:acme --org acme",),
     "key list": ("--org acme",),
     "key revoke": ("laptop --user mara",),
+    "login": ("https://hub.example.com", "https://hub.example.com --read-only"),
+    "logout": ("https://hub.example.com",),
     "man": ("| man -l -",),
     "mcp": ("--hub https://hub.example.com",),
     "mirror add": ("--lock mix.lock --with-docs",),

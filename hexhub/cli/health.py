@@ -1,4 +1,4 @@
-"""`hexhub health`: query the local node's health endpoints over HTTP."""
+"""`hexhub health`: query a node's health endpoints over HTTP."""
 
 from __future__ import annotations
 
@@ -9,13 +9,17 @@ import ssl
 import click
 
 from hexhub.cli.node import Failed, Options, as_json, show
+from hexhub.cli.transport import Request
 
 TIMEOUT_S = 4.0
 PATHS = {"all": "/health", "live": "/health/live", "read": "/health/read", "ready": "/health/ready"}
 
 
 def request_health(options: Options, path: str) -> tuple[int, bytes]:
-    """GET a path on the local node and return status and body. Raises Failed if unreachable."""
+    """GET a path on the node or hub and return status and body. Raises Failed if unreachable."""
+    if options.is_remote:
+        with options.hub_client.connection.open(Request("GET", path)) as response:
+            return response.status, response.data
     config, (host, port) = options.config, options.listening
     host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)
     connection: http.client.HTTPConnection
@@ -40,8 +44,9 @@ def request_health(options: Options, path: str) -> tuple[int, bytes]:
 @as_json
 @click.pass_obj
 def health(options: Options, part: str, as_json: bool) -> None:
-    """Check the health of the local node.
+    """Check the health of a node.
 
+    With --hub, checks the node that receives the request, and needs no login.
     Exit code 6: the node is unhealthy or unreachable.
     """
     status, body = request_health(options, PATHS[part])

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import sys
 from typing import Any
 
@@ -12,7 +11,8 @@ import msgspec
 from aiohttp import ClientError
 
 from hexhub import __version__
-from hexhub.cli.node import Failed
+from hexhub.cli.node import Options
+from hexhub.cli.remote.package_access import PackageAccess, select_access
 from hexhub.formats import mcp as protocol
 from hexhub.outbound import Client, NotAllowed, TooLarge, read
 
@@ -22,51 +22,53 @@ FAILED = -32603
 
 
 @click.command("mcp")
-@click.option(
-    "--hub", envvar="HEX_API_URL", metavar="URL", help="The hub's URL.  [env: HEX_API_URL]"
-)
-def mcp(hub: str | None) -> None:
+@click.option("--hub", metavar="URL", help="The hub's URL.  [env: HEX_API_URL, HEXHUB_HUB]")
+@click.pass_obj
+def mcp(options: Options, hub: str | None) -> None:
     """Run an MCP server over stdio for a coding assistant.
 
     Forwards Model Context Protocol messages to the hub. Set HEX_API_KEY to a key with the `mcp`
     permission.
     """
-    if not hub:
-        raise Failed("no hub specified: use --hub URL or set HEX_API_URL", 2)
-    asyncio.run(_serve(hub.rstrip("/").removesuffix("/api")))
+    access = select_access(options, hub, hex_url=True)
+    asyncio.run(_serve(access))
 
 
-async def _serve(url: str) -> None:
-    client = Client(user_agent=f"HexHub/{__version__} (mcp)", time_s=REQUEST_TIMEOUT_S)
+async def _serve(access: PackageAccess) -> None:
+    client = Client(
+        user_agent=f"HexHub/{__version__} (mcp)", time_s=REQUEST_TIMEOUT_S, ca_file=access.ca_file
+    )
     try:
         while line := await asyncio.to_thread(sys.stdin.buffer.readline):
-            if line.strip() and (answer := await _forward_message(client, url, line)):
+            if line.strip() and (answer := await _forward_message(client, access, line)):
                 sys.stdout.write(answer + "\n")
                 sys.stdout.flush()
     finally:
         await client.close()
 
 
-async def _forward_message(client: Client, url: str, line: bytes) -> str:
+async def _forward_message(client: Client, access: PackageAccess, line: bytes) -> str:
     """Forward a message and return the response as one line, or "" for a notification."""
     try:
         message = msgspec.json.decode(line, type=dict[str, Any])
     except (msgspec.DecodeError, UnicodeDecodeError):
         return _error(None, -32700, "not JSON")
     headers = {"Content-Type": "application/json", **_headers(message)}
-    if secret := os.environ.get("HEX_API_KEY"):
+    if secret := access.key:
         headers["Authorization"] = f"Bearer {secret}"
     try:
-        async with client.open("POST", f"{url}/mcp", data=line, headers=headers) as answer:
+        async with client.open("POST", f"{access.url}/mcp", data=line, headers=headers) as answer:
             body = (await read(answer, RESPONSE_SIZE_MAX)).decode()
             status = answer.status
     except (ClientError, OSError, ValueError, NotAllowed, TooLarge) as error:
-        text = f"cannot reach {url}: {str(error) or type(error).__name__}"
+        text = f"cannot reach {access.url}: {str(error) or type(error).__name__}"
         return _error(message.get("id"), FAILED, text)
     if "id" not in message:
         return ""
     if '"jsonrpc"' not in body:  # refused before the message was read
-        return _error(message["id"], FAILED, f"{url} returned {status}: {_error_message(body)}")
+        return _error(
+            message["id"], FAILED, f"{access.url} returned {status}: {_error_message(body)}"
+        )
     return body.replace("\n", " ")
 
 

@@ -6,6 +6,7 @@ from contextlib import suppress
 
 import click
 
+from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.org import org
 from hexhub.formats.control_characters import for_terminal
@@ -70,7 +71,7 @@ def remove(options: Options, organization: str, username: str, as_json: bool) ->
     ]
     if commands:
         text += f"; grants that {username} created still work. To remove them:"
-        text += "".join(f"\n  {for_terminal(command)}" for command in commands)
+        text += "".join(f"\n  {for_terminal(with_hub(command))}" for command in commands)
     for kind in ("invitations", "approvals"):
         if canceled := value.get(f"canceled_{kind}"):
             text += f"\nCanceled {kind}: {for_terminal(', '.join(canceled))}"

@@ -6,6 +6,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 
@@ -129,7 +130,7 @@ def keep_all(options: Options, name: str, as_json: bool) -> None:
     """Keep all releases of a package, regardless of its organization's policy."""
     path, query = _path_and_query(name)
     if not query:
-        raise click.UsageError(f"Name a package, or run: hexhub retention remove {name}")
+        raise click.UsageError(with_hub(f"Name a package, or run: hexhub retention remove {name}"))
     value = options.request("PUT", path, query=query, body={"only": "none"})
     show(value, as_json, f"All releases of {name} are kept.")
 

@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from hexhub.cli import input_files
+from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.local import private_files
@@ -72,7 +73,9 @@ def repair(options: Options, from_file: Path | None, as_json: bool) -> None:
     """
     body = {"secret": input_files.read_text(from_file).strip()} if from_file else {}
     value = options.request("POST", "/secret/repair", body=body)
-    show(value, as_json, f"Re-encrypted {value['rewrapped']} value(s).{_unreadable(value)}")
+    show(
+        value, as_json, f"Re-encrypted {value['rewrapped']} value(s).{with_hub(_unreadable(value))}"
+    )
     if value["unreadable"]:
         raise Failed("some values cannot be decrypted", 1)
 

@@ -13,6 +13,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.deleting import confirm
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.cli.progress import Progress
@@ -80,7 +81,7 @@ def claim(options: Options, dry_run: bool, yes: bool, as_json: bool) -> None:
         return
     if value["problem"] and not yes and sys.stdin.isatty():
         question = "Objects that this cluster does not reference will be deleted. Claim it?"
-        click.confirm(f"{used}\n{question}", abort=True, err=True)
+        confirm(f"{used}\n{question}", abort=True)
     value = options.request("POST", "/storage/claim", body={"dry_run": False})
     if value["problem"]:
         raise Failed(f"{value['problem']}. Stop that cluster and run this command again.", 5)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import click
 
+from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 
@@ -24,7 +25,9 @@ def issuer() -> None:
 def add_issuer(options: Options, name: str, url: str, kind: str, as_json: bool) -> None:
     """Add a CI provider by its OIDC issuer URL."""
     value = options.request("POST", "/issuers", body={"name": name, "url": url, "kind": kind})
-    show(value, as_json, f"Added issuer {name}. To test it, run: hexhub issuer test {name}")
+    show(
+        value, as_json, with_hub(f"Added issuer {name}. To test it, run: hexhub issuer test {name}")
+    )
 
 
 @issuer.command("list")

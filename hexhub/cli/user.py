@@ -9,6 +9,7 @@ import click
 
 from hexhub.cli.access_review import format_report
 from hexhub.cli.deleting import Consent, confirmation_options
+from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Options, as_json, format_table, quote_segment, show
 
@@ -196,7 +197,7 @@ def _still_suspended(account: dict[str, Any]) -> str | None:
     if not account["disabled"]:
         return None
     name, sources = account["username"], " and ".join(account["suspended_by"])
-    return (
+    return with_hub(
         f"{name} is still suspended by {sources}. To override that, run: hexhub user resume {name}"
     )
 

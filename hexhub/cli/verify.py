@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import os
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
@@ -13,7 +12,8 @@ from aiohttp import ClientError
 
 from hexhub import __version__
 from hexhub.cli import input_files
-from hexhub.cli.node import Failed, as_json, quote_segment, show
+from hexhub.cli.node import Failed, Options, as_json, quote_segment, show
+from hexhub.cli.remote.package_access import PackageAccess, select_access
 from hexhub.errors import Malformed
 from hexhub.formats import attestation, envelope, registry, signing_key, tarball
 from hexhub.outbound import Client, NotAllowed, TooLarge
@@ -28,7 +28,7 @@ Fetch = Callable[[str], Awaitable[tuple[int, bytes]]]
 
 @click.command("verify")
 @click.argument("file", metavar="TARBALL", type=click.Path(exists=True, dir_okay=False))
-@click.option("--hub", required=True, metavar="URL", help="The hub's URL.")
+@click.option("--hub", metavar="URL", help="The hub's URL.  [env: HEXHUB_HUB]")
 @click.option("--organization", help="The owning organization.  [default: the public repository]")
 @click.option(
     "--fingerprint", help="The expected key fingerprint, from `hexhub public-key --fingerprint`."
@@ -40,9 +40,11 @@ Fetch = Callable[[str], Awaitable[tuple[int, bytes]]]
     help="Also verify a saved attestation, which a retired key may have signed.",
 )
 @as_json
+@click.pass_obj
 def verify(
+    options: Options,
     file: str,
-    hub: str,
+    hub: str | None,
     organization: str | None,
     fingerprint: str | None,
     attestation_file: Path | None,
@@ -53,13 +55,15 @@ def verify(
     Compares TARBALL with the hub's signed registry. For private packages, set HEX_API_KEY to a key
     with read access. Exit code 1: verification failed.
     """
+    access = select_access(options, hub, hex_url=False)
+    hub = access.url
     data = Path(file).read_bytes() if Path(file).stat().st_size <= FILE_MAX else b""
     saved = input_files.read_text(attestation_file).encode() if attestation_file else None
     try:
         read = tarball.read_metadata(data)
         name, version = str(read.metadata.get("name")), str(read.metadata.get("version"))
         found = asyncio.run(
-            _verify_release(data, name, version, hub.rstrip("/"), organization, fingerprint, saved)
+            _verify_release(data, name, version, access, organization, fingerprint, saved)
         )
     except Malformed as error:
         raise Failed(str(error)) from None
@@ -82,14 +86,18 @@ async def _verify_release(
     data: bytes,
     name: str,
     version: str,
-    hub: str,
+    access: PackageAccess,
     organization: str | None,
     fingerprint: str | None,
     saved: bytes | None,
 ) -> dict[str, str | None]:
     """Verify the release and return its details. Raises Malformed on any mismatch."""
-    client = Client(user_agent=f"HexHub/{__version__} (verify)", time_s=REQUEST_TIMEOUT_S)
-    secret = os.environ.get("HEX_API_KEY")
+    client = Client(
+        user_agent=f"HexHub/{__version__} (verify)",
+        time_s=REQUEST_TIMEOUT_S,
+        ca_file=access.ca_file,
+    )
+    hub, secret = access.url, access.key
     headers = {"Authorization": secret} if secret else {}
     where = f"/repos/{quote_segment(organization)}" if organization else ""
 

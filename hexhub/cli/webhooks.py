@@ -8,6 +8,7 @@ import time
 import click
 
 from hexhub.cli.deleting import Consent, confirmation_options
+from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 
@@ -64,7 +65,7 @@ def add(
         return
     click.echo(value["secret"])
     line = f"hexhub hook test {value['id']}" + (f" --org {org}" if org else "")
-    click.echo(f"Created webhook {value['id']}. To test it, run: {line}", err=True)
+    click.echo(f"Created webhook {value['id']}. To test it, run: {with_hub(line)}", err=True)
 
 
 @hook.command("list")
@@ -112,7 +113,9 @@ def test(options: Options, id: str, org: str, as_json: bool) -> None:
     if value["state"] != "delivered":
         show(value, as_json, "")
         raise Failed(
-            outcome if value["attempts"] else "the event is still queued; see `hexhub hook log`"
+            outcome
+            if value["attempts"]
+            else with_hub("the event is still queued; see `hexhub hook log`")
         )
     show(value, as_json, f"{outcome} in {value['duration_ms']} ms")
 

@@ -114,8 +114,8 @@ def test_the_entry_command_starts_a_node_on_a_read_only_tree(tmp_path: Path) -> 
     node = RunningNode(tmp_path, image | {"HEXHUB_PLAIN_HTTP": "true"})
     try:
         check = last("HEALTHCHECK").partition("CMD ")[2]
-        assert json.loads(check) == ["hexhub", "health", "live"]
-        assert node.command("health", "live") == "ok"
+        assert json.loads(check) == ["hexhub", "health", "live", "--hub="]
+        assert node.command("health", "live", "--hub=") == "ok"
         assert node.command("health") == "ok"
     finally:
         code = node.stop()

@@ -6,10 +6,12 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
+from hexhub.cli.failures import Failed
 from hexhub.cli.remote.hub_client import HubClient
 from hexhub.cli.transport import Request, Response
 
 PREFIX = "/api/admin"
+PAGE_SIZE = 10_000
 
 
 @dataclass(frozen=True)
@@ -21,5 +23,18 @@ class AdminTransport:
     @contextmanager
     def open(self, request: Request) -> Iterator[Response]:
         """Send the request. Raises Failed unless it reaches the administration API."""
+        if request.method == "GET" and "?" not in request.path:
+            request = replace(request, query={"per_page": str(PAGE_SIZE), **(request.query or {})})
         with self.client.open(replace(request, path=PREFIX + request.path)) as response:
+            require_admin_api(self.client.url, response)
             yield response
+
+
+def require_admin_api(url: str, response: Response) -> None:
+    """Raise Failed for a 404 that means a missing API, so it is not taken for a missing object."""
+    if response.status == 404 and "x-hexhub-admin-api" not in response.headers:
+        raise Failed(
+            f"{url} has no administration API: check the URL, and that every node runs "
+            "HexHub 0.3.0 or later",
+            6,
+        )

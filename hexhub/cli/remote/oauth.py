@@ -15,7 +15,8 @@ from hexhub.cli.remote.connection import Connection
 from hexhub.cli.remote.credentials import Login
 from hexhub.cli.transport import Request
 
-CLIENT_ID = "hexhub-cli"
+CLIENT_ID = "b3f1c6d2-7a94-4e08-8c5b-2d6e9f0a41c7"
+"""Repeats `scopes.CLI_CLIENT_ID`, because importing the schema would slow every command."""
 DEVICE_GRANT = "urn:ietf:params:oauth:grant-type:device_code"
 SLOW_DOWN_S = 5
 

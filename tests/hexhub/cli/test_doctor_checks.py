@@ -21,6 +21,7 @@ from hexhub.config import Config, load
 from hexhub.formats import signing_key
 from hexhub.storage import s3_client
 from hexhub.tasks.clock_skew import ClockSkew
+from tests.hexhub.cli.stubs import StubTransport
 from tests.hexhub.http import certificates
 from tests.hexhub.hubs import SIGNING_KEY
 from tests.hexhub.mail.servers import mail_server
@@ -40,10 +41,7 @@ class Told(Options):
     def __init__(self, config: Config, said: dict[str, Any]) -> None:
         super().__init__(None, None)
         self.__dict__["config"] = config
-        self._said = said
-
-    def request(self, method: str, path: str, **more: Any) -> Any:
-        return self._said[path]
+        self.transport = StubTransport(said)
 
 
 def only(found: Iterator[Finding], about: str) -> Finding:

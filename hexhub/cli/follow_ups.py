@@ -1,0 +1,36 @@
+"""Makes the commands that a message suggests address the same hub as the current command."""
+
+from __future__ import annotations
+
+import re
+import shlex
+
+import click
+
+from hexhub.cli.commands import COMMAND_MODULES
+from hexhub.cli.node import Options
+from hexhub.cli.targets import uses_operator_routes
+
+# The first alternative skips quoted arguments, which are user text.
+SUGGESTION = re.compile(r"(?<!\w)'[^'\n]*'|(?<![\w/.-])hexhub (?=(([a-z-]+)(?: [a-z-]+)?))")
+
+
+def with_hub(message: str) -> str:
+    """Add the current `--hub` options to each `hexhub` command in a message.
+
+    Do not pass stored data. HEXHUB_HUB needs no option, because the next command inherits it.
+    """
+    context = click.get_current_context(silent=True)
+    options = context.find_object(Options) if context else None
+    if options is None or options.hub is None:
+        return message
+
+    def insert_options(match: re.Match[str]) -> str:
+        if match[2] not in COMMAND_MODULES or not all(map(uses_operator_routes, match.groups())):
+            return match[0]
+        words = ["hexhub", "--hub", options.hub_url if options.is_remote else ""]
+        words += ["--hub-ca-file", options.hub_ca_file] if options.hub_ca_file else []
+        words += ["--hub-allow-http"] if options.hub_allow_http else []
+        return shlex.join(words) + " "
+
+    return SUGGESTION.sub(insert_options, message)
