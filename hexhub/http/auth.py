@@ -60,6 +60,9 @@ async def sync_permissions(call: Call) -> None:
         if node.allows_stale_reads() and stale_permissions.may_read(call.route.pattern):
             call.unconfirmed = True
             return
+    elif node.allows_stale_reads() and stale_permissions.is_key_exchange(call):
+        call.unconfirmed = True
+        return
     await call.hub.store.barrier()
 
 

@@ -6,6 +6,7 @@ import re
 from contextvars import ContextVar
 from datetime import UTC, datetime
 
+from hexhub.domain.auth import oauth_clients
 from hexhub.http.call import Call
 
 READ_ONLY_NOTICE = "This node cannot reach the cluster leader and is temporarily read-only."
@@ -36,6 +37,14 @@ def may_read(pattern: str) -> bool:
         return True
     segments = pattern.removeprefix("/api").strip("/").split("/")
     return segments[0] in READ and GUARDED.isdisjoint(segments)
+
+
+def is_key_exchange(call: Call) -> bool:
+    """Whether this request exchanges an API key for a token, which Hex does before it fetches."""
+    return (
+        call.route.pattern == "/api/oauth/token"
+        and call.parameter("grant_type") == oauth_clients.KEY
+    )
 
 
 def reset() -> None:

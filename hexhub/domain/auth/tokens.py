@@ -13,12 +13,12 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import permissions, scopes, sessions
-from hexhub.domain.auth import job_keys, principals
-from hexhub.domain.core import audit
+from hexhub.domain.auth import job_keys, offline_tokens, principals
+from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin, Params
 from hexhub.errors import Malformed, NotFound, OauthRefused
-from hexhub.formats.access_token import Claims, TokenKey
+from hexhub.formats.access_token import Claims, TokenKey, scope_claim
 from hexhub.schema import Key, OauthClient, Session, Token
 
 ACCESS_LIFETIME = timedelta(seconds=1800)
@@ -110,17 +110,44 @@ def exchange(
 
     No session is created, because the session limit would make parallel CI jobs revoke each other.
     """
-    source = principals.of_key(tx, job_keys.rows_of_secret(tx, lookup), now)
+    row = _row_for_key(tx, mint, client, lookup, wanted, now)
+    tx.put(row)
+    return _sign_access_token(mint, row, now)
+
+
+def exchange_offline(
+    view: View, mint: Mint, client: OauthClient, lookup: str, wanted: tuple[str, ...], now: datetime
+) -> IssuedTokens | None:
+    """Exchange an API key without a write. Returns None if the token would need a stored row."""
+    if not offline_tokens.allows(wanted) or not cluster_version.all_members_run(view, "0.3.0"):
+        return None
+    row = _row_for_key(view, mint, client, lookup, wanted, now)
+    if not offline_tokens.allows(row.scopes) or (row.scopes and not scope_claim(row.scopes)):
+        return None
+    return _sign_access_token(
+        mint, msgspec.structs.replace(row, jti=offline_tokens.token_id(row)), now
+    )
+
+
+def _sign_access_token(mint: Mint, row: Token, now: datetime) -> IssuedTokens:
+    access = mint.key.sign(Claims(row.owner, row.jti, row.scopes, row.expires_at), now)
+    return IssuedTokens(access, None, row)
+
+
+def _row_for_key(
+    view: View, mint: Mint, client: OauthClient, lookup: str, wanted: tuple[str, ...], now: datetime
+) -> Token:
+    source = principals.of_key(view, job_keys.rows_of_secret(view, lookup), now)
     if source is None or source.key is None:
         raise OauthRefused("invalid_client", "Invalid API key")
     key = source.key
     if source.is_job:
         found = scopes.of_job(permissions.of_job(source), wanted)
     else:
-        found = scopes.of_key(tx, key, wanted)
-        if not scopes.owner_has_access(tx, key.owner, found):
+        found = scopes.of_key(view, key, wanted)
+        if not scopes.owner_has_access(view, key.owner, found):
             raise OauthRefused("invalid_scope", scopes.EXCEEDED)
-    row = Token(
+    return Token(
         jti=mint.access_id,
         owner=key.owner,
         client=client.client_id,
@@ -130,14 +157,16 @@ def exchange(
         created_at=now,
         expires_at=now + ACCESS_LIFETIME,
     )
-    tx.put(row)
-    access = mint.key.sign(Claims(key.owner, mint.access_id, found, row.expires_at), now)
-    return IssuedTokens(access, None, row)
+
+
+def _row_of(view: View, claims: Claims) -> Token | None:
+    """The row of an access token. An offline token has a stored row only once it is revoked."""
+    return view.get(Token, claims.jti) or offline_tokens.row_of(claims, ACCESS_LIFETIME)
 
 
 def actor(view: View, claims: Claims, now: datetime) -> Actor | None:
     """The actor of an access token; None when it is no longer valid."""
-    row = view.get(Token, claims.jti)
+    row = _row_of(view, claims)
     if row is None or row.owner != claims.subject:
         return None
     return principals.of_token(view, row, now)
@@ -177,7 +206,7 @@ def revoke_presented(
         claims = key.read(presented, None)
     except Malformed:
         return
-    row = tx.get(Token, claims.jti) or next(tx.find(Token, "refresh", claims.jti), None)
+    row = _row_of(tx, claims) or next(tx.find(Token, "refresh", claims.jti), None)
     if row is not None and hmac.compare_digest(row.client, client_id.lower()):
         revoke(tx, row, now)
 
