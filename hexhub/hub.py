@@ -20,6 +20,7 @@ from hexhub.domain.auth.tokens import Mint
 from hexhub.domain.publishing import admission
 from hexhub.formats import sealed
 from hexhub.formats.access_token import TokenKey
+from hexhub.formats.ip_addresses import Network
 from hexhub.limits.failed_attempts import FailedAttempts
 from hexhub.limits.rate_limits import Limits
 from hexhub.limits.retry_after import RetryAfter
@@ -78,6 +79,9 @@ class AccessSettings:
     """Whether OAuth clients may identify themselves with a client ID metadata document."""
     ca_file: Path | None = None
     """Additional certificate authorities for fetching those documents."""
+    admin_api: bool = True
+    admin_networks: tuple[Network, ...] = ()
+    """The clients that may use the admin API. Empty allows all."""
     metrics: str = "open"
     """Access to `/metrics`: `open`, `token` or `loopback`."""
     package_size: int = 16 << 20

@@ -409,6 +409,16 @@ class Config:
         "Anonymous read access: all public packages, only mirrored packages, or none",
         live=True,
     )
+    admin_api: bool = _setting(
+        v.boolean, True, "Serve the admin API, which `hexhub --hub` uses", bare=False, live=True
+    )
+    admin_networks: tuple[Network, ...] = _setting(
+        v.networks,
+        (),
+        "Clients (IP addresses or CIDR ranges) that may use the admin API; all if empty",
+        bare=False,
+        live=True,
+    )
     package_size: int = _setting(
         v.size(1 << 20, 128 << 20),
         16 << 20,

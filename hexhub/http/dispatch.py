@@ -118,8 +118,11 @@ class Dispatcher:
         parts = routes.segments(request.raw_path)
         if "?" in request.raw_path:
             call.query = _query(request)
-        # The admin API accepts larger bodies, so it parses them only after authorization.
-        if request.body_exists and parts[:2] != ["api", "admin"]:
+        if parts[:2] == ["api", "admin"]:
+            # The admin API accepts larger bodies, so it parses them only after authorization.
+            # The header distinguishes its 404 from that of a release without an admin API.
+            call.headers["X-HexHub-Admin-API"] = "1"
+        elif request.body_exists:
             call.body = await bodies.parse(request, self._json_values_max)
         found = self._router.find(request, _method(call), parts)
         if found is None:

@@ -20,6 +20,8 @@ def describe(call: Call) -> str | None:
 
     An organization that the caller is not a member of is treated as nonexistent.
     """
+    if call.route.allow.operator:
+        return None  # An operator's access does not depend on memberships.
     path = call.path
     repository = path.get("repository", PUBLIC).removeprefix("hexpm:")
     organization = path.get("organization", repository)

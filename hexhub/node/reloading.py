@@ -33,6 +33,8 @@ def access_settings_of(config: Config) -> AccessSettings:
         dependency_check=config.dependency_check,
         client_documents=not config.offline,
         ca_file=config.upstream_ca_file,
+        admin_api=config.admin_api,
+        admin_networks=config.admin_networks,
         metrics=config.metrics,
         package_size=config.package_size,
         secret_scan=config.secret_scan,

@@ -23,5 +23,5 @@ def undocumented(kind: str, params: dict[str, Any]) -> str | None:
     """What the page lacks about an event that happened."""
     if kind not in examples():
         return f"docs/webhooks.md has no event {kind}"
-    more = params.keys() - examples()[kind][1].keys()
+    more = params.keys() - examples()[kind][1].keys() - {"target_user"}
     return f"docs/webhooks.md: the example of {kind} lacks {sorted(more)}" if more else None

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from cluster import View
 from hexhub.domain.accounts import organizations
+from hexhub.domain.core import actors
 from hexhub.errors import OauthRefused
 from hexhub.schema import PUBLIC, Key, Membership, Permission
 
@@ -13,10 +14,9 @@ SCOPES_MAX = 200
 LENGTH_MAX = 8192
 ASSISTANT = "mcp"
 """The scope of a token that is valid only for `/mcp`."""
-ADMIN, ADMIN_READ = "admin", "admin:read"
+ADMIN, ADMIN_READ = actors.ADMIN, "admin:read"
 ADMIN_SCOPES = (ADMIN, ADMIN_READ)
-CLI_CLIENT_ID = "b3f1c6d2-7a94-4e08-8c5b-2d6e9f0a41c7"
-"""The OAuth client of `hexhub login`. The admin scopes are valid only for this client."""
+CLI_CLIENT_ID = actors.CLI_CLIENT_ID
 EXCEEDED = "Requested scopes exceed API key permissions"
 WRITING = frozenset({"api", "api:write", ADMIN})
 DESCRIPTIONS = {
@@ -31,7 +31,7 @@ DESCRIPTIONS = {
     ),
     ADMIN_READ: (
         "See all users and their email addresses, organizations, private package names, "
-        "the configuration and the audit log of this hub"
+        "rules, node status and the audit log of this hub"
     ),
 }
 """Descriptions for the consent page."""

@@ -8,7 +8,7 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import memberships, offboarding, pending_members, sessions
+from hexhub.domain.accounts import credentials, memberships, offboarding, pending_members, sessions
 from hexhub.domain.accounts.memberships import HUB
 from hexhub.domain.core import audit, audit_params, mail_queue, suspension_state, validation
 from hexhub.domain.core.audit import Origin
@@ -144,6 +144,8 @@ def set_admin(tx: Transaction, origin: Origin, username: str, admin: bool, now: 
         raise Invalid({"admin": "cannot remove the last administrator"})
     memberships.set_manual_role(tx, HUB, before.username, "admin" if admin else None)
     user = _change(tx, before.username, now)
+    if not user.admin:
+        credentials.revoke_admin_access(tx, origin, user.username, now)
     params = audit_params.user(user) | {"admin": user.admin}
     audit.record(tx, origin, "user.update", params, now, user=user.username)
     return user

@@ -80,7 +80,7 @@ def fetch_problem(view: View, row: Publisher, repository: str) -> str | None:
     """Why a publisher's jobs may not fetch from a repository that it names; None if they may."""
     # Earlier releases accepted a publisher without checking the key that added it.
     key = grants.key_used(view, row.created_by, row.created_at)
-    if key is not None and not permissions.could_delegate_fetch(key, repository):
+    if key and not row.privileged and not permissions.could_delegate_fetch(key, repository):
         return f"the key that added it has no access to {repository}"
     if row.acts_for == f"org:{repository}" or row.created_by in ("operator", f"org:{repository}"):
         return None

@@ -6,6 +6,11 @@ from dataclasses import dataclass, replace
 
 from hexhub.schema import Key, Permission, Token, User
 
+ADMIN = "admin"
+"""The permission domain of the admin API."""
+CLI_CLIENT_ID = "b3f1c6d2-7a94-4e08-8c5b-2d6e9f0a41c7"
+"""The OAuth client of `hexhub login`. The admin scopes are valid only for this client."""
+
 
 @dataclass(frozen=True, slots=True)
 class JobGrant:

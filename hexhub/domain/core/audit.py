@@ -49,7 +49,7 @@ class Origin:
     """Whether the change has operator authority.
 
     This covers the admin socket, the node's environment, the node itself, and a hub administrator
-    who applies hub.yaml.
+    who applies hub.yaml or uses the admin API.
     """
 
     @property
@@ -91,6 +91,8 @@ def record(
     """
     if package is not None and package.repository != PUBLIC:
         organization = package.repository
+    if user and origin.actor.user and user != origin.actor.user.username:
+        params = params | {"target_user": user}  # the `user` field names the actor
     moment = events.format_timestamp(now)
     row = AuditRecord(
         moment=moment,

@@ -244,4 +244,6 @@ def summarize(who: str, kind: str, params: Mapping[str, Any]) -> str:
     """
     template = KINDS.get(kind)
     summary = template.format_map(_Names(template_values(params))) if template else f"did {kind}"
+    if (target := params.get("target_user")) and target not in summary.split():
+        summary += f" (account {target})"
     return " ".join((summary if kind in ANNOUNCEMENTS else f"{who} {summary}").split())

@@ -118,7 +118,7 @@ def delete(tx: Transaction, origin: Origin, username: str, now: datetime) -> Non
     """
     user = users.find(tx, username)
     if last := _sole_responsibility(tx, user):
-        who = f"{user.username} is" if origin == audit.OPERATOR else "you are"
+        who = f"{user.username} is" if origin.operator else "you are"
         raise Invalid({"username": f"{who} the last {last}"})
     mail_queue.queue_for_users(
         tx, [user.username], "account_deleted", {"username": user.username}, now

@@ -229,6 +229,10 @@ def approval_problem(view: View, actor: Actor, row: StagedRelease) -> str | None
         return BY_A_PERSON
     if not permissions.is_owner(view, actor, row.repository, row.package, "full"):
         return BY_OWNERS
+    return _authorship_problem(user, row)
+
+
+def _authorship_problem(user: User, row: StagedRelease) -> str | None:
     ci_users = (row.started_by, row.docs_provenance.started_by if row.docs_provenance else None)
     if user.username in row.closed_to or any(_matches_ci_user(user, name) for name in ci_users):
         return "you uploaded it or set up the credential that did; ask another person to review it"
@@ -255,6 +259,7 @@ def approve(
 ) -> Release | StagedRelease:
     """Record an approval, and publish with the last one. The operator's approval is sufficient.
 
+    An administrator who acts as the operator still cannot approve their own release.
     Raises NotFound, Forbidden, StateConflict, Invalid.
     """
     row = find(tx, repository, name, version)
@@ -267,6 +272,8 @@ def approve(
                 "you have already approved this release; another user must approve it"
             )
         row = msgspec.structs.replace(row, approvals=(*row.approvals, origin.actor.user.username))
+    elif origin.actor.user and (problem := _authorship_problem(origin.actor.user, row)):
+        raise Forbidden(problem)
     _check_reviewed(row, reviewed)
     _check_admission(tx, row, settings, now)
     _record(tx, origin, "release.approve", row, now)

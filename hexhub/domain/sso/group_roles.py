@@ -11,7 +11,7 @@ from datetime import datetime, timedelta
 from itertools import islice
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import memberships, offboarding, organizations, users
+from hexhub.domain.accounts import credentials, memberships, offboarding, organizations, users
 from hexhub.domain.accounts.memberships import HUB, ROLES
 from hexhub.domain.core import audit, audit_params, validation
 from hexhub.domain.core.audit import OPERATOR, Origin
@@ -276,6 +276,8 @@ def _sync_hub_admin(
     tx: Transaction, user: User, role: str | None, groups: tuple[str, ...], now: datetime
 ) -> None:
     effective = memberships.set_group_role(tx, HUB, user.username, role, groups) is not None
+    if user.admin and not effective:
+        credentials.revoke_admin_access(tx, OPERATOR, user.username, now)
     if effective != user.admin:
         params = audit_params.user(user) | {"admin": effective}
         audit.record(tx, OPERATOR, "user.update", params, now, user=user.username)

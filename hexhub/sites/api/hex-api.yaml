@@ -70,6 +70,19 @@ paths:
       - key: []
       - bearer: []
       - basic: []
+  /admin/openapi.json:
+    get:
+      tags:
+      - index
+      summary: Describe the admin API
+      operationId: get_admin_openapi
+      responses:
+        '200':
+          description: The OpenAPI document of the other routes under `/admin`.
+          content:
+            application/json:
+              schema:
+                type: object
   /admin/configuration:
     get:
       tags:

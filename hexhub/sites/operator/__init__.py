@@ -21,6 +21,7 @@ from hexhub.sites.operator import (
     names,
     networks,
     notices,
+    openapi,
     policies,
     publishing,
     quotas,
@@ -78,5 +79,6 @@ def routes() -> Iterator[Route]:
 
 
 def remote_routes() -> Iterator[Route]:
-    """Yield the same routes under `/api/admin`."""
-    return map(remote.mount, routes())
+    """Yield the same routes under `/api/admin`, and their OpenAPI document."""
+    yield from map(remote.mount, routes())
+    yield openapi.route(routes)

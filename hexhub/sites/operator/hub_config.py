@@ -22,16 +22,16 @@ from hexhub.sites.shared.hub_config import apply as apply_files, export_config
 routes = Routes(operator_pipeline)
 
 
-@routes.get("/setup", allow=READ)
+@routes.get("/setup", allow=WRITE)
 async def export(call: Call) -> StreamResponse:
-    """Export the hub's configuration."""
+    """Export the hub's configuration, which can contain full webhook URLs."""
     return json_response(await export_config(call.hub))
 
 
 @routes.put("/setup", allow=WRITE)
 @Spec(body={"files": list[dict[str, object]], "prune": bool, "dry_run": bool})
 async def apply(call: Call) -> StreamResponse:
-    """Apply `files`, or only list the changes if `plan` is set."""
+    """Apply `files`, or only list the changes if `dry_run` (or `plan`) is set."""
     given = call.body.get("files")
     if not isinstance(given, list):
         raise Invalid({"files": "must be a list"})

@@ -21,6 +21,7 @@ from hexhub.sites.operator.pipeline import (
     operator_origin,
     operator_pipeline,
 )
+from hexhub.sites.operator.specs import Spec
 
 if TYPE_CHECKING:
     from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
@@ -35,6 +36,7 @@ async def list_signing_keys(call: Call) -> StreamResponse:
 
 
 @routes.post("/signing-keys/rotate", allow=WRITE)
+@Spec(body={"replaces": str, "private_key": str | None})
 async def rotate_signing_key(call: Call) -> StreamResponse:
     """Replace the key whose fingerprint is `replaces` with `private_key` or a generated key."""
     hub, replaces = call.hub, call.body.get("replaces")

@@ -34,6 +34,7 @@ def test_no_page_about_accounts_and_rights_goes_by_old_ones() -> None:
     }
     overview = {"/admin", "/admin/live"}
     assert {pattern for pattern, name in read.items() if name in GUARDED} == overview
+    overview.add("/api/admin/cluster")
     assert {pattern for pattern in read if "admin" in pattern or "keys" in pattern} == overview
     fetched = [r.pattern for r in routes if r.allow.name == "who may fetch from the repository"]
     assert len(fetched) > 10

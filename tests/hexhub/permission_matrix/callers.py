@@ -225,7 +225,8 @@ class World:
         add("unknown key", "0" * 32, "boss", alive=False)
         for owner in ("boss", "writer", "reader", *OTHERS):
             add(f"key of {owner}", await self.key(owner, *ALL), owner, *ALL)
-        add("operator's hub", await self.key("operator", "hub"), "operator", "hub")
+        for grant in ("hub", "admin", "admin:read"):
+            add(f"operator's {grant}", await self.key("operator", grant), "operator", grant)
         for grants in (
             ("api:read",),
             ("repositories",),

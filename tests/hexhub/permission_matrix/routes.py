@@ -459,6 +459,7 @@ OPERATION = {
     "GET /health/read": ask(everybody),
     "GET /health/ready": ask(everybody),
     "GET /metrics": ask(everybody),
+    "GET /api/admin/openapi.json": ask(everybody),
     "GET /api/cluster/status": ask(everybody),
     "POST /api/cluster/join": ask(operates, {}),
     "POST /api/cluster/leave": ask(operates, {}, tried_by=lambda caller: not operates(caller)),

@@ -19,7 +19,7 @@ from hexhub.local import control_socket
 from hexhub.metrics.page import Metrics
 from hexhub.node import app
 from tests.hexhub.cli.commands import operated
-from tests.hexhub.permission_matrix import routes
+from tests.hexhub.permission_matrix import admin_routes, routes
 from tests.hexhub.permission_matrix.callers import Answer, Caller, Site, World
 from tests.hexhub.permission_matrix.routes import Ask
 from tests.support import members
@@ -65,6 +65,9 @@ class Asked:
 def _table(route: Route) -> tuple[str, str, Mapping[str, Ask]]:
     """The part of the hub that answers a route, its name there, and what is expected there."""
     module = route.handler.__module__
+    if route.allow.operator:
+        path = route.pattern.removeprefix("/api/admin")
+        return "admin", f"{route.method} {path}", admin_routes.ADMIN
     if module.startswith("hexhub.sites.api"):
         path = route.pattern.removeprefix("/api") or "/api"
         return "api", f"{route.method} {path}", routes.API
@@ -111,6 +114,7 @@ async def test_every_route_says_who_may_call_it_and_is_expected() -> None:
         (site, name)
         for site, table in (
             ("api", routes.API),
+            ("admin", admin_routes.ADMIN),
             ("repository", routes.REPOSITORY),
             ("docs", routes.DOCS),
             ("operation", routes.OPERATION),
@@ -191,6 +195,8 @@ async def test_each_caller_is_let_in_where_it_may_and_nowhere_else(
         if asked.again and not both_addresses:
             continue  # the same handler at another address
         callers = world.browsers if asked.site == "pages" else world.callers
+        if asked.site == "admin":
+            callers = [*callers, *(each for each in world.browsers if each.name == "operator")]
         if asked.site == "docs":
             callers = [*callers, *world.browsers]
         callers = [caller for caller in callers if asked.expected.tried_by(caller)]
@@ -229,6 +235,8 @@ async def _request(world: World, asked: Asked, caller: Caller) -> Answer:
 
 def _is_let_in(asked: Asked, answer: Answer, *, wanted: bool) -> bool:
     """Whether an answer is that of somebody who may call this."""
+    if asked.site == "admin":
+        return answer.status not in (401, 403)
     if answer.status in (302, 303):
         return "/login" not in answer.location
     if answer.status == 404 and not asked.expected.found:

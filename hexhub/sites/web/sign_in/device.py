@@ -84,6 +84,7 @@ def _consent(call: Call, row: DeviceCode, wrong: str | None = None, status: int 
         row=row,
         code=_dashed(row.user_code),
         client=client,
+        administers=row.client == scopes.CLI_CLIENT_ID,
         choices=[
             {
                 "scope": scope,

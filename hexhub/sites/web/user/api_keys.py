@@ -7,7 +7,7 @@ from datetime import timedelta
 from aiohttp.web import StreamResponse
 
 from hexhub.derived import table_scans, time_slices
-from hexhub.domain.accounts import permissions
+from hexhub.domain.accounts import permissions, scopes
 from hexhub.domain.auth import keys, oauth_clients, tokens
 from hexhub.errors import Errors, Invalid
 from hexhub.http.call import Call
@@ -85,6 +85,7 @@ async def create(call: Call) -> StreamResponse:
                 call.now + timedelta(days=days) if days else None,
                 hub.secret_hash(secret),
                 call.now,
+                in_browser=True,
             )
             key = made
     except Invalid as error:
@@ -100,6 +101,8 @@ def _permissions(call: Call) -> list[dict[str, str | None]]:
         found.append({"domain": "api", "resource": None})
     elif api in ("read", "write"):
         found.append({"domain": "api", "resource": api})
+    if (admin := form_text(call, "admin")) in scopes.ADMIN_SCOPES:
+        found.append({"domain": scopes.ADMIN, "resource": scopes.permission(admin).resource})
     if "repositories" in call.body:
         found.append({"domain": "repositories", "resource": None})
     found += [

@@ -315,7 +315,7 @@ IN_THE_MATRIX = (
 )
 """Parts of paths whose callers tests/hexhub/permission_matrix walks."""
 
-NOT_THE_API = ("/api/cluster/",)
+NOT_THE_API = ("/api/cluster/", "/api/admin/")
 
 
 def _fits(pattern: str, path: str) -> bool:

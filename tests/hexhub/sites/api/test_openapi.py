@@ -33,6 +33,7 @@ def test_every_route_is_described_and_every_description_is_a_route() -> None:
         (route.method, route.pattern)
         for route in app.router(Metrics()).routes
         if route.pattern == "/api" or route.pattern.startswith("/api/")
+        if not route.allow.operator  # these have their own document
     } - of_test_mode
     told = {
         (method.upper(), ("/api" + path).rstrip("/"))

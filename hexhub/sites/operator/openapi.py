@@ -1,0 +1,126 @@
+"""Generates the admin API's OpenAPI 3.1 document from the route declarations."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+import re
+from collections.abc import Callable, Iterable, Iterator
+from functools import cache
+from typing import Any
+
+import msgspec
+from aiohttp.web import StreamResponse
+
+from hexhub import __version__
+from hexhub.domain.accounts import scopes
+from hexhub.http.call import Call
+from hexhub.http.routes import ADMIN_API, Access, Route
+from hexhub.sites.operator import paging
+from hexhub.sites.operator.pipeline import READ, WRITE, json_response, operator_pipeline
+from hexhub.sites.operator.specs import BYTES, JSON, Spec, is_required, spec_of
+
+_PERMISSIONS = {READ: scopes.ADMIN_READ, WRITE: scopes.ADMIN}
+_ERROR = {
+    "description": "The request failed.",
+    "content": {
+        JSON: {
+            "schema": {
+                "type": "object",
+                "properties": {
+                    "status": {"type": "integer"},
+                    "message": {"type": ["string", "null"]},
+                    "errors": {"description": "With status 422: a message for each invalid field."},
+                },
+            }
+        }
+    },
+}
+
+
+def route(routes: Callable[[], Iterable[Route]]) -> Route:
+    """Return the route that serves the document. It contains no data of the hub."""
+    cached = cache(lambda: document(routes()))
+
+    async def show(call: Call) -> StreamResponse:
+        """Return the OpenAPI document of the admin API."""
+        return json_response(await asyncio.to_thread(cached))
+
+    return Route("GET", f"{ADMIN_API}/openapi.json", Access("anyone"), show, operator_pipeline)
+
+
+def document(routes: Iterable[Route]) -> dict[str, Any]:
+    """Describe the control socket routes that are available remotely."""
+    paths: dict[str, dict[str, object]] = {}
+    for each in routes:
+        if each.allow in _PERMISSIONS:
+            paths.setdefault(each.pattern, {})[each.method.lower()] = _operation(each)
+    return {
+        "openapi": "3.1.0",
+        "info": {"title": "HexHub admin API", "version": __version__},
+        "servers": [{"url": ADMIN_API}],
+        "paths": paths,
+        "components": {
+            "securitySchemes": {
+                "bearer": {
+                    "type": "http",
+                    "scheme": "bearer",
+                    "description": "A hub administrator's API key or `hexhub login` token.",
+                }
+            },
+            "responses": {"Error": _ERROR},
+        },
+    }
+
+
+def _operation(route: Route) -> dict[str, object]:
+    spec, permission = spec_of(route.handler), _PERMISSIONS[route.allow]
+    subject = route.handler.__module__.rpartition(".")[2]
+    summary, _, details = (inspect.getdoc(route.handler) or "").partition("\n")
+    operation: dict[str, object] = {
+        "tags": [subject.replace("_", " ")],
+        "operationId": "_".join([route.method.lower(), *re.findall(r"\w+", route.pattern)]),
+        "summary": summary,
+        "description": f"{details}\n\nRequires the `{permission}` permission.".strip(),
+        "security": [{"bearer": [permission]}],
+        "parameters": list(_parameters(route, spec)),
+        "responses": {
+            str(spec.status): _success(spec),
+            "default": {"$ref": "#/components/responses/Error"},
+        },
+    }
+    if spec.upload:
+        operation["requestBody"] = {"required": True, "content": {BYTES: {}}}
+    elif spec.body:
+        required = [name for name, kind in spec.body.items() if is_required(kind)]
+        properties = {name: msgspec.json.schema(kind) for name, kind in spec.body.items()}
+        schema = {"type": "object", "properties": properties, "required": required}
+        operation["requestBody"] = {
+            "required": bool(required),
+            "content": {JSON: {"schema": schema}},
+        }
+    return operation
+
+
+def _parameters(route: Route, spec: Spec) -> Iterator[dict[str, object]]:
+    for name in re.findall(r"\{(\w+)\}", route.pattern):
+        yield {"name": name, "in": "path", "required": True, "schema": {"type": "string"}}
+    for name, kind in spec.query.items():
+        schema = {"type": "boolean" if kind is bool else "string"}
+        yield {"name": name, "in": "query", "required": is_required(kind), "schema": schema}
+    if spec.paginated:
+        page = {"type": "integer", "minimum": 1, "default": 1}
+        size = page | {"default": paging.PER_PAGE, "maximum": paging.PER_PAGE_MAX}
+        yield {"name": "page", "in": "query", "schema": page}
+        yield {"name": "per_page", "in": "query", "schema": size}
+
+
+def _success(spec: Spec) -> dict[str, object]:
+    if not spec.paginated:
+        return {"description": "The result.", "content": {spec.produces: {}}}
+    link = {"description": 'The next page (`rel="next"`), if any.', "schema": {"type": "string"}}
+    return {
+        "description": "One page of the list.",
+        "headers": {"Link": link},
+        "content": {JSON: {"schema": {"type": "array", "items": {}}}},
+    }
