@@ -90,6 +90,10 @@ class InvalidAsText(Invalid):
         self.text = text
 
 
+class NodeRequired(HubError):
+    """A request about one cluster member does not name that member (428)."""
+
+
 class TooManyRequests(HubError):
     """A rate limit was exceeded (429)."""
 

@@ -59,6 +59,7 @@ class _Hexhub(CommandGroup):
 @click.option(
     "--hub", metavar="URL", help="Administer this hub instead of the local node.  [env: HEXHUB_HUB]"
 )
+@click.option("--node", metavar="NAME", help="With --hub, run the command on this cluster member.")
 @click.option(
     "--hub-ca-file",
     envvar="HEXHUB_HUB_CA_FILE",

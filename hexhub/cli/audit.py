@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Iterator
+from pathlib import Path
 from typing import BinaryIO
 
 import click
 
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
+from hexhub.cli.progress import Progress
+from hexhub.cli.transfers import replacing
 from hexhub.domain.core import audit as audit_log
 from hexhub.errors import Malformed
 from hexhub.formats import text_file
@@ -22,9 +26,32 @@ def audit() -> None:
 
 @audit.command("export")
 @click.option("--since", metavar="DATE", help="Start at this ISO 8601 date. [default: all records]")
+@click.option(
+    "--output",
+    "-o",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Write to this file, which is replaced only by a complete export.",
+)
 @click.pass_obj
-def export(options: Options, since: str | None) -> None:
+def export(options: Options, since: str | None, output: Path | None) -> None:
     """Print the audit log as JSON lines, oldest first, with hashes."""
+    if output is None:
+        for line in _export_lines(options, since):
+            click.echo(line)
+        return
+    bar = Progress("records")
+    try:
+        with replacing(output) as file:
+            for count, line in enumerate(_export_lines(options, since), 1):
+                file.write(f"{line}\n".encode())
+                bar.count(count)
+    except OSError as error:
+        raise Failed(f"{output}: {error.strerror or error}") from None
+    finally:
+        bar.end()
+
+
+def _export_lines(options: Options, since: str | None) -> Iterator[str]:
     after = 0
     while True:
         query = {"after": str(after)} | ({"since": since} if since else {})
@@ -32,7 +59,7 @@ def export(options: Options, since: str | None) -> None:
         if not lines:
             return
         for line in lines:
-            click.echo(json_for_terminal(json.dumps(line, ensure_ascii=False)))
+            yield json_for_terminal(json.dumps(line, ensure_ascii=False))
         after = lines[-1]["place"]
 
 

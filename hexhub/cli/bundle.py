@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import io
 import json
 import tarfile
-from collections.abc import Mapping
+import tempfile
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +13,7 @@ import click
 
 from hexhub.cli.mirror import file_result, format_size, mirror, progress, report_results
 from hexhub.cli.node import Failed, Options, as_json, show
+from hexhub.cli.transfers import Upload, replacing
 
 FORMAT = 1
 """The format version of new exports. All earlier versions can be imported."""
@@ -20,6 +21,7 @@ MANIFEST = "hexhub-mirror.json"
 FILES = "files/"
 FILE_SIZE_MAX = 512 * 1024 * 1024  # an OTP build is about 100 MB
 MANIFEST_SIZE_MAX = 64 * 1024 * 1024
+IN_MEMORY_MAX = 1024 * 1024
 ORDER = ("names", "versions", "packages", "installs", "builds", "tarballs", "docs")
 """Files that others are checked against come first."""
 
@@ -41,18 +43,17 @@ def mirror_export(options: Options, file: str, as_json: bool) -> None:
         "files": rows,
     }
     target = Path(file)
-    partial = target.with_name(target.name + ".part")
     try:
-        with tarfile.open(partial, "w", format=tarfile.PAX_FORMAT) as bundle:
-            _write(bundle, MANIFEST, json.dumps(manifest).encode())
+        with (
+            replacing(target, mode=0o666) as partial,
+            tarfile.open(fileobj=partial, mode="w", format=tarfile.PAX_FORMAT) as bundle,
+        ):
+            _write(bundle, MANIFEST, [json.dumps(manifest).encode()], target.parent)
             for row in progress(rows, len(rows), "Exporting"):
-                data = options.request_bytes("GET", "/mirror/bytes", {"path": row["path"]})
-                _write(bundle, FILES + row["path"], data)
-        partial.replace(target)
+                with options.open("GET", "/mirror/bytes", query={"path": row["path"]}) as response:
+                    _write(bundle, FILES + row["path"], response.chunks, target.parent)
     except OSError as error:
         raise Failed(f"{file}: {error.strerror or error}") from None
-    finally:
-        partial.unlink(missing_ok=True)
     size = sum(row["size"] for row in rows)
     value = {"files": len(rows), "bytes": size}
     show(value, as_json, f"Exported {len(rows)} files ({format_size(size)}) to {file}")
@@ -67,10 +68,15 @@ def _export_order(row: Mapping[str, Any]) -> tuple[int, bool, int, str]:
     return place, listed, path.count("/"), path
 
 
-def _write(bundle: tarfile.TarFile, name: str, data: bytes) -> None:
-    entry = tarfile.TarInfo(name)
-    entry.size = len(data)
-    bundle.addfile(entry, io.BytesIO(data))
+def _write(bundle: tarfile.TarFile, name: str, chunks: Iterable[bytes], folder: Path) -> None:
+    # A tar header needs the size first, and a registry file may have changed since it was listed.
+    with tempfile.SpooledTemporaryFile(IN_MEMORY_MAX, dir=str(folder)) as spooled:
+        for chunk in chunks:
+            spooled.write(chunk)
+        entry = tarfile.TarInfo(name)
+        entry.size = spooled.tell()
+        spooled.seek(0)
+        bundle.addfile(entry, spooled)
 
 
 @mirror.command("import")
@@ -84,19 +90,20 @@ def mirror_import(options: Options, file: str, as_json: bool) -> None:
     """
     try:
         with tarfile.open(file, "r:") as bundle:
-            rows = _read_manifest(bundle)
-            results = [
-                _import_file(options, bundle, row) for row in progress(rows, len(rows), "Importing")
-            ]
+            entries = {entry.name: entry for entry in bundle}
+            rows = _read_manifest(_open_member(bundle, entries.get(MANIFEST), MANIFEST_SIZE_MAX))
+            results = []
+            for row in progress(rows, len(rows), "Importing"):
+                data = _open_member(bundle, entries.get(FILES + row["path"]), FILE_SIZE_MAX)
+                results.append(_import_file(options, row, data))
     except (tarfile.TarError, OSError, EOFError) as error:
         raise Failed(f"{file}: not a mirror export: {error}", 2) from None
     report_results(results, as_json)
 
 
-def _read_manifest(bundle: tarfile.TarFile) -> list[dict[str, Any]]:
-    data = _read_member(bundle, MANIFEST, MANIFEST_SIZE_MAX)
+def _read_manifest(data: Upload | None) -> list[dict[str, Any]]:
     try:
-        manifest = json.loads(data or b"")
+        manifest = json.loads(b"".join(data or ()))
         rows = manifest["files"]
         number = manifest["format"]
         known = all(isinstance(row["path"], str) and row["fetched_at"] for row in rows)
@@ -109,30 +116,25 @@ def _read_manifest(bundle: tarfile.TarFile) -> list[dict[str, Any]]:
     return sorted(rows, key=_export_order)
 
 
-def _read_member(bundle: tarfile.TarFile, name: str, size_max: int) -> bytes | None:
+def _open_member(
+    bundle: tarfile.TarFile, entry: tarfile.TarInfo | None, size_max: int
+) -> Upload | None:
     """The content of an entry; None when it is missing, not a regular file, or too big."""
-    try:
-        entry = bundle.getmember(name)
-    except KeyError:
-        return None
-    if not entry.isreg() or entry.size > size_max:
+    if entry is None or not entry.isreg() or entry.size > size_max:
         return None
     file = bundle.extractfile(entry)
-    return file.read() if file is not None else None
+    return Upload(file, entry.size) if file is not None else None
 
 
-def _import_file(options: Options, bundle: tarfile.TarFile, row: dict[str, Any]) -> dict[str, Any]:
+def _import_file(options: Options, row: dict[str, Any], data: Upload | None) -> dict[str, Any]:
     path = row["path"]
-    data = _read_member(bundle, FILES + path, FILE_SIZE_MAX)
     if data is None:
         return file_result(path, "failed", "missing from the export")
     query = {"path": path, "at": str(row.get("checked_at") or row["fetched_at"])}
     if isinstance(row.get("etag"), str):
         query["etag"] = row["etag"]
     try:
-        found: dict[str, Any] = json.loads(
-            options.request_bytes("POST", "/mirror/bring", query, data)
-        )
+        found: dict[str, Any] = options.upload("/mirror/bring", query, data)
     except Failed as error:
         if error.exit_code == 6:
             raise

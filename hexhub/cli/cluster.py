@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from contextlib import suppress
+from typing import Any
 
 import click
 
@@ -108,7 +109,8 @@ def _wait_for_membership(options: Options) -> None:
 def leave(options: Options, as_json: bool) -> None:
     """Leave the cluster. This node then serves no clients until `join` or `init`."""
     value = options.request("POST", "/cluster/leave", timeout_s=JOIN_S)
-    if not _reopens(options, cleared="removed"):
+    # A former member cannot be reached through the hub.
+    if not options.is_remote and not _reopens(options, cleared="removed"):
         click.echo("The node left, but does not accept commands yet. Check its log.", err=True)
     show(value, as_json, f"{value['left']} has left the cluster")
 
@@ -173,6 +175,11 @@ def remove(options: Options, name: str, as_json: bool) -> None:
     value = options.request(
         "POST", f"/cluster/members/{quote_segment(name)}/remove", timeout_s=JOIN_S
     )
+    show_removal(value, as_json, name)
+
+
+def show_removal(value: dict[str, Any], as_json: bool, name: str) -> None:
+    """Print the result of `cluster remove`."""
     show(value, as_json, f"{name} is no longer a member")
 
 
@@ -192,6 +199,11 @@ def transfer(options: Options, name: str | None, as_json: bool) -> None:
 def snapshot(options: Options, as_json: bool) -> None:
     """Take a snapshot and truncate this node's Raft log."""
     value = options.request("POST", "/cluster/snapshot", timeout_s=JOIN_S)
+    show_snapshot(value, as_json)
+
+
+def show_snapshot(value: dict[str, Any], as_json: bool) -> None:
+    """Print the result of `cluster snapshot`."""
     show(value, as_json, f"Snapshot written to {value['folder']}")
 
 

@@ -33,6 +33,7 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
     "hook": ("webhooks",),
     "import": ("importing", "import_hub"),
     "issuer": ("trusted_publishing",),
+    "job": ("jobs",),
     "key": ("key",),
     "login": ("login",),
     "logout": ("login",),
@@ -77,7 +78,7 @@ SECTIONS: Mapping[str, tuple[str, ...]] = {
         "issuer",
         "signing-key",
     ),
-    "Data and maintenance": ("backup", "storage", "compact", "secret", "audit", "notice"),
+    "Data and maintenance": ("backup", "storage", "compact", "job", "secret", "audit", "notice"),
     "Automation": ("apply", "export", "hook", "mcp"),
     "Reference": ("help", "man", "completion", "routes", "version"),
 }

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import click
 
 from hexhub.cli.node import Options, as_json, show
@@ -19,6 +21,11 @@ def compact(options: Options, as_json: bool) -> None:
     also runs automatically after a snapshot when more than half of the database file is unused.
     """
     value = options.request("POST", "/compact", timeout_s=TIMEOUT_S)
+    show_compaction(value, as_json)
+
+
+def show_compaction(value: dict[str, Any], as_json: bool) -> None:
+    """Print the result of `compact`."""
     text = f"{value['bytes_before']} bytes on disk before, {value['bytes_after']} after"
     show(value, as_json, text)
 

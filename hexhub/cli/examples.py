@@ -9,7 +9,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "advisory import": ("all.zip",),
     "advisory revoke": ("acme/shop GHSA-xxxx-xxxx-xxxx",),
     "apply": ("-f hub.yaml --dry-run", "-f hub.yaml --prune"),
-    "audit export": ("--since 2026-01-01 > audit.jsonl",),
+    "audit export": ("--since 2026-01-01 --output audit.jsonl",),
     "audit verify": ("audit.jsonl",),
     "backup create": ("hub.tar.gz --passphrase-file passphrase.txt",),
     "backup restore": ("hub.tar.gz --passphrase-file passphrase.txt --dry-run",),
@@ -36,6 +36,8 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "import phoenix": ("backup.tar --user mara --dry-run",),
     "import static": ("./registry --repository acme --user mara",),
     "issuer add": ("company https://gitlab.example.com --kind gitlab",),
+    "job attach": ("JOB_ID",),
+    "job stop": ("JOB_ID",),
     "key create": (
         "laptop --user mara --expires 90d",
         "ci --org acme --permission repository:acme",

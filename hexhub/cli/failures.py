@@ -18,3 +18,7 @@ class ConnectionFailed(Failed):
 
     def __init__(self, text: str) -> None:
         super().__init__(text, 6)
+
+
+class NotConnected(ConnectionFailed):
+    """No connection was established, so the request was not sent."""

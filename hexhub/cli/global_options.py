@@ -10,6 +10,7 @@ FIELDS = {
     "--data-dir": "data_dir",
     "--config": "config_file",
     "--hub": "hub",
+    "--node": "node",
     "--hub-ca-file": "hub_ca_file",
     "--hub-allow-http": "hub_allow_http",
 }

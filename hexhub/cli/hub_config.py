@@ -70,10 +70,15 @@ def apply(
         ) from None
     body = {"files": msgspec.to_builtins(read), "plan": plan, "prune": prune}
     changes = options.request("PUT", "/setup", body=body, timeout_s=APPLY_TIMEOUT_S)
-    lines = [_line(each) for each in changes] or ["nothing to change"]
-    show(changes, as_json, "\n".join(lines))
+    show_changes(changes, as_json)
     if plan and exit_code and changes:
         raise SystemExit(11)
+
+
+def show_changes(changes: list[dict[str, Any]], as_json: bool) -> None:
+    """Print the result of `apply`."""
+    lines = [_line(each) for each in changes] or ["nothing to change"]
+    show(changes, as_json, "\n".join(lines))
 
 
 def _line(change: dict[str, Any]) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 import re
 import tarfile
@@ -16,6 +17,7 @@ import click
 from hexhub.cli import progress
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
+from hexhub.cli.transfers import Upload
 from hexhub.errors import Malformed
 from hexhub.formats import envelope, registry, signing_key
 from hexhub.formats.registry_values import RegistryRelease, RetirementReason
@@ -47,11 +49,11 @@ class Importer:
         self.dry_run = dry_run
         self.report = Report()
 
-    def import_file(self, kind: str, name: str, body: bytes, **more: str) -> bool:
+    def import_file(self, kind: str, name: str, body: bytes | Upload, **more: str) -> bool:
         """Send a tarball or documentation archive. Returns whether it is on the hub now."""
         try:
             query = self._query | more
-            said = json.loads(self.options.request_bytes("POST", f"/import/{kind}", query, body))
+            said = self.options.upload(f"/import/{kind}", query, body)
         except Failed as error:
             if error.exit_code == 6:
                 raise
@@ -134,11 +136,10 @@ def static(
             importer.report.skipped[path.name] = "not in the registry's packages/"
             continue
         more = signed_fields(name, said) if said else {}
-        if (
-            importer.import_file("release", path.name, path.read_bytes(), **more)
-            and said
-            and said.retired
-        ):
+        with path.open("rb") as file:
+            body = Upload(file, path.stat().st_size)
+            imported = importer.import_file("release", path.name, body, **more)
+        if imported and said and said.retired:
             reason = retirement_reason_name(said.retired.reason)
             message = said.retired.message or "retired in the source registry"
             importer.import_record(
@@ -277,7 +278,7 @@ def _rows(
     if name not in members:
         return []
     try:
-        found = json.loads(_body(archive, members[name]))
+        found = json.loads(b"".join(_body(archive, members[name])))
     except (ValueError, RecursionError):
         raise Failed(f"{name} in the backup is not JSON", 7) from None
     if not isinstance(found, list):
@@ -285,11 +286,10 @@ def _rows(
     return [row for row in found if isinstance(row, dict)]
 
 
-def _body(archive: tarfile.TarFile, info: tarfile.TarInfo) -> bytes:
+def _body(archive: tarfile.TarFile, info: tarfile.TarInfo) -> Upload:
     if info.size > FILE_SIZE_MAX:
         raise Failed(f"{info.name} in the backup is too big", 7)
-    file = archive.extractfile(info)
-    return file.read() if file is not None else b""
+    return Upload(archive.extractfile(info) or io.BytesIO(), info.size)
 
 
 def _parse_archive_name(file: str) -> tuple[str, str]:

@@ -17,6 +17,7 @@ import click
 
 from hexhub.cli.failures import Failed as Failed
 from hexhub.cli.remote.urls import normalize_url
+from hexhub.cli.transfers import Upload
 from hexhub.cli.transport import TIMEOUT_S, Request, Response, SocketTransport, Transport
 from hexhub.config import DEFAULT, SERVICE_DATA, Config, find_checkout, find_home, load
 from hexhub.formats.control_characters import for_terminal
@@ -49,6 +50,8 @@ class Options:
     """The value of `--hub`. An empty string selects the local node despite HEXHUB_HUB."""
     hub_ca_file: str | None = None
     hub_allow_http: bool = False
+    node: str | None = None
+    """The cluster member that handles the requests to a hub."""
     headers: dict[str, str] = field(default_factory=dict)
     """Headers to send with every operator request."""
 
@@ -87,8 +90,9 @@ class Options:
         if not self.is_remote:
             return SocketTransport(self.node_dir)
         from hexhub.cli.remote.admin_transport import AdminTransport
+        from hexhub.cli.remote.cluster_transport import ClusterTransport
 
-        return AdminTransport(self.hub_client)
+        return ClusterTransport(AdminTransport(self.hub_client), self.node)
 
     def close(self) -> None:
         """Close the connections to the hub, if any were opened."""
@@ -109,6 +113,8 @@ class Options:
     def read_config(self) -> Config:
         """Load the settings, bypassing the cache. Raises Failed if a hub is selected."""
         self.require_local("this command reads the node's settings")
+        if self.node is not None:
+            raise Failed("--node requires --hub: select a local node with --data-dir", 2)
         flags = ({"data_dir": self.data_dir} if self.data_dir else {}) | self.flags
         if "data_dir" in flags:
             flags["data_dir"] = _resolve_path(flags["data_dir"])
@@ -167,8 +173,7 @@ class Options:
         headers = {**self.headers, **(headers or {})}
         request = Request(method, path, query, body, content, headers, timeout_s)
         with self.transport.open(request) as response:
-            if warning := response.headers.get("x-hex-message"):
-                click.echo(for_terminal(warning.partition(";")[0].strip('"'), lines=True), err=True)
+            response.print_warning()
             if check and response.status >= 400:
                 raise response.failure()
             yield response
@@ -203,12 +208,11 @@ class Options:
             path, query = f"{path.partition('?')[0]}?{link[1].partition('?')[2]}", None
         raise Failed("the hub returned the same page twice: check any proxy in front of it", 6)
 
-    def request_bytes(
-        self, method: str, path: str, query: Mapping[str, str], payload: bytes | None = None
-    ) -> bytes:
-        """Send raw bytes and return the response body. Raises Failed."""
-        with self.open(method, path, query=query, content=payload) as response:
-            return response.data
+    def upload(self, path: str, query: Mapping[str, str], content: bytes | Upload) -> Any:
+        """POST a file and return the decoded JSON. Raises Failed."""
+        headers = {"Content-Length": str(len(content))}
+        with self.open("POST", path, query=query, content=content, headers=headers) as response:
+            return response.json()
 
     @contextmanager
     def request_stream(self, path: str, body: Mapping[str, object]) -> Iterator[Iterator[bytes]]:

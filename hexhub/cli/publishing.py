@@ -2,17 +2,15 @@
 
 from __future__ import annotations
 
-import time
 from typing import Any
 
 import click
 
+from hexhub.cli import job_polling
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.cli.org import org
 from hexhub.cli.package import package
-from hexhub.cli.progress import Progress
 
-POLL_INTERVAL_S = 0.5
 DEFAULT = "default"
 
 
@@ -183,28 +181,19 @@ def scan(options: Options, name: str | None, every: bool, detach: bool, as_json:
     if detach:
         show({"job": job}, as_json, f"Started the scan in the background: /admin/jobs/{job}")
         return
-    value = _wait(options, job)
+    show_scan(options, job_polling.wait(options.transport, job, "releases"), as_json)
+
+
+def show_scan(options: Options, value: dict[str, Any], as_json: bool) -> None:
+    """Print the findings of an ended scan job. Raises Failed if it is incomplete."""
     if value["state"] != "done":
         raise Failed(f"{value['state']}: {value['result']}")
     found = options.request("GET", "/secrets")
-    if name:
+    if "/" in (name := value["about"]):
         found = [row for row in found if f"{row['repository']}/{row['package']}" == name]
     show(found, as_json, f"{value['result']}\n{_format_findings(found)}".strip())
     if value["failed"]:
         raise Failed(f"the scan is incomplete for {value['failed']} of the releases", 10)
-
-
-def _wait(options: Options, job: str) -> dict[str, Any]:
-    bar = Progress("releases")
-    try:
-        while True:
-            value: dict[str, Any] = options.request("GET", f"/jobs/{quote_segment(job)}")
-            if value["state"] != "running":
-                return value
-            bar.show(value["done"], value["total"] or 0)
-            time.sleep(POLL_INTERVAL_S)
-    finally:
-        bar.end()
 
 
 def _format_findings(found: list[dict[str, Any]]) -> str:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import click
 
 from hexhub.cli.deleting import Consent, confirmation_options
@@ -96,6 +98,11 @@ def org_delete(
     ):
         return
     value = options.request("POST", f"/orgs/{quote_segment(name)}/remove", body={"reason": reason})
+    show_org_deletion(value, as_json, name)
+
+
+def show_org_deletion(value: dict[str, Any], as_json: bool, name: str) -> None:
+    """Print the result of `org delete`."""
     show(value, as_json, f"Removed organization {name}; the name stays reserved")
 
 

@@ -92,6 +92,11 @@ def set_rules(
     path, query = _path_and_query(where)
     body = {"keep": keep, "keep_days": keep_days, "only": only, "dry_run": dry_run}
     value = options.request("PUT", path, query=query, body=body, timeout_s=RUN_TIMEOUT_S)
+    show_change(value, as_json, dry_run)
+
+
+def show_change(value: dict[str, Any], as_json: bool, dry_run: bool) -> None:
+    """Print the result of `retention set`."""
     said = "would be deleted" if dry_run else "will be deleted at the first run, in one day"
     show(value, as_json, f"{_releases(value['going'])} {said}{_format_versions(value['going'])}")
 
@@ -161,6 +166,11 @@ def run(options: Options, where: str, dry_run: bool, as_json: bool) -> None:
         return
     path, query = _path_and_query(where)
     value = options.request("POST", f"{path}/run", query=query, timeout_s=RUN_TIMEOUT_S)
+    show_run(value, as_json)
+
+
+def show_run(value: dict[str, Any], as_json: bool) -> None:
+    """Print the result of `retention run`."""
     text = f"{_releases(value['gone'])} deleted, restorable for one week"
     show(value, as_json, text + _format_versions(value["gone"]))
 

@@ -34,6 +34,11 @@ def storage() -> None:
 def stats(options: Options, as_json: bool) -> None:
     """Show total and unused storage."""
     value = options.request("GET", "/storage", timeout_s=600)
+    show_stats(value, as_json)
+
+
+def show_stats(value: dict[str, Any], as_json: bool) -> None:
+    """Print the result of `storage stats`."""
     text = "\n".join(f"{name.replace('_', ' ')}: {each}" for name, each in value.items())
     show(value, as_json, text)
 
@@ -53,9 +58,14 @@ def sweep(options: Options, dry_run: bool, hours: int, as_json: bool) -> None:
     """
     body = {"dry_run": dry_run, "older_than_s": hours * 3600}
     value = options.request("POST", "/storage/sweep", body=body, timeout_s=600)
+    show_sweep(value, as_json)
+
+
+def show_sweep(value: dict[str, Any], as_json: bool) -> None:
+    """Print the result of `storage sweep`."""
     if skipped := value.get("skipped"):
         click.echo(f"hexhub: sweep skipped: {skipped}", err=True)
-    if dry_run:
+    if "would_delete" in value:
         lines = [f"{each['object']}  {each['bytes']} bytes" for each in value["objects"]]
         show(value, as_json, "\n".join([*lines, f"{value['would_delete']} would be deleted"]))
     else:
@@ -99,7 +109,15 @@ def verify(options: Options, deep: bool, repair: bool, as_json: bool) -> None:
 
     Exit codes: 6 the check could not be completed, 7 objects are missing or corrupt.
     """
-    report = _run_verification(options, {"deep": deep, "repair": repair})
+    show_verification(_run_verification(options, {"deep": deep, "repair": repair}), as_json, repair)
+
+
+def show_verification(last: dict[str, Any], as_json: bool, repair: bool) -> None:
+    """Print the last line of a verification. Raises Failed unless every object is intact."""
+    if "result" not in last:
+        reason = last.get("error", "the node closed the connection")
+        raise Failed(f"verification could not be completed: {reason}", UNAVAILABLE)
+    report = last["result"]
     damaged, repaired = report["damaged"], report["repaired"]
     lines = [_describe(each, "repaired") for each in repaired]
     lines += [_describe(each, each["problem"]) for each in damaged]
@@ -125,10 +143,7 @@ def _run_verification(options: Options, body: dict[str, bool]) -> Any:
                     bar.show(last["checked"], last["total"], f", {last['repaired']} repaired")
     finally:
         bar.end()
-    if "result" not in last:
-        reason = last.get("error", "the node closed the connection")
-        raise Failed(f"verification could not be completed: {reason}", UNAVAILABLE)
-    return last["result"]
+    return last
 
 
 def _json_lines(pieces: Iterator[bytes]) -> Iterator[dict[str, Any]]:

@@ -1,4 +1,4 @@
-"""Saves downloads so that an incomplete transfer never replaces a file."""
+"""Streams files to and from a hub. An incomplete download never replaces a file."""
 
 from __future__ import annotations
 
@@ -6,12 +6,35 @@ import os
 import secrets
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
-from typing import BinaryIO, TypeVar
+from typing import IO, BinaryIO, TypeVar
 
+from hexhub.cli.failures import Failed
 from hexhub.cli.progress import Progress
+from hexhub.cli.transport import CHUNK_SIZE
 
 T = TypeVar("T")
+
+
+@dataclass(frozen=True)
+class Upload:
+    """A request body that is read in chunks. Each iteration starts over, so it can be resent."""
+
+    file: IO[bytes]
+    size: int
+
+    def __len__(self) -> int:
+        return self.size
+
+    def __iter__(self) -> Iterator[bytes]:
+        self.file.seek(0)
+        remaining = self.size
+        while remaining:
+            if not (chunk := self.file.read(min(remaining, CHUNK_SIZE))):
+                raise Failed("the file was truncated during the upload", 7)
+            remaining -= len(chunk)
+            yield chunk
 
 
 @contextmanager

@@ -12,12 +12,15 @@ from pathlib import Path
 from typing import Any, Protocol
 from urllib.parse import urlencode
 
+import click
+
 from hexhub.cli.failures import ConnectionFailed, Failed
+from hexhub.formats.control_characters import for_terminal
 from hexhub.local import control_socket
 
 TIMEOUT_S = 30.0
 CHUNK_SIZE = 1 << 20
-EXIT_CODES = {401: 4, 403: 4, 404: 3, 409: 5, 422: 5, 429: 6, 503: 6, 504: 6}
+EXIT_CODES = {401: 4, 403: 4, 404: 3, 409: 5, 422: 5, 428: 2, 429: 6, 503: 6, 504: 6}
 
 
 @dataclass(frozen=True)
@@ -68,6 +71,11 @@ class Response:
     def json(self) -> Any:
         """Decode the body. Text that is not JSON is wrapped as a `message`."""
         return control_socket.decode_body(self.data)
+
+    def print_warning(self) -> None:
+        """Print the hub's warning, if it sent one."""
+        if warning := self.headers.get("x-hex-message"):
+            click.echo(for_terminal(warning.partition(";")[0].strip('"'), lines=True), err=True)
 
     def failure(self) -> Failed:
         """Convert an error response to an exception."""

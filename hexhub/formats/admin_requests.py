@@ -61,7 +61,6 @@ ROUTES = {
     "POST /storage/verify": Behavior(Scope.STORAGE, "storage verify", stoppable=True),
     "POST /backup": Behavior(Scope.NODE_STATE),
     "GET /secret/status": Behavior(Scope.NODE_STATE, "secret status"),
-    "POST /secret/rotate": Behavior(job="secret rotate"),
     "POST /secret/repair": Behavior(job="secret repair"),
     "GET /setup": Behavior(job="export"),
     "PUT /setup": Behavior(job="apply"),
@@ -71,7 +70,7 @@ ROUTES = {
     "GET /retention/{repository}": Behavior(job="retention show"),
     "PUT /retention/{repository}": Behavior(job="retention set"),
     "POST /retention/{repository}/run": Behavior(job="retention run", stoppable=True),
-    "POST /orgs/{organization}/remove": Behavior(job="org remove"),
+    "POST /orgs/{organization}/remove": Behavior(job="org delete"),
     "POST /secrets/scan": Behavior(idempotent=True),  # starts its own job, with the same key
     "POST /jobs/{id}/stop": Behavior(idempotent=True),
     "POST /import/release": Behavior(idempotent=True),

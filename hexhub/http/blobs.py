@@ -28,11 +28,11 @@ class Streamed(StreamResponse):
 
     def __init__(self, status: int, headers: dict[str, str], chunks: AsyncIterator[bytes]) -> None:
         super().__init__(status=status, headers=headers)
-        self._chunks = chunks
+        self.chunks = chunks
 
     async def send(self, request: BaseRequest) -> None:
         """Send the body. Raises TimeoutError for a client that accepts nothing for a minute."""
-        async for chunk in self._chunks:
+        async for chunk in self.chunks:
             async with asyncio.timeout(sendfile.STALL_S):
                 await self.write(chunk)
 
@@ -55,7 +55,7 @@ class StreamedPart(Streamed):
             return
         start = await sendfile.send(request, self, self.path, self.part.start, self.part.stop)
         if start < self.part.stop:
-            self._chunks = self._blob.chunks(start, self.part.stop)
+            self.chunks = self._blob.chunks(start, self.part.stop)
             await super().send(request)
 
 

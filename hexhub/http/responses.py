@@ -47,6 +47,7 @@ _STATUSES: tuple[tuple[type[Exception], int, str | None], ...] = (
     (errors.Outdated, 412, None),
     (errors.TooLarge, 413, "Payload too large"),
     (errors.Invalid, 422, "Validation error(s)"),
+    (errors.NodeRequired, 428, None),
     (errors.TooManyRequests, 429, "Too many requests"),
     (KeyInvalid, 404, "Page not found"),
     (errors.BadUpstreamResponse, 502, "Bad gateway"),

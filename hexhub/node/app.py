@@ -25,7 +25,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.errors import CannotStart, Invalid, NotFound
 from hexhub.formats import sealed
 from hexhub.formats.access_token import TokenKey
-from hexhub.http import stale_permissions
+from hexhub.http import forwarding, stale_permissions
 from hexhub.http.dispatch import Dispatcher, Log
 from hexhub.http.request_log import RequestLog
 from hexhub.http.response_cache import hit_counts
@@ -450,4 +450,6 @@ def public_site(
     else:
         server = HttpServer(Dispatcher(hub, routes, metrics, log))
     metrics.node.listening = server
+    if hub.node.clustered:
+        forwarding.accept(hub.node, server.forwarded_connection)
     return server

@@ -15,8 +15,9 @@ import urllib3
 from urllib3.exceptions import ConnectTimeoutError, HTTPError, ProxyError
 
 from hexhub import __version__, trust_store
-from hexhub.cli.failures import ConnectionFailed, Failed
+from hexhub.cli.failures import ConnectionFailed, Failed, NotConnected
 from hexhub.cli.remote.urls import is_loopback, require_encryption
+from hexhub.cli.transfers import Upload
 from hexhub.cli.transport import CHUNK_SIZE, EXIT_CODES, Request, Response
 
 CONNECT_TIMEOUT_S = 10.0
@@ -152,12 +153,13 @@ class Connection:
                 text = f"cannot reach {self.url} ({reason})"
             else:
                 text = f"the connection to {self.url} failed ({reason}){_outcome_warning(request)}"
-            raise ConnectionFailed(text) from None
+                raise ConnectionFailed(text) from None
+            raise NotConnected(text) from None
 
 
 def is_replayable(request: Request) -> bool:
     """Whether the request's body can be sent a second time."""
-    return request.content is None or isinstance(request.content, bytes)
+    return request.content is None or isinstance(request.content, bytes | Upload)
 
 
 def is_json(response: Response) -> bool:

@@ -7,6 +7,8 @@ from itertools import islice
 
 from aiohttp.web import StreamResponse
 
+from cluster import View
+from hexhub.derived import table_scans
 from hexhub.domain.core import audit
 from hexhub.errors import BadRequest
 from hexhub.http.call import Call
@@ -31,9 +33,12 @@ async def export(call: Call) -> StreamResponse:
     store = call.hub.store
     await audit_chain.seal_waiting(store)
     since, after = _moment(call.query.get("since")), _place(call.query.get("after"))
-    with store.view() as view:
+
+    def read(view: View) -> list[audit.Params]:
         found = audit.chain(view, after=after, since=since)
-        return json_response([audit.export_record(row) for row in islice(found, LINES_MAX)])
+        return [audit.export_record(row) for row in islice(found, LINES_MAX)]
+
+    return json_response(await table_scans.read_in_thread(store, read))  # `since` may skip years
 
 
 def _moment(text: str | None) -> datetime | None:

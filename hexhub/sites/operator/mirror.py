@@ -10,7 +10,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub.errors import HubError, Invalid, NotFound, RefusedByRule, TooLarge
 from hexhub.formats.version import Version
-from hexhub.http import blobs, parameters
+from hexhub.http import blobs, bodies, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.repositories.mirror import Mirror
@@ -26,8 +26,6 @@ from hexhub.sites.operator.pipeline import (
 from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
-
-PIECE = 1 << 20
 
 
 def require_mirror(call: Call) -> Mirror:
@@ -178,7 +176,7 @@ async def import_file(call: Call) -> StreamResponse:
     if at.tzinfo is None:
         raise Invalid({"at": "must have a time zone"})
     kind = await mirror.cache_policy(path)
-    body = call.request.content.iter_chunked(PIECE)
+    body = bodies.stream(call.request)
     try:
         async with call.hub.files.spool.take(body, kind.size_max) as spooled:
             fetched = Fetched.large(spooled, call.query.get("etag"))

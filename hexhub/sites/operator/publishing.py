@@ -5,12 +5,12 @@ from __future__ import annotations
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.catalog import publishing_rules
-from hexhub.domain.operations import jobs
 from hexhub.domain.publishing import approvals, secret_scans
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Package, Release, StagedRelease
+from hexhub.sites.operator.command_jobs import request_key
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import (
     READ,
@@ -157,29 +157,16 @@ async def scan(call: Call) -> StreamResponse:
         package,
     )
     id = await hub.jobs.begin(
-        operator_origin(call), "release.scan", about, work, total=total, unit="release"
+        operator_origin(call),
+        "release.scan",
+        about,
+        work,
+        total=total,
+        unit="release",
+        key=request_key(call),
     )
     return json_response({"job": id}, 202)
 
 
 def _optional(value: object) -> str | None:
     return str(value) if value else None
-
-
-@routes.get("/jobs/{id}", allow=READ)
-async def show_job(call: Call) -> StreamResponse:
-    """Return a job's progress."""
-    with call.hub.store.view() as view:
-        row = jobs.find(view, call.path["id"])
-    return json_response(
-        {
-            "id": row.id,
-            "kind": row.kind,
-            "about": row.about,
-            "state": row.state if jobs.is_running(row, call.now) or row.ended_at else "interrupted",
-            "done": row.done,
-            "total": row.total,
-            "failed": row.failed,
-            "result": row.said,
-        }
-    )

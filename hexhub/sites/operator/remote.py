@@ -15,6 +15,7 @@ from hexhub.errors import BadRequest, Forbidden, HubError
 from hexhub.http import auth, bodies, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Handler, Pipeline, Route
+from hexhub.sites.operator import remote_execution
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin
 from hexhub.sites.operator.specs import BYTES, JSON, Spec, is_required, spec_of
 
@@ -35,7 +36,7 @@ async def _pipeline(inner: Pipeline, call: Call, handler: Handler) -> StreamResp
     try:
         await _authorize(call)
         await _read_parameters(call, spec_of(call.route.handler))
-        response = await _run(inner, handler, call)
+        response = await remote_execution.execute(call, partial(_run, inner, handler))
     except (HubError, ClusterError) as error:
         response = responses.error_object(call, error, "json")
     if bodies.is_withheld(call.request):

@@ -12,10 +12,10 @@ from itertools import islice
 from urllib.parse import urlencode
 
 import msgspec
-from aiohttp.web import Response
 
 from hexhub.domain.core import audit, events
 from hexhub.errors import BadRequest
+from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
 from hexhub.schema import AuditRecord
 from hexhub.sites.web.common import audit_values, pages
@@ -26,7 +26,7 @@ Scope = tuple[str, str] | None
 BATCH = 100
 SCANNED_MAX = 20_000
 """The number of records that one page examines. Its Older link continues the search."""
-EXPORT_SIZE_MAX = 32 << 20
+EXPORT_CHUNK_SIZE = 64 * 1024
 CONTENT_TYPES = {"csv": "text/csv; charset=utf-8", "jsonl": "application/x-ndjson"}
 COLUMNS = ("time", "actor", "action", "target", "details", "organization", "key", "ip")
 ACTIONS = sorted({*events.CHANGES, *(f"{kind.partition('.')[0]}.*" for kind in events.CHANGES)})
@@ -148,27 +148,32 @@ async def search(call: Call, scope: Scope) -> Results:
     return results
 
 
-async def export(call: Call, scope: Scope) -> Response:
-    """Every matching record as a download. Raises BadRequest rather than truncating it."""
+async def export(call: Call, scope: Scope) -> Streamed:
+    """Stream every matching record as a download. Raises BadRequest."""
     wanted, extension = Filter.of(call), call.query["export"]
     if extension not in CONTENT_TYPES:
         raise BadRequest("The export format must be csv or jsonl.")
     if errors := wanted.errors():
         raise BadRequest(" ".join(errors.values()))
-    # Excel needs the byte order mark to detect UTF-8.
-    body = bytearray(b"\xef\xbb\xbf" + _csv_line(COLUMNS) if extension == "csv" else b"")
-    async for record in _scan(call, scope, wanted):
-        if wanted.matches(record):
-            body += _csv_line(_cells(record)) if extension == "csv" else _json_line(record)
-        if len(body) > EXPORT_SIZE_MAX:
-            raise BadRequest(
-                f"The export exceeds {EXPORT_SIZE_MAX >> 20} MiB. Choose a shorter date range."
-            )
     headers = {
         "Content-Type": CONTENT_TYPES[extension],
         "Content-Disposition": f'attachment; filename="audit-log-{call.now.date()}.{extension}"',
     }
-    return Response(body=body, headers=pages.HEADERS | headers)
+    return Streamed(200, pages.HEADERS | headers, _export_chunks(call, scope, wanted, extension))
+
+
+async def _export_chunks(
+    call: Call, scope: Scope, wanted: Filter, extension: str
+) -> AsyncIterator[bytes]:
+    # Excel needs the byte order mark to detect UTF-8.
+    chunk = bytearray(b"\xef\xbb\xbf" + _csv_line(COLUMNS) if extension == "csv" else b"")
+    async for record in _scan(call, scope, wanted):
+        if wanted.matches(record):
+            chunk += _csv_line(_cells(record)) if extension == "csv" else _json_line(record)
+        if len(chunk) >= EXPORT_CHUNK_SIZE:
+            yield bytes(chunk)
+            chunk.clear()
+    yield bytes(chunk)
 
 
 def _cells(record: AuditRecord) -> tuple[str, ...]:

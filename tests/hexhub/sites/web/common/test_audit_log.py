@@ -56,8 +56,10 @@ async def test_invalid_filters_and_limits_are_reported(browser, monkeypatch):
     for query in ("since=2020-02-30", "since=2020-01-02&until=2020-01-01", "action=unknown"):
         assert 'aria-invalid="true"' in (await browser.get(f"{ORG}&{query}")).text
         assert (await browser.get(f"{ORG}&{query}&export=csv")).status == 400
-    monkeypatch.setattr(audit_log, "EXPORT_SIZE_MAX", 100)
-    assert "shorter date range" in (await browser.get(f"{ORG}&export=csv")).text
+    whole = (await browser.get(f"{ORG}&export=csv")).text
+    monkeypatch.setattr(audit_log, "EXPORT_CHUNK_SIZE", 100)
+    streamed = await browser.get(f"{ORG}&export=csv")
+    assert (streamed.text, streamed.headers["Transfer-Encoding"]) == (whole, "chunked")
     monkeypatch.setattr(audit_log, "SCANNED_MAX", 1)
     assert "continue the search" in (await browser.get(f"{ORG}&q=first")).text
 

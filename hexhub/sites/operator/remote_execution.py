@@ -1,0 +1,38 @@
+"""Decides where and how an authorized admin API request runs: here, on a member, or as a job."""
+
+from __future__ import annotations
+
+from aiohttp.web import StreamResponse
+
+from hexhub.errors import NodeRequired
+from hexhub.formats.admin_requests import KEY_HEADER, NODE_HEADER, Scope, behavior_of
+from hexhub.http import forwarding
+from hexhub.http.call import Call
+from hexhub.http.routes import ADMIN_API, Handler
+from hexhub.sites.operator import command_jobs
+from hexhub.storage.peers import PeerStorage
+
+
+async def execute(call: Call, handler: Handler) -> StreamResponse:
+    """Run `handler` on the requested node. Raises NodeRequired, and the errors of `forward`."""
+    node, headers = call.hub.node, call.request.headers
+    target = headers.get(NODE_HEADER)
+    if target is not None and target != node.settings.name:
+        return await forwarding.forward(call, target)
+    behavior = behavior_of(call.route.method, call.route.pattern.removeprefix(ADMIN_API))
+    if behavior.scope is not Scope.CLUSTER and len(members := node.members()) > 1:
+        if target is None and _changes_one_node(call, behavior.scope):
+            names = ", ".join(sorted(f"{each.name} ({each.role})" for each in members))
+            raise NodeRequired(
+                f"this command acts on one node: select it with --node NAME (the {NODE_HEADER} "
+                f"header). The nodes are {names}"
+            )
+        call.headers[NODE_HEADER] = node.settings.name
+    if behavior.job and headers.get(KEY_HEADER):
+        return await command_jobs.run(call, behavior, handler)
+    return await handler(call)
+
+
+def _changes_one_node(call: Call, scope: Scope) -> bool:
+    has_own_storage = isinstance(call.hub.storage, PeerStorage)
+    return scope is Scope.NODE or (scope is Scope.STORAGE and has_own_storage)
