@@ -44,9 +44,7 @@ class Behavior:
 ROUTES = {
     "GET /cluster": Behavior(Scope.NODE_STATE),
     "GET /cluster/clocks": Behavior(Scope.NODE_STATE),
-    "POST /cluster/join": Behavior(Scope.NODE),
     "POST /cluster/leave": Behavior(Scope.NODE),
-    "POST /cluster/init": Behavior(Scope.NODE),
     "POST /cluster/drain": Behavior(Scope.NODE, idempotent=True),
     "POST /cluster/undrain": Behavior(Scope.NODE, idempotent=True),
     "POST /cluster/snapshot": Behavior(Scope.NODE, "cluster snapshot"),

@@ -31,7 +31,7 @@ def test_exports_of_every_format_up_to_todays_are_read(
     monkeypatch.setattr(bundle, "FORMAT", 2)
     manifest = {"format": number, "files": [{"path": 1, "fetched_at": "2026-01-01T00:00:00Z"}]}
     with tarfile.open(tmp_path / "export", "w") as archive:
-        bundle._write(archive, bundle.MANIFEST, json.dumps(manifest).encode())
+        bundle._write(archive, bundle.MANIFEST, [json.dumps(manifest).encode()], tmp_path)
     refused = CliRunner().invoke(hexhub, ["mirror", "import", str(tmp_path / "export")]).exception
     assert isinstance(refused, Failed)
     assert refused.exit_code == 2
