@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from hexhub.cli.cluster_state import REJOIN, read_state
+from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 from hexhub.local.ownership import restore_ownership
@@ -53,7 +54,7 @@ def status(options: Options, as_json: bool) -> None:
     if value.get("former_member"):
         words += f"this node is no longer a member and does not serve clients: {REJOIN}\n"
     if value.get("drained"):
-        words += "this node is drained: `hexhub cluster undrain` returns it to service\n"
+        words += with_hub("this node is drained: `hexhub cluster undrain` returns it to service\n")
     if value.get("waits_for"):
         words += f"waiting for {value['waits_for']}\n"
     for address, why in value.get("refused", {}).items():

@@ -13,6 +13,7 @@ from hexhub.cli.targets import uses_operator_routes
 
 # The first alternative skips quoted arguments, which are user text.
 SUGGESTION = re.compile(r"(?<!\w)'[^'\n]*'|(?<![\w/.-])hexhub (?=(([a-z-]+)(?: [a-z-]+)?))")
+NODE_COMMANDS = ("cluster drain", "cluster undrain", "compact", "config reload", "storage ")
 
 
 def with_hub(message: str) -> str:
@@ -22,13 +23,17 @@ def with_hub(message: str) -> str:
     """
     context = click.get_current_context(silent=True)
     options = context.find_object(Options) if context else None
-    if options is None or options.hub is None:
+    if options is None or (options.hub is None and options.target_node is None):
         return message
 
     def insert_options(match: re.Match[str]) -> str:
         if match[2] not in COMMAND_MODULES or not all(map(uses_operator_routes, match.groups())):
             return match[0]
-        words = ["hexhub", "--hub", options.hub_url if options.is_remote else ""]
+        words = ["hexhub"]
+        if options.hub is not None:
+            words += ["--hub", options.hub_url if options.is_remote else ""]
+        if options.target_node and match[1].startswith(NODE_COMMANDS):
+            words += ["--node", options.target_node]
         words += ["--hub-ca-file", options.hub_ca_file] if options.hub_ca_file else []
         words += ["--hub-allow-http"] if options.hub_allow_http else []
         return shlex.join(words) + " "

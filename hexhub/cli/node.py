@@ -94,6 +94,11 @@ class Options:
 
         return ClusterTransport(AdminTransport(self.hub_client), self.node)
 
+    @property
+    def target_node(self) -> str | None:
+        """The member that `--node` names, or else the one that this command's responses describe."""
+        return self.node or getattr(vars(self).get("transport"), "pinned", None)
+
     def close(self) -> None:
         """Close the connections to the hub, if any were opened."""
         if "hub_client" in vars(self):

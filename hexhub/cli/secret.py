@@ -73,6 +73,11 @@ def repair(options: Options, from_file: Path | None, as_json: bool) -> None:
     """
     body = {"secret": input_files.read_text(from_file).strip()} if from_file else {}
     value = options.request("POST", "/secret/repair", body=body)
+    show_repair(value, as_json)
+
+
+def show_repair(value: dict[str, Any], as_json: bool) -> None:
+    """Print the result of `secret repair`. Raises Failed if values remain unreadable."""
     show(
         value, as_json, f"Re-encrypted {value['rewrapped']} value(s).{with_hub(_unreadable(value))}"
     )

@@ -37,7 +37,7 @@ class ClusterTransport:
             raise Failed("--node must be a name from `hexhub cluster status`", 2)
         self._inner = inner
         self._selected = node
-        self._pinned: str | None = None
+        self.pinned: str | None = None
         """The node that returned the first response about itself."""
         self._connected = False
 
@@ -52,13 +52,13 @@ class ClusterTransport:
         behavior = behavior_of(request.method, request.path)
         headers = {**request.headers, KEY_HEADER: secrets.token_hex(16)}
         # A pinned node is arbitrary, so it never replaces --node for a change.
-        if node := self._selected or (behavior.scope is Scope.NODE_STATE and self._pinned):
+        if node := self._selected or (behavior.scope is Scope.NODE_STATE and self.pinned):
             headers[NODE_HEADER] = node
         with self._send(replace(request, headers=headers), behavior) as response:
             if id := response.headers.get(JOB_HEADER.lower()):
                 response = job_polling.response_of(job_polling.wait(self._inner, id))
-            if self._pinned is None and (name := response.headers.get(NODE_HEADER.lower())):
-                self._pinned = name
+            if self.pinned is None and (name := response.headers.get(NODE_HEADER.lower())):
+                self.pinned = name
                 click.echo(for_terminal(f"hexhub: node {name}"), err=True)
             yield response
 
