@@ -10,10 +10,21 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []
 
-# 1 or 3. A three-node cluster tolerates one node failure.
+# The number of voters: 1 or 3. A three-node cluster tolerates one node failure.
 replicas: 3
 # Allows going from 3 to 1. Set it only after the other two members have left the cluster.
 confirmScaleDown: false
+
+# Nodes that add read capacity and never vote, behind the Service NAME-replica.
+readReplicas:
+  count: 0
+  # Added to `settings` on the replicas, such as HEXHUB_REPLICA_OBJECTS.
+  settings: {}
+  # If empty, these default to the top-level values of the same name.
+  storage: {}
+  resources: {}
+  nodeSelector: {}
+  tolerations: []
 
 # Any setting of docs/configuration.md, such as LOG_FORMAT. Secrets belong below `secrets`.
 settings: {}

@@ -53,6 +53,16 @@ SETS: dict[str, dict[str, Any]] = {
         "extraVolumeMounts": [{"name": "backups", "mountPath": "/backups"}],
         "hub": {"rules": ["deny oak"]},
     },
+    "read replicas": {
+        "readReplicas": {
+            "count": 2,
+            "nodeSelector": {"pool": "ci"},
+            "storage": {"size": "50Gi"},
+            "settings": {"HEXHUB_REPLICA_CACHE_SIZE": 42949672960, "HTTP_PROXY": "http://p:3129"},
+        },
+        "storage": {"class": "gp3"},
+        "serviceMonitor": {"enabled": True},
+    },
     "a secret of one's own": {
         "name": "hex",
         "image": {"repository": "registry.acme.example/hexhub", "pullSecrets": ["pull"]},

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+import shutil
 import subprocess
 from typing import get_args, get_type_hints
 
@@ -147,6 +148,20 @@ def test_scaling_below_the_quorum_is_refused(run, render, installed):
         assert "would lose the quorum" in error
     assert render("replicas: 3", *existing)
     assert render("{replicas: 1, confirmScaleDown: true}", *existing)
+
+
+def test_read_replicas_render_with_the_values_of_an_earlier_release(run, tmp_path):
+    """`helm upgrade --reuse-values` replaces the chart's defaults with the installed values."""
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    values = yaml.safe_load((chart / "values.yaml").read_text())
+    del values["readReplicas"]
+    (chart / "values.yaml").write_text(yaml.safe_dump(values))
+    for options in ((), ("--set", "readReplicas.count=2")):
+        command = ("helm", "template", "--set", "secrets.existing=hexhub", *options, "hexhub")
+        assert run(*command, chart) == run(*command, CHART)
+    for wrong in ("count=-1", "storage.sise=1Gi"):
+        error = run("helm", "template", CHART, "--set", f"readReplicas.{wrong}", code=1)
+        assert "readReplicas" in error
 
 
 def test_the_documented_values_render(render):

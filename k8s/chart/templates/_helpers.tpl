@@ -27,6 +27,24 @@
 {{ toJson $found }}
 {{- end }}
 
+{{/* The text of a setting, given its name and value. Helm reads an unquoted `off` as false. */}}
+{{- define "hexhub.setting" -}}
+{{- $text := include "hexhub.text" (last .) -}}
+{{- if and (eq $text "false") (has (trimPrefix "HEXHUB_" (first .)) (list "SECRET_SCAN" "DEPENDENCY_CHECK")) -}}
+{{- $text = "off" -}}
+{{- end -}}
+{{ $text }}
+{{- end }}
+
+{{/* A label selector for the voters and the read replicas. */}}
+{{- define "hexhub.allNodes" -}}
+{{- if (.Values.readReplicas).count -}}
+matchExpressions: [{key: app.kubernetes.io/name, operator: In, values: [{{ .Values.name }}, {{ .Values.name }}-replica]}]
+{{- else -}}
+matchLabels: {app.kubernetes.io/name: {{ .Values.name }}}
+{{- end -}}
+{{- end }}
+
 {{/* Settings beyond those that every installation has. */}}
 {{- define "hexhub.settings" -}}
 {{- $found := dict "LOG_FORMAT" "json" -}}
@@ -39,12 +57,7 @@
 {{- end -}}
 {{- end -}}
 {{- range $name, $value := .Values.settings -}}
-{{- $text := include "hexhub.text" $value -}}
-{{- /* Helm reads an unquoted `off` as false. */ -}}
-{{- if and (eq $text "false") (has (trimPrefix "HEXHUB_" $name) (list "SECRET_SCAN" "DEPENDENCY_CHECK")) -}}
-{{- $text = "off" -}}
-{{- end -}}
-{{- $_ := set $found $name $text -}}
+{{- $_ := set $found $name (include "hexhub.setting" (list $name $value)) -}}
 {{- end -}}
 {{ toYaml $found }}
 {{- end }}
@@ -54,7 +67,7 @@
 {{- $open := list 443 80 3128 8080 25 465 587 9000 4318 4000 -}}
 {{- $found := .Values.networkPolicy.ports -}}
 {{- if .Values.s3.port }}{{ $found = append $found (int .Values.s3.port) }}{{ end -}}
-{{- $texts := toJson (list .Values.settings .Values.secrets.settings .Values.hub) -}}
+{{- $texts := toJson (list .Values.settings .Values.secrets.settings .Values.hub (.Values.readReplicas).settings) -}}
 {{- range regexFindAll `://[^/?#" ]+` $texts -1 -}}
 {{- $port := regexFind ":[0-9]+$" . | trimPrefix ":" | atoi -}}
 {{- if and (gt $port 0) (lt $port 65536) }}{{ $found = append $found $port }}{{ end -}}

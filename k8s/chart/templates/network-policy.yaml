@@ -8,14 +8,14 @@ metadata:
   labels: {app.kubernetes.io/name: {{ .Values.name }}}
 spec:
   podSelector:
-    matchLabels: {app.kubernetes.io/name: {{ .Values.name }}}
+    {{ include "hexhub.allNodes" . }}
   policyTypes: [Ingress, Egress]
   ingress:
     - ports:
         - {port: http, protocol: TCP}
     - from:
         - podSelector:
-            matchLabels: {app.kubernetes.io/name: {{ .Values.name }}}
+            {{ include "hexhub.allNodes" . }}
       ports:
         - {port: cluster, protocol: TCP}
   egress:
@@ -24,7 +24,7 @@ spec:
         - {port: 53, protocol: TCP}
     - to:
         - podSelector:
-            matchLabels: {app.kubernetes.io/name: {{ .Values.name }}}
+            {{ include "hexhub.allNodes" . }}
       ports:
         - {port: 5000, protocol: TCP}
     # Upstream, bucket and advisories; through a proxy or from a server inside, 80, 3128 and 8080.

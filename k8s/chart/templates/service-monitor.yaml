@@ -6,7 +6,7 @@ metadata:
   labels: {app.kubernetes.io/name: {{ .Values.name }}}
 spec:
   selector:
-    matchLabels: {app.kubernetes.io/name: {{ .Values.name }}}
+    {{ include "hexhub.allNodes" . }}
   endpoints:
     - {port: http, path: /metrics, interval: {{ .Values.serviceMonitor.interval }}}
 {{- end }}
