@@ -10,7 +10,7 @@ import pytest
 
 from hexhub.formats import envelope, signing_key
 from tests.end_to_end.mix import Mix, write_project
-from tests.end_to_end.rebar3 import Rebar3Project, Repository
+from tests.end_to_end.rebar3 import Rebar3Project, Repository, require_rebar3
 from tests.support import members
 from tests.support.packages import rebar3_project, tarball
 
@@ -31,7 +31,8 @@ def test_mix_keeps_its_lock_file_and_credentials(node, mara, tmp_path):
     reader = node.create_key("mara", "repositories")
     publish(node, mara, "soil", "1.0.0")
     publish(node, mara, "vault", "1.0.0", "acme")
-    mix = Mix(tmp_path / "home")
+    require_rebar3()
+    mix = Mix(tmp_path / "home", {"MIX_REBAR3": shutil.which("rebar3")})
     deps = '[{:soil, "~> 1.0"}, {:vault, "~> 1.0", repo: "acme"}]'
     project = write_project(tmp_path, "consumer", "0.1.0", deps)
     (project / "old.pem").write_text(node.public_key())
@@ -39,6 +40,7 @@ def test_mix_keeps_its_lock_file_and_credentials(node, mara, tmp_path):
         project,
         f"mix hex.repo set hexpm --url {node.url}/repo --public-key old.pem\n"
         f"mix hex.repo add acme {node.url}/repos/acme --public-key old.pem --auth-key {reader}\n"
+        f"HEX_API_URL={node.url}/api mix hex.organization auth acme --key {reader}\n"
         "mix deps.get",
     )
     lock = (project / "mix.lock").read_text()
@@ -52,6 +54,7 @@ def test_mix_keeps_its_lock_file_and_credentials(node, mara, tmp_path):
     assert "Could not verify authenticity" in rejected.text
 
     mix.shell(project, printed["mix-replace-key"])
+    assert mix.run(project, "hex.repo", "list").count(node.fingerprint()) == 3
     assert "using cache" not in mix.run(project, "deps.get")
     assert (project / "mix.lock").read_text() == lock
     assert {path.name for path in (project / "deps").iterdir()} == {"soil", "vault"}
@@ -68,7 +71,7 @@ def test_rebar3_keeps_its_lock_file(node, mara, tmp_path):
 
     printed = rotate(node)["snippets"]
     publish(node, mara, "moss", "1.1.0")
-    assert "Failed to update package" in project.run("update").text
+    assert "Failed to fetch updates" in project.run("update").text
 
     new = printed["rebar3-repository"].split('repo_public_key => <<"')[1].split('">>')[0]
     config = project.directory / "rebar.config"

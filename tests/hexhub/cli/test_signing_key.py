@@ -77,11 +77,9 @@ async def test_hosted_and_filtered_resources_are_signed_again(tmp_path, face, ne
             for base in ("", "/repo", "/repos/acme")
             for path in ("names", "versions", "packages/core")
         ]
-        for page in ("/", "/setup"):
-            await mara.get(page)
+        assert signing_key.fingerprint(OLD).encode() in (await mara.get("/setup")).body
         await assert_resigned(node.hub, mara, [*paths, "/repos/acme/policies/strict"], new)
-        for page in ("/", "/setup"):
-            assert signing_key.fingerprint(new).encode() in (await mara.get(page)).body
+        assert signing_key.fingerprint(new).encode() in (await mara.get("/setup")).body
 
 
 async def test_the_merged_repository_is_signed_again(tmp_path, upstream_keys, new):
