@@ -40,7 +40,8 @@ def _owner(user_name: str | None, org: str | None) -> dict[str, str]:
     multiple=True,
     metavar="DOMAIN[:RESOURCE]",
     help="api, api:read, api:write, package:NAME, repositories, repository:ORG, docs:ORG, "
-    "project:ORG/NAME (upload a lock file), mcp (coding assistants), hub (hub configuration), or "
+    "project:ORG/NAME (upload a lock file), mcp (coding assistants), hub (hub configuration), "
+    "admin and admin:read (remote administration), or "
     "organization (administer the organization that owns the key). Repeatable. [default: api]",
 )
 @click.option("--expires", metavar="DURATION", help="Lifetime, such as 90d. Units: s, m, h, d, w.")

@@ -18,7 +18,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.hub import Hub
 from hexhub.metrics.page import CONTENT_TYPE, Metrics
-from hexhub.sites.shared import cluster_members
+from hexhub.sites.shared import admin_networks, cluster_members
 
 ANYONE = Access("anyone")
 ADMINISTRATOR = Access("an administrator", credentials=True, permission="write")
@@ -174,6 +174,7 @@ async def leave(call: Call) -> StreamResponse:
 
 async def _require_administrator(call: Call) -> None:
     """Raises Unauthenticated or Forbidden for anyone but an administrator's own key."""
+    admin_networks.require_allowed(call)
     await call.hub.store.barrier()
     actor = call.actor = await auth.authenticate(call)
     permissions.require_credentials(actor)

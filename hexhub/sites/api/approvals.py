@@ -16,6 +16,7 @@ from hexhub.hub import Hub
 from hexhub.schema import StagedRelease
 from hexhub.sites.api import access, render
 from hexhub.sites.api.pipeline import api, repository
+from hexhub.sites.shared.publishing import approve_release
 
 routes = Routes(api)
 
@@ -80,19 +81,8 @@ async def index(call: Call) -> StreamResponse:
 @routes.post("/repos/{repository}" + PATH + "/approve", allow=access.FULL_OWNER)
 async def approve(call: Call) -> StreamResponse:
     """Approve a release. `checksum` and `docs_checksum` identify the reviewed content."""
-    path, where = call.path, repository(call)
-    checksums = (call.parameter("checksum"), call.parameter("docs_checksum"))
     _require(call)
-    done = await call.hub.store.revoke(  # waits for all members, so that none returns a 404
-        approvals.approve,
-        call.origin,
-        where,
-        path["name"],
-        path["version"],
-        approvals.ReviewedChecksums(*(None if each is None else str(each) for each in checksums)),
-        call.hub.admission_settings,
-        call.now,
-    )
+    done = await approve_release(call, call.origin, repository(call))
     with call.hub.store.view() as view:
         if isinstance(done, StagedRelease):
             return responses.resource(call, render_staged(call.hub, view, done), status=202)

@@ -21,6 +21,7 @@ from hexhub.http.response_cache.cache import etag_matches
 from hexhub.http.routes import Routes
 from hexhub.sites.api import access
 from hexhub.sites.api.pipeline import api
+from hexhub.sites.shared import admin_networks
 from hexhub.sites.shared.hub_config import apply, export_config
 
 routes = Routes(api)
@@ -30,6 +31,7 @@ SIZE_MAX = 2_000_000
 @routes.get("/admin/configuration", allow=access.HUB_CONFIG)
 async def show(call: Call) -> StreamResponse:
     """Export the configuration. The ETag does not depend on the response format."""
+    admin_networks.require_allowed(call)
     permissions.require_hub_config(call.actor)
     file = await export_config(call.hub)
     response = await asyncio.to_thread(
@@ -43,6 +45,7 @@ async def show(call: Call) -> StreamResponse:
 @parameters.supports_dry_run
 async def put(call: Call) -> StreamResponse:
     """Apply a file; with `plan` or `dry_run` only preview the changes."""
+    admin_networks.require_allowed(call)
     permissions.require_hub_config(call.actor)
     otp.check_write(call)
     parameters.reject_near_misses(call, "prune")

@@ -12,11 +12,9 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.api import access
 from hexhub.sites.api.pipeline import api, repository
+from hexhub.sites.shared.publishing import change_rules
 
 routes = Routes(api)
-
-CONTROL_FIELDS = ("_format", "_method")
-"""Body fields that are not rules."""
 
 
 @routes.get("/orgs/{organization}/publishing", allow=access.READER)
@@ -67,13 +65,9 @@ def _require_full_owner(call: Call) -> str:
 
 
 async def _change(call: Call, where: str, package: str) -> StreamResponse:
-    given = {str(key): value for key, value in call.body.items() if key not in CONTROL_FIELDS}
-    if "approvals" in given:
+    if "approvals" in call.body:
         otp.require(call)  # a stolen key must not be able to disable approvals
-    rules = await call.hub.store.transact(
-        publishing_rules.change, call.origin, where, package, given, call.now
-    )
-    return responses.resource(call, publishing_rules.serialize_with_votes(rules))
+    return responses.resource(call, await change_rules(call, call.origin, where, package))
 
 
 @routes.get("/packages/{name}/releases/{version}/secrets", allow=access.MAINTAINER)

@@ -16,12 +16,10 @@ from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC
 from hexhub.sites.api import access, render
 from hexhub.sites.api.pipeline import api, repository
-from hexhub.tasks import retention as retention_task
+from hexhub.sites.shared.retention import put_policy
 
 routes = Routes(api)
 
-CONTROL_FIELDS = ("_format", "_method", *parameters.DRY_RUN)
-"""Body fields that are not part of the policy."""
 OF_ORGANIZATION = "/orgs/{organization}/retention"
 OF_PACKAGE = "/packages/{name}/retention"
 
@@ -72,15 +70,8 @@ async def show(call: Call) -> StreamResponse:
 async def put(call: Call) -> StreamResponse:
     """Set the policy, or with `dry_run` only preview it."""
     _require(call)
-    store, dry_run = call.hub.store, parameters.dry_run(call)
-    given = {str(key): value for key, value in call.body.items() if key not in CONTROL_FIELDS}
-    row = retention.build_policy(*_place(call), given, call.now)
-    going = await retention_task.preview(store, row, call.now)
-    if not dry_run:
-        await store.transact(retention.put, call.origin, row, call.now)
-    return responses.resource(
-        call, {"rules": retention.serialize(row), "going": going, "dry_run": dry_run}
-    )
+    result = await put_policy(call, call.origin, *_place(call))
+    return responses.resource(call, result | {"dry_run": parameters.dry_run(call)})
 
 
 @routes.delete(OF_ORGANIZATION, allow=access.ORGANIZATION_ADMIN)

@@ -38,18 +38,7 @@ async def index(call: Call) -> StreamResponse:
 async def add(call: Call) -> StreamResponse:
     """Add a trusted publisher. In an organization, the package need not exist yet."""
     permissions.require_credentials(call.actor)
-    row = await call.hub.store.transact(
-        publishers.add,
-        call.origin,
-        repository(call),
-        call.path["name"],
-        call.body.get("issuer"),
-        call.body.get("claims"),
-        call.body.get("workflow"),
-        call.body.get("environment"),
-        call.body.get("repositories"),
-        call.now,
-    )
+    row = await shared.add_publisher(call, call.origin, repository(call), call.path["name"])
     return responses.resource(call, _shown(row), status=201)
 
 

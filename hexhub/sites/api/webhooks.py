@@ -17,6 +17,12 @@ routes = Routes(api)
 PATH = "/orgs/{organization}/hooks"
 
 
+def _organization(call: Call) -> str:
+    """Return the organization in the path, which the caller must administer."""
+    with call.hub.store.view() as view:
+        return organization(view, call, "admin").name
+
+
 @routes.get(PATH, allow=access.ORGANIZATION_ADMIN)
 async def index(call: Call) -> StreamResponse:
     """List webhooks, oldest first."""
@@ -28,14 +34,9 @@ async def index(call: Call) -> StreamResponse:
 @routes.post(PATH, allow=access.ORGANIZATION_ADMIN)
 async def add(call: Call) -> StreamResponse:
     """Create a webhook. Only this response contains its secret."""
-    with call.hub.store.view() as view:
-        name = organization(view, call, "admin").name
-    given = call.body
-    row, secret = await webhooks.add(
-        call, call.origin, name, given.get("url"), given.get("format"), given.get("events")
-    )
-    location = f"/api/orgs/{name}/hooks/{row.id}"
-    value = webhooks.serialize(row) | {"secret": secret}
+    name = _organization(call)
+    value = await webhooks.add_from_body(call, call.origin, name)
+    location = f"/api/orgs/{name}/hooks/{value['id']}"
     return responses.resource(call, value, status=201, location=location)
 
 
@@ -50,8 +51,7 @@ async def show(call: Call) -> StreamResponse:
 @routes.add("PATCH", PATH + "/{id}", allow=access.ORGANIZATION_ADMIN)
 async def change(call: Call) -> StreamResponse:
     """Update `events` and `active`. With `new_secret`, rotate the secret and return it."""
-    with call.hub.store.view() as view:
-        name = organization(view, call, "admin").name
+    name = _organization(call)
     given, id = call.body, call.path["id"]
     row = await call.hub.store.transact(
         domain_webhooks.change,
@@ -71,8 +71,7 @@ async def change(call: Call) -> StreamResponse:
 @routes.delete(PATH + "/{id}", allow=access.ORGANIZATION_ADMIN)
 async def remove(call: Call) -> StreamResponse:
     """Remove a webhook."""
-    with call.hub.store.view() as view:
-        name = organization(view, call, "admin").name
+    name = _organization(call)
     await call.hub.store.transact(
         domain_webhooks.remove, call.origin, name, call.path["id"], call.now
     )
@@ -82,36 +81,18 @@ async def remove(call: Call) -> StreamResponse:
 @routes.post(PATH + "/{id}/test", allow=access.ORGANIZATION_ADMIN)
 async def test(call: Call) -> StreamResponse:
     """Queue a test event. Its result appears in the delivery history."""
-    with call.hub.store.view() as view:
-        name = organization(view, call, "admin").name
-    row = await call.hub.store.transact(
-        domain_webhooks.queue_test_event, call.origin, name, call.path["id"], call.now
-    )
-    return responses.resource(call, webhooks.serialize_delivery(row), status=202)
+    value = await webhooks.send_test(call, call.origin, _organization(call))
+    return responses.resource(call, value, status=202)
 
 
 @routes.get(PATH + "/{id}/deliveries", allow=access.ORGANIZATION_ADMIN)
 async def deliveries(call: Call) -> StreamResponse:
     """List recent and pending deliveries, newest first."""
-    with call.hub.store.view() as view:
-        rows = domain_webhooks.deliveries(
-            view,
-            domain_webhooks.find(view, organization(view, call, "admin").name, call.path["id"]),
-        )
-    return responses.resource(call, [webhooks.serialize_delivery(row) for row in rows])
+    return responses.resource(call, webhooks.list_deliveries(call, _organization(call)))
 
 
 @routes.post(PATH + "/{id}/deliveries/{delivery}/redeliver", allow=access.ORGANIZATION_ADMIN)
 async def redeliver(call: Call) -> StreamResponse:
     """Send an event again, with the same id."""
-    with call.hub.store.view() as view:
-        name = organization(view, call, "admin").name
-    row = await call.hub.store.transact(
-        domain_webhooks.redeliver,
-        call.origin,
-        name,
-        call.path["id"],
-        call.path["delivery"],
-        call.now,
-    )
-    return responses.resource(call, webhooks.serialize_delivery(row), status=202)
+    value = await webhooks.redeliver(call, call.origin, _organization(call))
+    return responses.resource(call, value, status=202)

@@ -36,7 +36,8 @@ async def index(call: Call) -> StreamResponse:
         "description": str | None,
         "visibility": str | None,
         "repositories": list[dict[str, object]] | None,
-    }
+    },
+    checks_unknown_fields=True,
 )
 async def put(call: Call) -> StreamResponse:
     """Create or change a policy."""

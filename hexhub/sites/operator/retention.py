@@ -8,7 +8,6 @@ import msgspec
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.lifecycle import retention
-from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import ExpiredRelease, Retention
@@ -20,6 +19,7 @@ from hexhub.sites.operator.pipeline import (
     operator_pipeline,
 )
 from hexhub.sites.operator.specs import Spec
+from hexhub.sites.shared.retention import put_policy
 from hexhub.tasks import retention as retention_task
 
 routes = Routes(operator_pipeline)
@@ -81,18 +81,11 @@ async def show(call: Call) -> StreamResponse:
 @Spec(
     body={"keep": int | None, "keep_days": int | None, "only": str | None, "dry_run": bool},
     query={"package": str | None},
+    checks_unknown_fields=True,
 )
 async def put(call: Call) -> StreamResponse:
     """Set the policy, or with `dry_run` only preview it."""
-    store, dry_run = call.hub.store, parameters.dry_run(call)
-    given = {key: value for key, value in call.body.items() if key not in parameters.DRY_RUN}
-    row = retention.build_policy(*_place(call), given, call.now)
-    with store.view() as view:
-        retention.require_manager(view, operator_origin(call), *_place(call))
-    going = await retention_task.preview(store, row, call.now)
-    if not dry_run:
-        await store.transact(retention.put, operator_origin(call), row, call.now)
-    return json_response({"rules": retention.serialize(row), "going": going})
+    return json_response(await put_policy(call, operator_origin(call), *_place(call)))
 
 
 @routes.delete("/retention/{repository}", allow=WRITE)

@@ -20,6 +20,8 @@ class Spec:
 
     body: Mapping[str, Any] = field(default_factory=dict)
     query: Mapping[str, Any] = field(default_factory=dict)
+    checks_unknown_fields: bool = False
+    """Whether the handler rejects unknown body fields itself."""
     status: int = 200
     upload: bool = False
     """Whether the request body is a file."""

@@ -94,18 +94,8 @@ async def list_publishers(call: Call) -> StreamResponse:
 )
 async def add_publisher(call: Call) -> StreamResponse:
     """Let a CI job publish a package."""
-    row = await call.hub.store.transact(
-        publishers.add,
-        operator_origin(call),
-        call.path["repository"],
-        call.path["package"],
-        call.body.get("issuer"),
-        call.body.get("claims"),
-        call.body.get("workflow"),
-        call.body.get("environment"),
-        call.body.get("repositories"),
-        call.now,
-    )
+    where = (call.path["repository"], call.path["package"])
+    row = await shared.add_publisher(call, operator_origin(call), *where)
     return json_response(_shown(row), 201)
 
 

@@ -49,16 +49,8 @@ async def index(call: Call) -> StreamResponse:
 )
 async def add(call: Call) -> StreamResponse:
     """Create a webhook. Only this response contains its secret."""
-    given = call.body
-    row, secret = await webhooks.add(
-        call,
-        operator_origin(call),
-        _organization(call),
-        given.get("url"),
-        given.get("format"),
-        given.get("events"),
-    )
-    return json_response(webhooks.serialize(row) | {"secret": secret}, 201)
+    value = await webhooks.add_from_body(call, operator_origin(call), _organization(call))
+    return json_response(value, 201)
 
 
 @routes.post("/hooks/{id}/active", allow=WRITE)
@@ -94,38 +86,23 @@ async def remove(call: Call) -> StreamResponse:
 
 
 @routes.post("/hooks/{id}/test", allow=WRITE)
-@Spec(query={"org": str | None}, status=202, audit=True)
+@Spec(query={"org": str | None}, status=202)
 async def test(call: Call) -> StreamResponse:
     """Send a test event."""
-    where, id = _organization(call), call.path["id"]
-    row = await call.hub.store.transact(
-        domain_webhooks.queue_test_event, operator_origin(call), where, id, call.now
-    )
-    return json_response(webhooks.serialize_delivery(row), 202)
+    value = await webhooks.send_test(call, operator_origin(call), _organization(call))
+    return json_response(value, 202)
 
 
 @routes.get("/hooks/{id}/deliveries", allow=WRITE)
 @Spec(query={"org": str | None}, paginated=True)
 async def deliveries(call: Call) -> StreamResponse:
     """List recent and pending deliveries, newest first."""
-    with call.hub.store.view() as view:
-        rows = domain_webhooks.deliveries(
-            view, domain_webhooks.find(view, _organization(call), call.path["id"])
-        )
-    return list_response(call, rows, webhooks.serialize_delivery)
+    return list_response(call, webhooks.list_deliveries(call, _organization(call)))
 
 
 @routes.post("/hooks/{id}/deliveries/{delivery}/redeliver", allow=WRITE)
-@Spec(query={"org": str | None}, status=202, audit=True)
+@Spec(query={"org": str | None}, status=202)
 async def redeliver(call: Call) -> StreamResponse:
     """Send an event again, with the same id."""
-    where, path = _organization(call), call.path
-    row = await call.hub.store.transact(
-        domain_webhooks.redeliver,
-        operator_origin(call),
-        where,
-        path["id"],
-        path["delivery"],
-        call.now,
-    )
-    return json_response(webhooks.serialize_delivery(row), 202)
+    value = await webhooks.redeliver(call, operator_origin(call), _organization(call))
+    return json_response(value, 202)

@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from hexhub.domain.core.audit import Origin
+from hexhub.domain.trusted_publishing import publishers
+from hexhub.http.call import Call
 from hexhub.schema import Publisher
 
 
@@ -18,3 +21,19 @@ def serialize(row: Publisher) -> dict[str, object]:
         "repositories": list(row.fetches),
         "created_by": row.created_by,
     }
+
+
+async def add_publisher(call: Call, origin: Origin, repository: str, package: str) -> Publisher:
+    """Add the trusted publisher that an API request's body describes."""
+    return await call.hub.store.transact(
+        publishers.add,
+        origin,
+        repository,
+        package,
+        call.body.get("issuer"),
+        call.body.get("claims"),
+        call.body.get("workflow"),
+        call.body.get("environment"),
+        call.body.get("repositories"),
+        call.now,
+    )

@@ -74,6 +74,38 @@ async def rotate_secret(call: Call, origin: Origin, organization: str, id: str) 
     return row, webhooks_signature.encode_secret(secret)
 
 
+async def add_from_body(call: Call, origin: Origin, organization: str) -> dict[str, object]:
+    """Create the webhook that an API request describes, and serialize it with its secret."""
+    body = call.body
+    row, secret = await add(
+        call, origin, organization, body.get("url"), body.get("format"), body.get("events")
+    )
+    return serialize(row) | {"secret": secret}
+
+
+async def send_test(call: Call, origin: Origin, organization: str) -> dict[str, object]:
+    """Queue a test event for the webhook in the path, and serialize the delivery."""
+    row = await call.hub.store.transact(
+        webhooks.queue_test_event, origin, organization, call.path["id"], call.now
+    )
+    return serialize_delivery(row)
+
+
+async def redeliver(call: Call, origin: Origin, organization: str) -> dict[str, object]:
+    """Queue the delivery in the path again, and serialize it."""
+    row = await call.hub.store.transact(
+        webhooks.redeliver, origin, organization, call.path["id"], call.path["delivery"], call.now
+    )
+    return serialize_delivery(row)
+
+
+def list_deliveries(call: Call, organization: str) -> list[dict[str, object]]:
+    """Serialize the deliveries of the webhook in the path, newest first."""
+    with call.hub.store.view() as view:
+        rows = webhooks.deliveries(view, webhooks.find(view, organization, call.path["id"]))
+    return [serialize_delivery(row) for row in rows]
+
+
 def serialize(row: Hook) -> dict[str, object]:
     """Serialize a webhook without its secrets."""
     return {
