@@ -20,6 +20,7 @@ from hexhub.sites.operator.pipeline import (
     operator_pipeline,
 )
 from hexhub.sites.operator.specs import Spec
+from hexhub.sites.shared.publishing import approve_release, change_rules
 from hexhub.tasks.secret_scans import rescan_job
 
 routes = Routes(operator_pipeline)
@@ -39,7 +40,8 @@ async def show(call: Call) -> StreamResponse:
         "approvals": int | None,
         "secret_scan": str | None,
         "secret_scan_ignore": list[str] | None,
-    }
+    },
+    checks_unknown_fields=True,
 )
 async def change(call: Call) -> StreamResponse:
     """Update an organization's publishing requirements."""
@@ -55,17 +57,17 @@ async def show_of_package(call: Call) -> StreamResponse:
 
 
 @routes.add("PATCH", "/repos/{repository}/packages/{name}/publishing", allow=WRITE)
-@Spec(body={"approvals": int | None, "secret_scan_ignore": list[str] | None})
+@Spec(
+    body={"approvals": int | None, "secret_scan_ignore": list[str] | None},
+    checks_unknown_fields=True,
+)
 async def change_of_package(call: Call) -> StreamResponse:
     """Update a package's publishing requirements."""
     return await _change(call, call.path["repository"], call.path["name"])
 
 
 async def _change(call: Call, repository: str, package: str) -> StreamResponse:
-    rules = await call.hub.store.transact(
-        publishing_rules.change, operator_origin(call), repository, package, call.body, call.now
-    )
-    return json_response(publishing_rules.serialize_with_votes(rules))
+    return json_response(await change_rules(call, operator_origin(call), repository, package))
 
 
 @routes.get("/staged", allow=READ)
@@ -96,20 +98,13 @@ async def list_staged(call: Call) -> StreamResponse:
 
 
 @routes.post("/staged/{repository}/{name}/{version}/{act}", allow=WRITE)
-@Spec(body={"reason": str | None})
+@Spec(body={"reason": str | None, "checksum": str | None, "docs_checksum": str | None})
 async def decide(call: Call) -> StreamResponse:
-    """Approve or reject a staged release as the operator."""
+    """Decide on a staged release as the operator. `act` is `approve` or `reject`."""
     path, store = call.path, call.hub.store
     where = (path["repository"], path["name"], path["version"])
     if path["act"] == "approve":
-        await store.revoke(
-            approvals.approve,
-            operator_origin(call),
-            *where,
-            approvals.ReviewedChecksums(),
-            call.hub.admission_settings,
-            call.now,
-        )
+        await approve_release(call, operator_origin(call), path["repository"])
     elif path["act"] == "reject":
         reason = call.body.get("reason")
         await store.transact(approvals.reject, operator_origin(call), *where, reason, call.now)

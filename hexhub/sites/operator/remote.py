@@ -11,17 +11,19 @@ from aiohttp.web import StreamResponse
 from cluster import ClusterError
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core import audit, validation
-from hexhub.errors import BadRequest, Forbidden, HubError
+from hexhub.errors import BadRequest, Forbidden, HubError, Invalid
+from hexhub.formats.spelling import suggestion
 from hexhub.http import auth, bodies, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Handler, Pipeline, Route
 from hexhub.sites.operator import remote_execution
 from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin
 from hexhub.sites.operator.specs import BYTES, JSON, Spec, is_required, spec_of
+from hexhub.sites.shared import admin_networks
 
 LOCAL_ONLY = "This operation is not available remotely. Run the command on the node, without --hub."
-AUDITED_TEXT_MAX = 255
-SECRET_FIELDS = frozenset({"passphrase", "password", "secret"})
+ECHOED_LENGTH_MAX = 255
+SECRET_FIELDS = frozenset({"passphrase", "password", "private_key", "secret"})
 
 
 def mount(route: Route) -> Route:
@@ -45,8 +47,13 @@ async def _pipeline(inner: Pipeline, call: Call, handler: Handler) -> StreamResp
 
 
 async def _authorize(call: Call) -> None:
+    admin_networks.require_allowed(call)
     if auth.header(call) is not None:
         await auth.sync_permissions(call)
+    await _check_credential(call)
+
+
+async def _check_credential(call: Call) -> None:
     call.actor = await auth.authenticate(call)
     permissions.require_credentials(call.actor)
     permissions.require_verified(call.actor)
@@ -65,11 +72,23 @@ async def _read_parameters(call: Call, spec: Spec) -> None:
         # Ignoring the body would also ignore its `dry_run`.
         raise BadRequest(f"Send the body with Content-Type: {BYTES if spec.upload else JSON}.")
     call.body = await bodies.parse(request, bodies.PARSED_SIZE_MAX)
+    if request.body_exists and not spec.upload:
+        await _check_credential(call)  # it may have been revoked while the body was arriving
     parameters.reject_unsupported_dry_run(call)
+    if not spec.checks_unknown_fields:
+        _reject_unknown_fields(call, spec)
     validation.check(
         {name: _problem(call.body.get(name), kind) for name, kind in spec.body.items()}
         | {name: _problem(call.query.get(name), kind) for name, kind in spec.query.items()}
     )
+
+
+def _reject_unknown_fields(call: Call, spec: Spec) -> None:
+    """Raise Invalid, because a misspelled field would silently select its default."""
+    for name in call.body:
+        if name not in spec.body and name not in parameters.DRY_RUN:
+            shown = name[:ECHOED_LENGTH_MAX]
+            raise Invalid({shown: f"is unknown{suggestion(shown, tuple(spec.body))}"})
 
 
 def _problem(value: object, kind: object) -> str | None:
@@ -113,4 +132,4 @@ def _describe(call: Call, spec: Spec) -> audit.Params:
 
 def _text(value: object) -> str:
     text = value if isinstance(value, str) else msgspec.json.encode(value).decode()
-    return text[:AUDITED_TEXT_MAX]
+    return text[:ECHOED_LENGTH_MAX]
