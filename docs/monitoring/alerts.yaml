@@ -86,7 +86,7 @@ groups:
         labels: {severity: warning}
         annotations: {summary: "The upstream is unavailable: serving cached files"}
       - alert: HexHubBackupOld
-        expr: time() - hexhub_backup_last_success_timestamp_seconds{job="hexhub"} > 172800
+        expr: time() - max without (instance, pod) (hexhub_backup_last_success_timestamp_seconds{job="hexhub"}) > 172800
         for: 10m
         labels: {severity: warning}
         annotations: {summary: "The newest scheduled backup is older than two days"}

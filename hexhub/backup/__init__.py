@@ -1,6 +1,6 @@
 """Backup and restore: a point-in-time, checksummed archive of a hub.
 
-A backup is a gzipped tar, written and read as a stream:
+`incremental/` stores backups in a bucket. A backup file is a gzipped tar, read as a stream:
 
     header.json        versions, origin, signing key fingerprint and encrypted keys (Header)
     secret             the root secret, encrypted with the passphrase; not with `--without-secrets`
@@ -13,6 +13,7 @@ A backup is a gzipped tar, written and read as a stream:
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from datetime import datetime
 
 import msgspec
@@ -29,6 +30,13 @@ MEMBER = re.compile(
 """The only names that a backup may hold."""
 SMALL_MAX = 64 << 20
 """The maximum size of a header or manifest, in bytes."""
+
+Progress = Callable[[int], None]
+"""Receives the size of each piece that was read or written."""
+
+
+def ignore_progress(size: int) -> None:
+    """The default progress callback."""
 
 
 class InvalidBackup(HubError):

@@ -38,6 +38,17 @@ S = TypeVar("S", Header, Manifest)
 
 
 @dataclass(frozen=True)
+class Summary:
+    """The verified content of a backup in any format. `missing` lists absent objects in hex."""
+
+    header: Header
+    files: int
+    objects: int
+    size: int
+    missing: tuple[str, ...]
+
+
+@dataclass(frozen=True)
 class VerifiedBackup:
     """A complete backup; `size` is the sum of its members in bytes."""
 
@@ -50,6 +61,12 @@ class VerifiedBackup:
     def objects(self) -> int:
         """The number of storage objects in the backup."""
         return sum(name.startswith(OBJECTS) for name in self.manifest.members)
+
+    @property
+    def summary(self) -> Summary:
+        """The result without the archive's details."""
+        files, missing = len(self.manifest.members), self.manifest.missing
+        return Summary(self.header, files, self.objects, self.size, missing)
 
 
 def verify(path: Path) -> VerifiedBackup:

@@ -11,13 +11,24 @@ import asyncio
 import contextlib
 import hashlib
 import shutil
-from collections.abc import Callable, Iterator
+import threading
+from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
+from typing import Protocol
 
 from cluster import Node, NodeSettings, restore as restore_tables
 from hexhub import __version__
-from hexhub.backup import OBJECTS, TABLES, Header, InvalidBackup, copied_tables, read, reencryption
+from hexhub.backup import (
+    OBJECTS,
+    TABLES,
+    Header,
+    InvalidBackup,
+    Progress,
+    copied_tables,
+    read,
+    reencryption,
+)
 from hexhub.domain.core import settings
 from hexhub.schema import schema
 from hexhub.storage import Spooled, Storage, ownership
@@ -38,6 +49,46 @@ class Target:
     root: bytes
     shared_storage: bool = False
     """Whether the storage is outside the data directory, and so needs an ownership marker."""
+
+
+class Backup(Protocol):
+    """A backup in any format. `secret` is its encrypted root secret."""
+
+    header: Header
+    secret: bytes | None
+
+    async def verify(self, progress: Progress) -> read.Summary:
+        """Read the whole backup and verify every checksum. Raises InvalidBackup."""
+        ...
+
+    async def unpack(self, folder: Path, storage: Storage, progress: Progress) -> read.Summary:
+        """Write the tables as a snapshot below `folder`, and the objects to `storage`."""
+        ...
+
+
+class FileBackup:
+    """A backup file. Raises InvalidBackup."""
+
+    def __init__(self, path: Path) -> None:
+        self._path = path
+        self.header, self.secret = read.read_header(path)
+
+    async def verify(self, progress: Progress) -> read.Summary:
+        loop, ended = asyncio.get_running_loop(), threading.Event()
+
+        def take(member: str, pieces: Iterator[bytes]) -> None:
+            for piece in pieces:
+                if ended.is_set():
+                    raise InvalidBackup("verification was canceled")
+                loop.call_soon_threadsafe(progress, len(piece))
+
+        try:
+            return (await asyncio.to_thread(read.walk, self._path, take)).summary
+        finally:
+            ended.set()
+
+    async def unpack(self, folder: Path, storage: Storage, progress: Progress) -> read.Summary:
+        return (await _unpack(self._path, folder, storage, progress)).summary
 
 
 def is_interrupted(data_dir: Path) -> bool:
@@ -74,19 +125,18 @@ def _has_tables(data_dir: Path) -> bool:
     return folder.exists() and any(folder.iterdir())
 
 
-async def restore(
-    path: Path, header: Header, old: bytes, target: Target, progress: Callable[[int], None]
-) -> read.VerifiedBackup:
-    """Restore a verified backup. `old` is the root secret that decrypts its keys.
+async def restore(backup: Backup, old: bytes, target: Target, progress: Progress) -> read.Summary:
+    """Restore a backup. `old` is the root secret that decrypts its keys.
 
     `progress` receives the size of each member. Raises InvalidBackup, ClusterError, StorageFull.
     """
+    header = backup.header
     read.verify_root_secret(header, old)
     made = begin(target.data_dir)
     backend = backend_of(target.storage)
     writes_shared = target.shared_storage and not header.tables_only
     claims = writes_shared and await ownership.is_unused(backend)
-    checked = await _unpack(path, made, target.storage, progress)
+    checked = await backup.unpack(made, target.storage, progress)
     await asyncio.to_thread(
         restore_tables, made / CLUSTER, made / TABLES.rstrip("/"), name=target.node
     )
@@ -104,7 +154,7 @@ async def restore(
 
 
 async def _unpack(
-    path: Path, made: Path, storage: Storage, progress: Callable[[int], None]
+    path: Path, made: Path, storage: Storage, progress: Progress
 ) -> read.VerifiedBackup:
     loop = asyncio.get_running_loop()
     (made / TABLES).mkdir()

@@ -1,147 +1,149 @@
-"""Scheduled backups to a directory, with a retention count."""
+"""The backup schedule, independent of the destination."""
 
 from __future__ import annotations
 
 import asyncio
-import re
-from collections.abc import AsyncIterator, Awaitable, Callable
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, timedelta
-from pathlib import Path
+from datetime import datetime, timedelta
+from typing import ClassVar
 
 import structlog
 
-from hexhub.backup import write
-from hexhub.domain.operations.backups import Outcome
-from hexhub.errors import HubError, NotFound
+from cluster import ClusterError
+from hexhub.backup import Progress, ignore_progress
+from hexhub.backup.catalog import Entry
+from hexhub.backup.read import Summary
+from hexhub.backup.write import Source
+from hexhub.domain.operations import backups
+from hexhub.domain.operations.backups import BackupRunning, Outcome
+from hexhub.errors import HubError, NotFound, StateConflict
 from hexhub.task_runner import Task, describe
 
-CHECK_INTERVAL_S = 60.0
-STAMP = "%Y%m%dT%H%M%SZ"
-INCOMPLETE = "-incomplete"
-NAME = re.compile(rf"hexhub-(\d{{8}}T\d{{6}}Z)(?:{INCOMPLETE})?\.tar\.gz")
-
-OutcomeCallback = Callable[[Outcome], Awaitable[None]]
+RETRY_S = 60.0
 
 
 class IncompleteBackup(HubError):
     """A backup was written without the objects that could not be read."""
 
-
-def _is_complete(path: Path) -> bool:
-    return INCOMPLETE not in path.name
-
-
-def _ignore_progress(count: int) -> None:
-    """The default progress callback."""
+    def __init__(self, name: str, missing: int) -> None:
+        super().__init__(
+            f"{name} is missing {missing} of its objects: "
+            "run `hexhub storage verify --deep --repair`"
+        )
+        self.name = name
 
 
 @dataclass(kw_only=True)
-class Schedule:
+class Schedule(ABC):
     """The backup schedule and its state. `last` is the start of the newest complete backup."""
 
-    folder: Path
+    incremental: ClassVar[bool] = False
+    check_interval_s: ClassVar[float] = 60.0
+
     every: timedelta
     keep: int
     passphrase: str | None
-    tables_only: bool
     failures: int = 0
+    prune_failures: int = 0
+    written_bytes: int = 0
     last: datetime | None = None
     _turn: asyncio.Lock = field(default_factory=asyncio.Lock)
 
-    def due(self, now: datetime) -> bool:
-        """Whether a backup is due, based on the newest file in the directory."""
-        files = self.kept()
-        self.last = max((moment for moment, path in files if _is_complete(path)), default=None)
-        # Incomplete files count too, or one lost object would cause a full backup at every check.
-        return all(now - moment >= self.every for moment, _ in files)
+    @property
+    @abstractmethod
+    def location(self) -> str:
+        """The directory or S3 URL."""
 
-    async def create_backup(
-        self, source: write.Source, progress: Callable[[int], None] = _ignore_progress
-    ) -> Path:
-        """Create a backup now and delete all but the newest `keep`. Raises OSError, ClusterError.
+    @abstractmethod
+    async def entries(self) -> list[Entry]:
+        """The backups at the destination, oldest first."""
 
-        `progress` gets the size of each piece that is written. If objects cannot be read, the file
-        is retained and IncompleteBackup is raised.
+    @abstractmethod
+    async def verify(self, name: str, progress: Progress) -> Summary:
+        """Read a whole backup and verify every checksum. Raises NotFound, InvalidBackup."""
+
+    @abstractmethod
+    async def _is_due(self, source: Source) -> bool: ...
+
+    @abstractmethod
+    async def _create(self, source: Source, progress: Progress, rescan: bool) -> Outcome: ...
+
+    async def run(
+        self,
+        source: Source,
+        progress: Progress = ignore_progress,
+        *,
+        rescan: bool = False,
+    ) -> Outcome:
+        """Create a backup now, apply the retention policy and record the result.
+
+        With `rescan`, an incremental backup relies on nothing that earlier runs cached.
         """
+
+        def count(size: int) -> None:
+            self.written_bytes += size
+            progress(size)
+
+        if source.node.former_member:  # backups of its empty hub would displace the cluster's
+            raise StateConflict("this node is no longer a cluster member: back up a member")
         async with self._turn:
-            return await self._create_backup(source, progress)
+            try:
+                outcome = await self._create(source, count, rescan)
+            except BackupRunning:
+                raise
+            except Exception as error:
+                await self._record_failure(source, error)
+                raise
+            structlog.get_logger().info("backup created", path=f"{self.location}/{outcome.file}")
+            await _record(source, outcome)
+            return outcome
 
-    async def _create_backup(self, source: write.Source, progress: Callable[[int], None]) -> Path:
-        self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
-        now = source.now()
-        stem = f"hexhub-{now.astimezone(UTC).strftime(STAMP)}"
-        path = self.folder / f"{stem}{INCOMPLETE}.tar.gz"
-        missing: list[bytes] = []
-        pieces = write.stream(
-            source,
-            passphrase=self.passphrase,
-            tables_only=self.tables_only,
-            on_missing=missing.append,
-        )
-        await write.to_file(path, _with_progress(pieces, progress))
-        if missing:
-            self._prune()
-            raise IncompleteBackup(
-                f"{path.name} is missing {len(missing)} of its objects: "
-                "run `hexhub storage verify --deep --repair`"
-            )
-        path = path.rename(self.folder / f"{stem}.tar.gz")
-        self.last = now
-        self._prune()
-        return path
-
-    def _prune(self) -> None:
-        """Retain the newest `keep` files, and the newest complete backup.
-
-        That backup may hold the only copy of an object that the later ones lack.
-        """
-        files = [path for _, path in sorted(self.kept())]
-        newest_complete = max(filter(_is_complete, files), default=None)
-        for old in files[: -self.keep]:
-            if old != newest_complete:
-                old.unlink(missing_ok=True)
-
-    def task(self, source: write.Source, note: OutcomeCallback) -> Task:
-        """Return the leader's task that creates due backups. `note` receives each result."""
+    def task(self, source: Callable[[], Source]) -> Task:
+        """Return the leader's task that creates due backups."""
 
         async def step() -> None:
             try:
-                if not await asyncio.to_thread(self.due, source.now()):
-                    return
-                path = await self.create_backup(source)
-                outcome = Outcome(at=source.now(), file=path.name, size=path.stat().st_size)
+                async with self._turn:  # a manual backup may be about to finish
+                    due = await self._is_due(source())
             except Exception as error:
-                self.failures += 1
-                await note(Outcome(at=source.now(), error=describe(error)))
+                await self._record_failure(source(), error)
                 raise
-            structlog.get_logger().info("backup created", path=str(path))
-            await note(outcome)
+            if due:
+                with suppress(BackupRunning):
+                    await self.run(source())
 
-        return Task("backup", step, CHECK_INTERVAL_S, initial_delay_s=0, leader_only=True)
+        return Task(
+            "backup",
+            step,
+            self.check_interval_s,
+            initial_delay_s=0,
+            leader_only=True,
+            retry_s=RETRY_S if self.incremental else None,
+        )
 
-    def find(self, name: str) -> Path:
-        """The backup with this file name. Raises NotFound for every other name."""
-        path = self.folder / name
-        if NAME.fullmatch(name) is None or not path.is_file():
-            raise NotFound("Backup not found on this node.")
-        return path
+    def _is_due_after(self, entries: list[Entry], now: datetime) -> bool:
+        # A backup that a wrong clock dated far in the future must not suspend the schedule.
+        entries = [each for each in entries if each.at - now < self.every]
+        self.last = max((each.at for each in entries if each.complete), default=None)
+        # Incomplete backups count too, or one lost object would cause a backup at every check.
+        return all(now - each.at >= self.every for each in entries)
 
-    def kept(self) -> list[tuple[datetime, Path]]:
-        """The backups in the folder: when each was started, and its file."""
-        if not self.folder.is_dir():
-            return []
-        matches = [(NAME.fullmatch(path.name), path) for path in self.folder.iterdir()]
-        return [
-            (datetime.strptime(match[1], STAMP).replace(tzinfo=UTC), path)
-            for match, path in matches
-            if match
-        ]
+    async def _record_failure(self, source: Source, error: Exception) -> None:
+        self.failures += 1
+        await _record(source, Outcome(at=source.now(), error=describe(error)))
 
 
-async def _with_progress(
-    pieces: AsyncIterator[bytes], progress: Callable[[int], None]
-) -> AsyncIterator[bytes]:
-    async for piece in pieces:
-        progress(len(piece))
-        yield piece
+def require_schedule(schedule: Schedule | None) -> Schedule:
+    """Return a node's schedule. Raises NotFound if it has none."""
+    if schedule is None:
+        raise NotFound("Backups are not configured on this node. Set HEXHUB_BACKUP_DIR.")
+    return schedule
+
+
+async def _record(source: Source, outcome: Outcome) -> None:
+    """Replicate the result of a backup. A backup is valid even if this fails."""
+    with suppress(ClusterError):
+        await source.node.store.transact(backups.record_outcome, source.node.settings.name, outcome)

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import msgspec
 
-from cluster import Node
+from cluster import Node, Status, View
 from hexhub import __version__
 from hexhub.backup import (
     FORMAT,
@@ -30,8 +30,10 @@ from hexhub.backup import (
     Manifest,
     secret as backup_secret,
 )
+from hexhub.derived import table_scans
 from hexhub.domain.core import encryption, objects, settings
 from hexhub.errors import HubError
+from hexhub.formats import signing_key
 from hexhub.schema import schema
 from hexhub.storage import Storage
 
@@ -67,19 +69,22 @@ async def stream(
     """
     writer = _Writer()
     with ExitStack() as opened:
-        wanted = set() if tables_only else _referenced_objects(source)
-        folder = await source.node.snapshot()
+        wanted = set() if tables_only else await _referenced_objects(source)
+        while True:
+            with source.node.store.view() as view:
+                keys = _encrypted_keys(view)
+            folder = await source.node.snapshot()
+            status = source.node.status()
+            with source.node.store.view() as view:
+                header = build_header(source, status, view, passphrase, tables_only=tables_only)
+            if header.keys == keys:  # otherwise the snapshot may be from before a key rotation
+                break
         # opened before anything is awaited, since the next snapshot replaces this one
         files = [(path, opened.enter_context(path.open("rb"))) for path in _tables(folder)]
         if not tables_only:
-            wanted |= _referenced_objects(source)
-        header = _header(source, passphrase, tables_only)
+            wanted |= await _referenced_objects(source)
         yield await writer.small(HEADER, msgspec.json.encode(header))
-        if passphrase is not None:
-            nonce, salt = secrets.token_bytes(12), secrets.token_bytes(backup_secret.SALT_SIZE)
-            sealed = await asyncio.to_thread(
-                backup_secret.encrypt, source.root, passphrase, salt, nonce
-            )
+        if sealed := await encrypt_root_secret(source, passphrase):
             yield await writer.small(SECRET, sealed)
         for path, file in files:
             size = os.fstat(file.fileno()).st_size
@@ -109,27 +114,44 @@ def _tables(folder: Path) -> list[Path]:
     return [meta, *(path for path in folder.glob("snap-*.mdb") if path.name.encode() in named)]
 
 
-def _referenced_objects(source: Source) -> set[bytes]:
-    with source.node.store.view() as view:
-        return set(objects.referenced_checksums(view))
+async def _referenced_objects(source: Source) -> set[bytes]:
+    return await table_scans.read_in_thread(
+        source.node.store, lambda view: set(objects.referenced_checksums(view))
+    )
 
 
-def _header(source: Source, passphrase: str | None, tables_only: bool) -> Header:
-    status = source.node.status()
-    with source.node.store.view() as view:
-        if passphrase is not None:  # A stale root secret would not open the backup's own tables.
-            encryption.require_current(view, source.root)
-        names = (settings.SIGNING_KEY, settings.HASHING_KEY)
-        keys = {name: value for name in names if (value := settings.get(view, name)) is not None}
+async def encrypt_root_secret(source: Source, passphrase: str | None) -> bytes | None:
+    """Encrypt the root secret for a backup; None without a passphrase."""
+    if passphrase is None:
+        return None
+    nonce, salt = secrets.token_bytes(12), secrets.token_bytes(backup_secret.SALT_SIZE)
+    return await asyncio.to_thread(backup_secret.encrypt, source.root, passphrase, salt, nonce)
+
+
+def _encrypted_keys(view: View) -> dict[str, bytes]:
+    names = (settings.SIGNING_KEY, settings.HASHING_KEY)
+    return {name: value for name in names if (value := settings.get(view, name)) is not None}
+
+
+def build_header(
+    source: Source, status: Status, view: View, passphrase: str | None, *, tables_only: bool
+) -> Header:
+    """Describe a backup of the tables in `view`. Raises StaleRootSecret."""
+    if passphrase is not None:  # A stale root secret would not open the backup's own tables.
+        encryption.require_current(view, source.root)
+    keys, fingerprint = _encrypted_keys(view), source.fingerprint
+    # The signing key may have been rotated since the backup began.
+    if pem := encryption.decrypt(source.root, settings.SIGNING_KEY, keys[settings.SIGNING_KEY]):
+        fingerprint = signing_key.fingerprint(signing_key.load_private_key(pem, known=True))
     return Header(
         format=FORMAT,
         version=__version__,
         created_at=source.now(),
         node=status.node,
         cluster=status.cluster,
-        applied=status.applied,
+        applied=view.applied,
         schema=schema.number,
-        fingerprint=source.fingerprint,
+        fingerprint=fingerprint,
         secrets="none" if passphrase is None else "wrapped",
         tables_only=tables_only,
         keys=keys,

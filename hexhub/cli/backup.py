@@ -2,34 +2,57 @@
 
 from __future__ import annotations
 
-import asyncio
-import sys
 import time
 from collections.abc import Iterator
+from contextlib import contextmanager
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
 import click
 
-from cluster import ClusterError
 from hexhub.backup import (
     InvalidBackup,
+    Progress,
+    catalog,
     read,
     restore as backup_restore,
     secret as backup_secret,
 )
-from hexhub.cli import input_files, transfers
+from hexhub.cli import deleting, input_files, progress, transfers
+from hexhub.cli.backup_locations import CORRUPT, LocationType, Selection, execute, list_entries
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Failed, Options, as_json, show
-from hexhub.errors import HubError
+from hexhub.cli.node import Failed, Options, as_json, format_table, show
+from hexhub.formats.s3_url import S3Url
 from hexhub.local.ownership import restore_ownership
 
-CORRUPT, PARTIAL = 7, 10
+PARTIAL = 10
+RUN_TIMEOUT_S = 7 * 86400.0
 path = click.Path(path_type=Path, dir_okay=False)
 passphrase_file = click.option(
     "--passphrase-file",
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
     help="A file whose first line is the passphrase for the secrets in the backup.",
+)
+
+
+def _parse_time(
+    context: click.Context, option: click.Parameter, text: str | None
+) -> datetime | None:
+    try:
+        return None if text is None else catalog.parse_time(text)
+    except ValueError as error:
+        raise click.BadParameter(str(error)) from None
+
+
+at_option = click.option(
+    "--at",
+    callback=_parse_time,
+    metavar="TIME",
+    help="Use the newest backup at or before this ISO 8601 time. The default time zone is UTC.",
+)
+include_incomplete = click.option(
+    "--include-incomplete", is_flag=True, help="Also consider backups that are missing objects."
 )
 
 
@@ -47,7 +70,7 @@ def _passphrase(file: Path | None) -> str | None:
 
 @click.group("backup", cls=CommandGroup)
 def backup() -> None:
-    """Create, verify and restore backups."""
+    """Create, list, verify and restore backups."""
 
 
 @backup.command("create")
@@ -92,15 +115,17 @@ def create(
             "hub's current SECRET_KEY_BASE",
             err=True,
         )
-    value = _describe_backup(file, checked) | {
+    value = _describe_backup(str(file), checked.summary) | {
         "bytes": size,
         "seconds": round(time.monotonic() - began, 2),
     }
     show(value, as_json, _format_summary(value))
-    if checked.manifest.missing:
-        raise Failed(
-            f"{len(checked.manifest.missing)} objects are missing from the backup", PARTIAL
-        )
+    _require_complete(value)
+
+
+def _require_complete(value: dict[str, Any]) -> None:
+    if value["missing"]:
+        raise Failed(f"{len(value['missing'])} objects are missing from the backup", PARTIAL)
 
 
 def _write_backup(file: Path, pieces: Iterator[bytes]) -> tuple[int, read.VerifiedBackup]:
@@ -112,10 +137,10 @@ def _write_backup(file: Path, pieces: Iterator[bytes]) -> tuple[int, read.Verifi
         raise Failed(f"backup failed: {error.strerror or error}") from None
 
 
-def _describe_backup(file: Path, checked: read.VerifiedBackup) -> dict[str, Any]:
+def _describe_backup(file: str, checked: read.Summary) -> dict[str, Any]:
     header = checked.header
     return {
-        "file": str(file),
+        "file": file,
         "created_at": header.created_at.isoformat(),
         "version": header.version,
         "node": header.node,
@@ -125,7 +150,7 @@ def _describe_backup(file: Path, checked: read.VerifiedBackup) -> dict[str, Any]
         "tables_only": header.tables_only,
         "objects": checked.objects,
         "content_bytes": checked.size,
-        "missing": list(checked.manifest.missing),
+        "missing": list(checked.missing),
     }
 
 
@@ -140,92 +165,196 @@ def _format_summary(value: dict[str, Any]) -> str:
     return "\n".join([summary, *(f"missing  {checksum}" for checksum in value["missing"])])
 
 
+@contextmanager
+def _progress(what: str) -> Iterator[Progress]:
+    bar, done = progress.Progress(f"MB {what}"), 0
+
+    def step(size: int) -> None:
+        nonlocal done
+        done += size
+        bar.count(done // 1_000_000)
+
+    try:
+        yield step
+    finally:
+        bar.end()
+
+
+@backup.command("list")
+@click.argument("location", type=LocationType(file_okay=False), required=False)
+@as_json
+@click.pass_obj
+def list_backups(options: Options, location: Path | S3Url | None, as_json: bool) -> None:
+    """List scheduled backups, newest first.
+
+    LOCATION is a directory or s3://BUCKET/PREFIX, which this machine reads without a node. By
+    default, the running node lists its HEXHUB_BACKUP_DIR.
+    """
+    if location is None:
+        value = options.request("GET", "/backups")
+    elif options.hub:
+        raise Failed("a hub lists only its own HEXHUB_BACKUP_DIR: omit LOCATION or --hub", 2)
+    else:
+        entries = execute("listing", list_entries(options, location))
+        value = {"location": str(location), "backups": [e.as_json() for e in reversed(entries)]}
+    rows = [
+        (
+            each["created_at"],
+            "complete" if each["complete"] else "incomplete",
+            "-" if each["bytes"] is None else str(each["bytes"]),
+            each["name"],
+        )
+        for each in value["backups"]
+    ]
+    table = format_table(rows, ("CREATED", "STATE", "BYTES", "NAME"))
+    text = table if rows else f"No backups in {value['location']}."
+    show(value, as_json, text + (f"\nWarning: {value['problem']}" if value.get("problem") else ""))
+
+
+@backup.command("run")
+@click.option(
+    "--rescan", is_flag=True, help="List the bucket again, upload missing data, and prune."
+)
+@as_json
+@click.pass_obj
+def run(options: Options, rescan: bool, as_json: bool) -> None:
+    """Create a backup in the node's HEXHUB_BACKUP_DIR now.
+
+    Exit code 10: objects were missing or damaged on the hub, or old backups were not pruned.
+    """
+    value = options.request("POST", "/backups", body={"rescan": rescan}, timeout_s=RUN_TIMEOUT_S)
+    show(value, as_json, f"{value['node']} created {value['name']} in {value['location']}.")
+    if value["warning"]:
+        raise Failed(value["warning"], PARTIAL)
+
+
+@backup.command("claim")
+@click.option("--dry-run", is_flag=True, help="Only show the current owner.")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation on a terminal.")
+@as_json
+@click.pass_obj
+def claim(options: Options, dry_run: bool, yes: bool, as_json: bool) -> None:
+    """Make this cluster the owner of its backup prefix in S3.
+
+    Run this after disaster recovery, and never in a drill. The previous owner can no longer create
+    backups there, and its backups expire under this cluster's retention policy.
+    """
+    value = options.request("POST", "/backups/claim", body={"dry_run": True})
+    others = ", ".join(f"cluster {m['cluster']} (node {m['node']})" for m in value["displaced"])
+    used = f"Other clusters registered in {value['location']}: {others or 'none'}."
+    if dry_run:
+        show(value, as_json, used)
+        return
+    if others and not yes and deleting.at_terminal():
+        deleting.confirm(f"{used}\nTheir backups will stop and expire. Claim it?", abort=True)
+    value = options.request("POST", "/backups/claim", body={"dry_run": False})
+    show(value, as_json, f"Cluster {value['cluster']} owns {value['location']}.")
+
+
 @backup.command("verify")
-@click.argument("file", type=click.Path(path_type=Path, exists=True, dir_okay=False))
+@click.argument("file", type=LocationType())
+@at_option
+@include_incomplete
 @passphrase_file
 @as_json
-def verify(file: Path, passphrase_file: Path | None, as_json: bool) -> None:
+@click.pass_obj
+def verify(
+    options: Options,
+    file: Path | S3Url,
+    at: datetime | None,
+    include_incomplete: bool,
+    passphrase_file: Path | None,
+    as_json: bool,
+) -> None:
     """Verify the integrity of a backup.
 
-    With --passphrase-file, also verifies its keys. Exit code 7: the backup is corrupt.
+    FILE may also be a directory or s3://BUCKET/PREFIX, which selects the newest complete backup.
+    With --passphrase-file, also verifies its keys. Exit code 7: the backup is corrupt. Exit code
+    10: objects are missing from it.
     """
-    try:
-        checked = read.verify(file)
-        if passphrase_file is not None and checked.header.secrets == "wrapped":
-            root = read.decrypt_root_secret(
-                checked.header, checked.locked, _passphrase(passphrase_file)
-            )
-            if root is not None:
-                read.verify_root_secret(checked.header, root)
-    except InvalidBackup as error:
-        raise Failed(str(error), CORRUPT) from None
-    value = _describe_backup(file, checked)
+
+    async def check() -> dict[str, Any]:
+        async with Selection(file, at, include_incomplete).open(options) as (name, found):
+            if passphrase_file is not None and found.header.secrets == "wrapped":
+                passphrase = _passphrase(passphrase_file)
+                if root := read.decrypt_root_secret(found.header, found.secret, passphrase):
+                    read.verify_root_secret(found.header, root)
+            with _progress("verified") as step:
+                return _describe_backup(name, await found.verify(step))
+
+    value = execute("verification", check())
     show(value, as_json, _format_summary(value))
+    _require_complete(value)
 
 
 @backup.command("restore")
-@click.argument("file", type=click.Path(path_type=Path, exists=True, dir_okay=False))
+@click.argument("file", type=LocationType())
+@at_option
+@include_incomplete
 @passphrase_file
 @click.option("--dry-run", is_flag=True, help="Validate the backup without restoring it.")
 @as_json
 @click.pass_obj
 def restore(
-    options: Options, file: Path, passphrase_file: Path | None, dry_run: bool, as_json: bool
+    options: Options,
+    file: Path | S3Url,
+    at: datetime | None,
+    include_incomplete: bool,
+    passphrase_file: Path | None,
+    dry_run: bool,
+    as_json: bool,
 ) -> None:
     """Restore a backup into an empty DATA_DIR.
 
+    FILE may also be a directory or s3://BUCKET/PREFIX, which selects the newest complete backup.
     The node must be stopped. Objects are written to the configured STORAGE_TYPE, so a backup of
     local storage can be restored to S3.
     If a bucket or shared STORAGE_PATH already holds objects, the restored hub deletes nothing
     there until you run `hexhub storage claim`.
+    Exit code 10: the hub was restored without the listed objects.
     """
-    try:
-        value = asyncio.run(_restore(options, file, _passphrase(passphrase_file), dry_run))
-    except InvalidBackup as error:
-        raise Failed(str(error), CORRUPT) from None
-    except (HubError, ClusterError) as error:
-        raise Failed(f"restore failed: {error}") from None
-    except OSError as error:
-        raise Failed(f"restore failed: {error.strerror or error}") from None
+    passphrase = _passphrase(passphrase_file)
+
+    async def work() -> dict[str, Any]:
+        async with Selection(file, at, include_incomplete).open(options) as (name, found):
+            checked = await _restore(options, found, passphrase, dry_run)
+        return _describe_backup(name, checked) | {"data_dir": str(options.config.data_dir)}
+
+    value = execute("restore", work())
     word = "can be restored" if dry_run else "restored; start the node"
-    show(value, as_json, f"{_format_summary(value)}\n{word}, data in {value['data_dir']}")
+    text = f"{_format_summary(value)}\n{word}, data in {value['data_dir']}"
+    if isinstance(file, S3Url) and not dry_run:
+        text += "\nIf this hub replaces the original, resume backups with `hexhub backup claim`."
+    show(value, as_json, text)
+    _require_complete(value)
 
 
 async def _restore(
-    options: Options, file: Path, passphrase: str | None, dry_run: bool
-) -> dict[str, Any]:
+    options: Options, found: backup_restore.Backup, passphrase: str | None, dry_run: bool
+) -> read.Summary:
     from hexhub.node import components, keyring, storage_ownership
 
     config = options.config
-    header, wrapped = read.read_header(file)
-    carried = read.decrypt_root_secret(header, wrapped, passphrase)
+    carried = read.decrypt_root_secret(found.header, found.secret, passphrase)
     given = keyring.existing_root_secret(config)
     old = carried or given
     if old is None:
         raise InvalidBackup(
             "this backup has no secrets: set the SECRET_KEY_BASE of the original hub"
         )
-    read.verify_root_secret(header, old)
+    read.verify_root_secret(found.header, old)
     backup_restore.check_empty(config.data_dir)
-    checked = read.verify(file)
-    value = _describe_backup(file, checked) | {"data_dir": str(config.data_dir)}
-    if dry_run:
-        return value
+    # A file's checksums come last. Blobs are verified as they arrive, which saves a download.
+    if dry_run or isinstance(found, backup_restore.FileBackup):
+        with _progress("verified") as step:
+            checked = await found.verify(step)
+        if dry_run:
+            return checked
     config.data_dir.mkdir(parents=True, exist_ok=True, mode=0o700)
     backup_restore.begin(config.data_dir)
     if given is None:
         keyring.save_root_secret(config, old)
     storage = await components.open_storage(config)
-    done = 0
-    last = time.monotonic()
-
-    def progress(size: int) -> None:
-        nonlocal done, last
-        done += size
-        if sys.stderr.isatty() and time.monotonic() - last > 0.2:
-            last = time.monotonic()
-            print(f"\r{done * 100 // max(1, checked.size)} %", end="", file=sys.stderr, flush=True)
-
     try:
         target = backup_restore.Target(
             data_dir=config.data_dir,
@@ -234,12 +363,12 @@ async def _restore(
             root=given or old,
             shared_storage=not storage_ownership.is_private(config),
         )
-        await backup_restore.restore(file, header, old, target, progress)
+        with _progress("restored") as step:
+            return await backup_restore.restore(found, old, target, step)
     finally:
         await storage.close()
         for folder in (config.data_dir, config.storage_path):
             restore_ownership(folder)
-    return value
 
 
 COMMANDS = (backup,)

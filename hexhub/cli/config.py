@@ -43,7 +43,7 @@ def config_check(options: Options, as_json: bool) -> None:
     """
     check_listening(options.config)
     check_data_dir(options.config)
-    check_extra(options.config.storage_type)
+    check_extra(options.config.storage_type, options.config.backup_dir)
     settings = options.config
     if settings.upstream_enabled and not settings.offline and settings.upstream_key_unknown:
         from hexhub.repositories.upstream import KEY_COMMAND, KEY_UNKNOWN

@@ -11,6 +11,7 @@ import click
 
 from hexhub import snippets
 from hexhub.cli import checks_cluster, checks_local, checks_network, checks_sso
+from hexhub.cli.checks_backups import check_backups
 from hexhub.cli.checks_local import Finding, now
 from hexhub.cli.checks_storage import check_storage
 from hexhub.cli.follow_ups import with_hub
@@ -58,6 +59,7 @@ def _check_hub(options: Options) -> Iterator[Finding]:
         ("set-up", check_hub_config),
         ("membership", checks_cluster.check_membership),
         ("members", checks_network.check_members),
+        ("backups", check_backups),
         ("tasks", checks_cluster.check_background_tasks),
     ):
         try:

@@ -11,8 +11,14 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "apply": ("-f hub.yaml --dry-run", "-f hub.yaml --prune"),
     "audit export": ("--since 2026-01-01 --output audit.jsonl",),
     "audit verify": ("audit.jsonl",),
+    "backup claim": ("--dry-run",),
     "backup create": ("hub.tar.gz --passphrase-file passphrase.txt",),
-    "backup restore": ("hub.tar.gz --passphrase-file passphrase.txt --dry-run",),
+    "backup list": ("s3://hexhub-backups/production",),
+    "backup restore": (
+        "hub.tar.gz --passphrase-file passphrase.txt --dry-run",
+        "s3://hexhub-backups/production --at 2026-01-31T14:30Z --passphrase-file passphrase.txt",
+    ),
+    "backup run": ("--rescan",),
     "backup verify": ("hub.tar.gz --passphrase-file passphrase.txt",),
     "check": ("mix.lock --hub https://hub.example.com --fail high",),
     "client create": (

@@ -52,7 +52,7 @@ def serve(
 
     gc.freeze()  # modules live until the process exits
     config = options.config
-    check_extra(config.storage_type)
+    check_extra(config.storage_type, config.backup_dir)
     file = logs.open_file(config.log_file, config.log_file_max)
     log = logs.configure(config.log_format, config.log_level, file)
     try:
@@ -70,7 +70,7 @@ def _show_migration_plan(options: Options, as_json: bool) -> None:
     from cluster import ClusterError, plan
     from hexhub.schema import schema
 
-    check_extra(options.config.storage_type)
+    check_extra(options.config.storage_type, options.config.backup_dir)
     directory = options.config.data_dir / "cluster"
     try:
         found = plan(directory, schema)

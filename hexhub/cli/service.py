@@ -112,7 +112,7 @@ def _writable_directories(config: Config) -> Iterator[str]:
     """Directories outside the service's own that a node with these settings writes to."""
     for name in ("storage_path", "backup_dir"):
         path = getattr(config, name)
-        if path is None or config.sources[name] == "default":
+        if not isinstance(path, Path) or config.sources[name] == "default":
             continue
         path = Path(os.path.normpath(path))
         if not path.is_relative_to(SERVICE_DATA):

@@ -108,6 +108,11 @@ def _check(config: Config) -> None:
             raise CannotStart(f"STORAGE_TYPE={config.storage_type} needs S3_BUCKET")
         if (config.aws_access_key_id is None) != (config.aws_secret_access_key is None):
             raise CannotStart("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY must be set together")
+    if (config.backup_s3_access_key_id is None) != (config.backup_s3_secret_access_key is None):
+        raise CannotStart(
+            "HEXHUB_BACKUP_S3_ACCESS_KEY_ID and HEXHUB_BACKUP_S3_SECRET_ACCESS_KEY "
+            "must be set together"
+        )
     if (config.oidc_issuer is None) != (config.oidc_client_id is None):
         raise CannotStart("HEXHUB_OIDC_ISSUER and HEXHUB_OIDC_CLIENT_ID must be set together")
     if not config.password_sign_in and config.oidc_issuer is None:

@@ -12,6 +12,7 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Callable, Mapping
 from dataclasses import Field, dataclass, field, fields
+from datetime import timedelta
 from pathlib import Path
 from typing import Any, Literal
 from urllib.parse import urlsplit
@@ -19,6 +20,7 @@ from urllib.parse import urlsplit
 from hexhub.config import values as v
 from hexhub.config.values import Network, Secret
 from hexhub.formats.rate_limits import RateLimits
+from hexhub.formats.s3_url import S3Url
 
 Known = Mapping[str, Any]
 
@@ -288,16 +290,25 @@ class Config:
     )
 
     # Backups
-    backup_dir: Path | None = _setting(
-        v.path, None, "Directory for scheduled backups", shown="none", bare=False
+    backup_dir: Path | S3Url | None = _setting(
+        v.path_or_s3_url,
+        None,
+        "Directory or s3://BUCKET/PREFIX for scheduled backups",
+        shown="none",
+        bare=False,
     )
-    backup_every: int = _setting(
-        v.number(1, 8760), 24, "Time between scheduled backups", unit="hours", bare=False, live=True
+    backup_every: timedelta = _setting(
+        v.interval,
+        v.Interval(hours=24),
+        "Time between scheduled backups (5m is five minutes)",
+        unit="hours",
+        bare=False,
+        live=True,
     )
     backup_keep: int = _setting(
         v.number(1, 1000),
         7,
-        "Number of scheduled backups to retain",
+        "Number of scheduled backups to retain (in S3, of daily backups)",
         unit="files",
         bare=False,
         live=True,
@@ -310,6 +321,30 @@ class Config:
         bare=False,
         secret=True,
         live=True,
+    )
+    backup_s3_endpoint: str | None = _setting(
+        v.http_url, None, "URL of the backup bucket's S3 server", shown="the storage's", bare=False
+    )
+    backup_s3_region: str | None = _setting(
+        v.text, None, "Region of the backup bucket", shown="AWS_REGION", bare=False
+    )
+    backup_s3_path_style: bool = _setting(
+        v.boolean,
+        lambda known: known["backup_s3_endpoint"] is not None or known["aws_s3_path_style"],
+        "Use path-style URLs for the backup bucket",
+        shown="true with HEXHUB_BACKUP_S3_ENDPOINT, else AWS_S3_PATH_STYLE",
+        bare=False,
+    )
+    backup_s3_access_key_id: str | None = _setting(
+        v.text, None, "Access key ID for the backup bucket", shown="the storage's", bare=False
+    )
+    backup_s3_secret_access_key: Secret | None = _setting(
+        v.secret(1),
+        None,
+        "Secret access key for the backup bucket",
+        shown="the storage's",
+        bare=False,
+        secret=True,
     )
 
     # Cluster

@@ -8,11 +8,12 @@ from __future__ import annotations
 import ipaddress
 import re
 from collections.abc import Callable
+from datetime import timedelta
 from pathlib import Path
 from urllib.parse import SplitResult, urlsplit
 
 from hexhub.errors import Malformed
-from hexhub.formats import mail_server
+from hexhub.formats import mail_server, s3_url
 from hexhub.formats.rate_limits import RateLimits, parse as parse_rate_limits
 from hexhub.formats.spelling import suggestion
 
@@ -109,6 +110,23 @@ def duration(high: int) -> Callable[[str], int]:
     return parse
 
 
+class Interval(timedelta):
+    """A period that prints in settings syntax."""
+
+    def __str__(self) -> str:
+        minutes = int(self.total_seconds()) // 60
+        return f"{minutes}m" if minutes % 60 else str(minutes // 60)
+
+
+def interval(value: str) -> Interval:
+    """Parse a period of up to a year, in hours or with an m, h or d unit."""
+    match = re.fullmatch(r"([0-9]{1,12}) ?([mhd]?)", value.lower())
+    seconds = int(match[1]) * _SECONDS[match[2] or "h"] if match else 0
+    if not 0 < seconds <= 8760 * 3600:
+        raise ValueError("must be a whole number from 1 to 8760 (hours), or a duration such as 5m")
+    return Interval(seconds=seconds)
+
+
 class Choice:
     """Matches one of `words` in any case, and returns the spelling that S3 and others expect."""
 
@@ -128,6 +146,11 @@ def path(value: str) -> Path:
     if value.startswith("~"):
         raise ValueError("must be a full path (~ is not expanded)")
     return Path(value)
+
+
+def path_or_s3_url(value: str) -> Path | s3_url.S3Url:
+    """Parse a path or `s3://BUCKET/PREFIX`."""
+    return s3_url.parse(value) or path(value)
 
 
 def secret(least: int) -> Callable[[str], Secret]:

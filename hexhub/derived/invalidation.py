@@ -14,6 +14,7 @@ from cachetools import LRUCache
 
 from cluster import Change, Record
 from hexhub.derived.change_counters import EVERYTHING, NETWORKS, ChangeCounters, Stamp, slot_for
+from hexhub.domain.operations import backups
 from hexhub.schema import (
     PUBLIC,
     Advisory,
@@ -102,6 +103,8 @@ def _affected_slots(change: Change) -> Iterator[int]:
             if key[0] != PUBLIC:
                 # A private package hides the upstream package of the same name.
                 yield slot_for(PUBLIC, key[1])
+        elif record is Setting and key[0] in (backups.BACKUPS, backups.BACKUP_LEASE):
+            continue  # every backup writes these, and no cached value depends on them
         elif record in GLOBAL_TABLES:
             yield EVERYTHING
         elif record in PER_ROW_TABLES:

@@ -296,6 +296,16 @@ def _backups(schedule: Schedule) -> Iterator[Metric]:
     failures = CounterMetricFamily("hexhub_backup_failures", "Scheduled backups that failed.")
     failures.add_metric([], schedule.failures)
     yield failures
+    yield CounterMetricFamily(
+        "hexhub_backup_prune_failures",
+        "Failed attempts to prune backups in S3.",
+        value=schedule.prune_failures,
+    )
+    yield CounterMetricFamily(
+        "hexhub_backup_written_bytes",
+        "Bytes written to the backup destination.",
+        value=schedule.written_bytes,
+    )
 
 
 def _gauge(name: str, meaning: str, value: float) -> GaugeMetricFamily:

@@ -3,13 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import suppress
 from functools import partial
 
-from cluster import ClusterError
 from hexhub import __version__
 from hexhub.config import Config
-from hexhub.domain.operations import backups
 from hexhub.hub import Hub
 from hexhub.limits.rate_limit_sync import LimitExchange
 from hexhub.node import hub_config_watcher, startup_message, storage_tasks
@@ -61,7 +58,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         streams, members = hub.node.streams, hub.node.members
         yield LimitExchange(streams, config.node_name, members, hub.limits).task()
     if hub.backups is not None:
-        yield hub.backups.task(hub.backup_source(), partial(_record_backup, hub))
+        yield hub.backups.task(hub.backup_source)
     if hub.mirror is not None:
         yield from hub.mirror.tasks()
 
@@ -88,9 +85,3 @@ async def _warm_caches(hub: Hub) -> None:
 async def _upgrade_keys(hub: Hub) -> None:
     """After an upgrade, report the organization keys that lost permissions."""
     startup_message.print_restricted_keys(await key_backfill.backfill_history(hub.store, hub.now))
-
-
-async def _record_backup(hub: Hub, outcome: backups.Outcome) -> None:
-    """Replicate the result of a backup. A backup is valid even if this fails."""
-    with suppress(ClusterError):
-        await hub.store.transact(backups.record_outcome, hub.node.settings.name, outcome)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
 
@@ -11,11 +12,14 @@ import structlog
 
 from cluster import Node, Store
 from hexhub import __version__
+from hexhub.backup.directory import DirectorySchedule
+from hexhub.backup.incremental.schedule import BucketSchedule
 from hexhub.backup.schedule import Schedule
 from hexhub.config import Config
 from hexhub.derived import table_scans
 from hexhub.domain.core import objects
 from hexhub.errors import CannotStart, Unavailable
+from hexhub.formats.s3_url import S3Url
 from hexhub.oidc.openid import Issuers
 from hexhub.oidc.sso import Provider, ProviderSettings
 from hexhub.outbound import Client
@@ -78,6 +82,32 @@ def bucket_of(config: Config) -> Bucket:
     """Build the S3 bucket settings. Raises CannotStart if S3_BUCKET is not set."""
     if config.s3_bucket is None:
         raise CannotStart("S3_BUCKET is not set")
+    return _bucket(config, config.s3_bucket, config.s3_bucket_path)
+
+
+def backup_bucket_of(config: Config, url: S3Url) -> Bucket:
+    """Build the settings of a backup bucket, which default to the storage's. Raises CannotStart."""
+    default = _bucket(config, url.bucket, url.prefix)
+    bucket = replace(
+        default,
+        endpoint=config.backup_s3_endpoint or default.endpoint,
+        region=config.backup_s3_region or default.region,
+    )
+    if secret := config.backup_s3_secret_access_key:
+        bucket = replace(
+            bucket,
+            access_key_id=config.backup_s3_access_key_id,
+            secret_access_key=secret.reveal(),
+            session_token=None,
+        )
+    if (bucket.access_key_id is None) != (bucket.secret_access_key is None):
+        raise CannotStart("AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY must be set together")
+    if bucket != default:  # a KMS key belongs to one server, region and account
+        bucket = replace(bucket, encryption="none", kms_key=None)
+    return replace(bucket, path_style=config.backup_s3_path_style)
+
+
+def _bucket(config: Config, name: str, prefix: str) -> Bucket:
     secret, token = config.aws_secret_access_key, config.aws_session_token
     sources = config.sources
     if sources["aws_session_token"] == "environment AWS_SESSION_TOKEN" and (
@@ -90,9 +120,9 @@ def bucket_of(config: Config) -> Bucket:
         host = f"[{config.aws_s3_host}]" if ":" in config.aws_s3_host else config.aws_s3_host
         endpoint = f"{config.aws_s3_scheme}://{host}{port}"
     return Bucket(
-        name=config.s3_bucket,
+        name=name,
         ca_file=config.upstream_ca_file,
-        prefix=config.s3_bucket_path,
+        prefix=prefix,
         region=config.aws_region,
         endpoint=endpoint,
         path_style=config.aws_s3_path_style,
@@ -237,11 +267,19 @@ def backup_schedule(config: Config) -> Schedule | None:
     """Build the settings of scheduled backups, or None without a backup directory."""
     if config.backup_dir is None:
         return None
-    phrase = config.backup_passphrase
-    return Schedule(
+    passphrase = config.backup_passphrase.reveal() if config.backup_passphrase else None
+    if isinstance(config.backup_dir, S3Url):
+        return BucketSchedule(
+            bucket=backup_bucket_of(config, config.backup_dir),
+            scratch=config.data_dir / "spool-backup",
+            every=config.backup_every,
+            keep=config.backup_keep,
+            passphrase=passphrase,
+        )
+    return DirectorySchedule(
         folder=config.backup_dir,
-        every=timedelta(hours=config.backup_every),
+        every=config.backup_every,
         keep=config.backup_keep,
-        passphrase=phrase.reveal() if phrase else None,
+        passphrase=passphrase,
         tables_only=config.storage_type != "local",
     )

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from dataclasses import replace
-from datetime import timedelta
 
 import structlog
 
@@ -105,7 +104,7 @@ def apply(config: Config, hub: Hub) -> None:
     hub.auth.sso.settings = provider_settings(config)
     if hub.backups is not None:
         phrase = config.backup_passphrase
-        hub.backups.every = timedelta(hours=config.backup_every)
+        hub.backups.every = config.backup_every
         hub.backups.keep = config.backup_keep
         hub.backups.passphrase = phrase.reveal() if phrase else None
     if hub.registry.settings_override is not None:

@@ -135,7 +135,7 @@ class Ownership:
                 self._is_writer = True
             elif self._tenant.is_member() and await self._register(names, writing=writing):
                 names = await self._backend.list_markers()
-            return self._update(await self._evaluate(names))
+            return self._update(await evaluate(self._backend, self.cluster, names))
 
     async def dissolve(self) -> None:
         """Record that this cluster ends, because its only member joins another one.
@@ -149,7 +149,7 @@ class Ownership:
         predecessor = self._tenant.predecessor()
         if predecessor in (None, self.cluster) or not self._tenant.is_member():
             return
-        if (await self._read(OWNER)).cluster == predecessor:
+        if (await _read(self._backend, OWNER)).cluster == predecessor:
             await write_claim(self._backend, self._marker())
         await self._backend.delete_marker(f"{WRITER}{predecessor}")
         await asyncio.to_thread(self._tenant.set_predecessor, None)
@@ -175,25 +175,12 @@ class Ownership:
         sample = self._tenant.own_objects()
         return len(await self._backend.missing(sample)) < len(sample)
 
-    async def _evaluate(self, names: list[str]) -> Status:
-        others = tuple([await self._read(name) for name in self._other_writers(names)])
-        if OWNER not in names:
-            empty = not others and await self._backend.is_empty()
-            return Status("empty" if empty else "unclaimed", None, others)
-        owner = await self._read(OWNER)
-        if owner.cluster != self.cluster:
-            return Status("foreign", owner, others)
-        return Status("shared" if others else "owned", owner, others)
-
     async def claim(self) -> Status:
         """Take ownership and unregister all other writers. A running writer registers again."""
         self.require_member()
         async with self._lock:
-            names = await self._backend.list_markers()
-            if names or not self._private:
-                await write_claim(self._backend, self._marker())
-            for name in self._other_writers(names):
-                await self._backend.delete_marker(name)
+            if not self._private or await self._backend.list_markers():
+                await take_over(self._backend, self._marker())
         structlog.get_logger().warning("storage claimed", cluster=self.cluster)
         return await self.refresh()
 
@@ -203,9 +190,6 @@ class Ownership:
             raise DeletionRefused(
                 "this node is no longer a cluster member: run the command on a member"
             )
-
-    def _other_writers(self, names: list[str]) -> list[str]:
-        return sorted(name for name in names if name.startswith(WRITER) and name != self._writer)
 
     def _update(self, status: Status) -> Status:
         if status.problem and status.problem != self.status.problem:
@@ -219,11 +203,36 @@ class Ownership:
     async def _write(self, name: str) -> None:
         await self._backend.write_marker(name, msgspec.json.encode(self._marker()))
 
-    async def _read(self, name: str) -> Marker:
-        try:
-            return msgspec.json.decode(await self._backend.read_marker(name) or b"", type=Marker)
-        except (msgspec.DecodeError, UnicodeDecodeError):
-            return Marker("unknown")  # an unreadable marker counts as another cluster's
+
+async def _read(backend: Backend, name: str) -> Marker:
+    try:
+        return msgspec.json.decode(await backend.read_marker(name) or b"", type=Marker)
+    except (msgspec.DecodeError, UnicodeDecodeError):
+        return Marker("unknown")  # an unreadable marker counts as another cluster's
+
+
+def _other_writers(cluster: str, names: list[str]) -> list[str]:
+    return sorted(name for name in names if name.startswith(WRITER) and name != WRITER + cluster)
+
+
+async def evaluate(backend: Backend, cluster: str, names: list[str]) -> Status:
+    """Determine a cluster's status from the markers with these names."""
+    others = tuple([await _read(backend, name) for name in _other_writers(cluster, names)])
+    if OWNER not in names:
+        empty = not others and await backend.is_empty()
+        return Status("empty" if empty else "unclaimed", None, others)
+    owner = await _read(backend, OWNER)
+    if owner.cluster != cluster:
+        return Status("foreign", owner, others)
+    return Status("shared" if others else "owned", owner, others)
+
+
+async def take_over(backend: Backend, marker: Marker) -> None:
+    """Record a cluster as the owner, and unregister all other writers."""
+    names = await backend.list_markers()
+    await write_claim(backend, marker)
+    for name in _other_writers(marker.cluster, names):
+        await backend.delete_marker(name)
 
 
 async def is_unused(backend: Backend) -> bool:

@@ -14,7 +14,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, 
 from contextlib import AsyncExitStack, aclosing
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, Self, TypeVar
 
 from hexhub.errors import CannotStart, NotFound, Unavailable
 from hexhub.storage import Spooled
@@ -43,6 +43,8 @@ REUPLOAD_AFTER = timedelta(minutes=30)
 URL_LIFETIME_S = 300
 DELETE_BATCH_SIZE = 100
 """A sweep checks ownership again after this many objects."""
+LIST_PAGE_SIZE = 250
+"""The SDK parses each page on the event loop."""
 WRITE_PROBE = "write-probe"
 UNUSED_CHECKSUM = bytes(32)
 """A checksum that no object has."""
@@ -108,7 +110,7 @@ class S3Storage:
         """The error of the last request; None if it succeeded."""
 
     @classmethod
-    async def connect(cls, bucket: Bucket) -> S3Storage:
+    async def connect(cls, bucket: Bucket) -> Self:
         """Create the client, without sending a request."""
         stack = AsyncExitStack()
         return cls(bucket, await stack.enter_async_context(new_client(bucket)), stack)
@@ -194,11 +196,7 @@ class S3Storage:
             and spooled.checksum not in self.damage
         ):
             return
-        async with self._uploads:
-            if spooled.size <= PART:
-                await self._put_whole(spooled)
-            else:
-                await self._put_parts(spooled, head)
+        await self.upload(spooled, head)
         head = await self._head(spooled.checksum)
         if head is None or head["ContentLength"] != spooled.size:
             raise Unavailable(
@@ -210,6 +208,14 @@ class S3Storage:
     async def keep(self, spooled: Spooled) -> None:
         """Store an object. The same as `put`, because this backend has no quorum."""
         await self.put(spooled)
+
+    async def upload(self, spooled: Spooled, before: dict[str, Any] | None = None) -> None:
+        """Upload without lookups or an ownership check. `before` is the key's HEAD response."""
+        async with self._uploads:
+            if spooled.size <= PART:
+                await self._put_whole(spooled)
+            else:
+                await self._put_parts(spooled, before)
 
     async def _put_whole(self, spooled: Spooled) -> None:
         body = await asyncio.to_thread(spooled.read)
@@ -338,7 +344,7 @@ class S3Storage:
 
     async def names(self) -> AsyncGenerator[tuple[bytes, int, datetime]]:
         """Yield the checksum, size in bytes and modification time of every object."""
-        async with aclosing(self._list(self._prefix)) as items:
+        async with aclosing(self._list(self._object_prefix)) as items:
             async for item in items:
                 name = item["Key"].rpartition("/")[2]
                 if OBJECT_NAME.fullmatch(name) and item["Key"] == self._key_of_name(name):
@@ -354,7 +360,7 @@ class S3Storage:
         while True:
             page = await self._request(
                 lambda start=start: self._client.list_objects_v2(  # type: ignore[misc]
-                    Bucket=self._bucket.name, Prefix=prefix, **start
+                    Bucket=self._bucket.name, Prefix=prefix, MaxKeys=LIST_PAGE_SIZE, **start
                 )
             )
             for item in page.get("Contents", ()):
@@ -373,28 +379,15 @@ class S3Storage:
 
     async def read_marker(self, name: str) -> bytes | None:
         """Return an ownership marker's content, or None if it does not exist."""
-        try:
-            found = await self._client.get_object(**self._named(self._marker_key(name)))
-            return bytes(await found["Body"].read())
-        except Exception as error:
-            if error_code(error) in MISSING:
-                return None
-            raise self._error(error) from error
+        return await self._read_key(self._marker_key(name), CHUNK)
 
     async def write_marker(self, name: str, content: bytes) -> None:
         """Create or replace an ownership marker."""
-        named = self._named(self._marker_key(name))
-        await self._request(
-            lambda: self._client.put_object(
-                **named, Body=content, ContentMD5=_md5(content), **self._encryption()
-            )
-        )
+        await self._write_key(self._marker_key(name), content)
 
     async def delete_marker(self, name: str) -> None:
         """Delete an ownership marker, if it exists."""
-        await self._request(
-            lambda: self._client.delete_object(**self._named(self._marker_key(name)))
-        )
+        await self._delete_key(self._marker_key(name))
 
     def _marker_key(self, name: str) -> str:
         return self._key_of(f"{MARKERS}/{name}")
@@ -481,6 +474,29 @@ class S3Storage:
 
     # request helpers
 
+    async def _read_key(self, key: str, size_max: int) -> bytes | None:
+        """Read a small key; None if it does not exist. An oversized one is returned as empty."""
+        try:
+            found = await self._client.get_object(**self._named(key))
+            async with found["Body"] as body:
+                return (
+                    bytes(await body.read()) if found.get("ContentLength", 0) <= size_max else b""
+                )
+        except Exception as error:
+            if error_code(error) in MISSING:
+                return None
+            raise self._error(error) from error
+
+    async def _write_key(self, key: str, content: bytes) -> None:
+        await self._request(
+            lambda: self._client.put_object(
+                **self._named(key), Body=content, ContentMD5=_md5(content), **self._encryption()
+            )
+        )
+
+    async def _delete_key(self, key: str) -> None:
+        await self._request(lambda: self._client.delete_object(**self._named(key)))
+
     async def _head(self, checksum: bytes) -> dict[str, Any] | None:
         try:
             found: dict[str, Any] = await self._client.head_object(
@@ -521,6 +537,10 @@ class S3Storage:
     def _prefix(self) -> str:
         prefix = self._bucket.prefix.strip("/")
         return f"{prefix}/" if prefix else ""
+
+    @property
+    def _object_prefix(self) -> str:
+        return self._prefix
 
     def _key(self, checksum: bytes) -> str:
         return self._key_of_name(checksum.hex())

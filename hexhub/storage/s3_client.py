@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import ssl
+from contextlib import suppress
 from dataclasses import dataclass, field
+from datetime import datetime
 from functools import cache
 from importlib.util import find_spec
 from pathlib import Path
@@ -11,6 +13,7 @@ from typing import Any
 
 from hexhub import trust_store
 from hexhub.errors import CannotStart
+from hexhub.formats.s3_url import S3Url
 
 TRIES = 5
 CONNECT_S, READ_S = 3.0, 20.0
@@ -53,9 +56,10 @@ class Bucket:
     ca_file: Path | None = None
 
 
-def check_extra(storage_type: str) -> None:
-    """Raise CannotStart if the storage type needs the `s3` extra and it is not installed."""
-    if storage_type != "local" and find_spec("aiobotocore") is None:
+def check_extra(storage_type: str, backup_dir: object = None) -> None:
+    """Raise CannotStart if storage or backups need the `s3` extra and it is not installed."""
+    needed = storage_type != "local" or isinstance(backup_dir, S3Url)
+    if needed and find_spec("aiobotocore") is None:
         raise CannotStart(NEEDS_EXTRA)
 
 
@@ -104,7 +108,29 @@ def _session() -> Any:
     """The shared SDK session. Loading the service model is the slowest part of creating a client."""
     from aiobotocore.session import get_session
 
-    return get_session()
+    session = get_session()
+    parsers = session.get_component("response_parser_factory")
+    parsers.set_parser_defaults(timestamp_parser=_parse_timestamp)
+    return session
+
+
+def _parse_timestamp(value: object) -> Any:
+    """The SDK's general parser would take most of the time of a listing."""
+    if isinstance(value, str) and value.endswith("Z"):
+        with suppress(ValueError):
+            return datetime.fromisoformat(value)
+    from botocore.utils import parse_timestamp
+
+    return parse_timestamp(value)
+
+
+def preload() -> None:
+    """Import the SDK and load its models, which is too slow for a running event loop."""
+    if find_spec("aiobotocore") is not None:
+        loader = _session().get_component("data_loader")
+        loader.load_data_with_path("endpoints")
+        for model in ("service-2", "endpoint-rule-set-1"):
+            loader.load_service_model("s3", model, api_version=None)
 
 
 def error_code(error: Exception) -> str:

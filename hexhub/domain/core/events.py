@@ -130,6 +130,7 @@ CHANGES: Mapping[str, str] = {
     "backup.verify": "started a backup verification",
     "backup.download": "downloaded a backup",
     "admin.request": "requested {operation} on {node}",
+    "backup.claim": "claimed the backup destination",
     "storage.claim": "claimed the storage",
     "storage.count": "started a count of stored objects",
     "job.stop": "stopped a job",

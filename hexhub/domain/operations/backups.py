@@ -1,17 +1,31 @@
-"""The result of the last backup of each node, readable on every node."""
+"""The result of the last backup of each node, and the lease on the backup bucket."""
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import datetime, timedelta
 
 import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.core import settings
+from hexhub.errors import StateConflict
 from hexhub.schema import Setting
 
 BACKUPS = "backups"
+BACKUP_LEASE = "backup_lease"
 NODES_MAX = 32
+LEASE = timedelta(minutes=2)
+
+
+class BackupRunning(StateConflict):
+    """Another member holds the lease on the backup bucket."""
+
+
+class _Lease(msgspec.Struct, frozen=True):
+    token: str
+    cluster: str
+    node: str
+    expires_at: datetime | None
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -21,6 +35,8 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     file: str = ""
     size: int = 0
     error: str | None = None
+    warning: str | None = None
+    """Why old backups were not pruned."""
 
 
 def outcomes(view: View) -> dict[str, Outcome]:
@@ -34,3 +50,36 @@ def record_outcome(tx: Transaction, node: str, outcome: Outcome) -> None:
     known = outcomes(tx) | {node: outcome}
     newest = sorted(known.items(), key=lambda each: each[1].at)[-NODES_MAX:]
     tx.put(Setting(name=BACKUPS, value=msgspec.json.encode(dict(newest))))
+
+
+def acquire_lease(
+    tx: Transaction, token: str, cluster: str, node: str, now: datetime
+) -> str | None:
+    """Acquire the lease, and return the previous holder's token. Raises BackupRunning.
+
+    A lease of the same node is from before its restart, and one of another cluster was restored.
+    """
+    held = _lease(tx)
+    expires_at = held.expires_at if held and held.cluster == cluster else None
+    # The upper bound keeps a wrong clock from blocking backups.
+    if held and held.node != node and expires_at and now < expires_at < now + 5 * LEASE:
+        raise BackupRunning(f"a backup is running on {held.node}: try again when it finishes")
+    _put_lease(tx, _Lease(token, cluster, node, now + LEASE))
+    return held.token if held else None
+
+
+def renew_lease(tx: Transaction, token: str, expires_at: datetime | None) -> None:
+    """Extend the lease, or release it with None. Raises StateConflict if it was taken over."""
+    held = _lease(tx)
+    if held is None or held.token != token:
+        raise StateConflict("the backup was aborted because another member took it over")
+    _put_lease(tx, msgspec.structs.replace(held, expires_at=expires_at))
+
+
+def _lease(view: View) -> _Lease | None:
+    stored = settings.get(view, BACKUP_LEASE)
+    return msgspec.json.decode(stored, type=_Lease) if stored else None
+
+
+def _put_lease(tx: Transaction, lease: _Lease) -> None:
+    tx.put(Setting(name=BACKUP_LEASE, value=msgspec.json.encode(lease)))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
 import os
 import tarfile
@@ -16,8 +17,9 @@ from hypothesis import HealthCheck, given, settings as hypothesis_settings, stra
 
 from hexhub import config
 from hexhub.backup import InvalidBackup, read, restore, secret, write
-from hexhub.backup.schedule import Schedule
+from hexhub.backup.directory import DirectorySchedule
 from hexhub.cli.backup import verify
+from hexhub.domain.operations import backups
 from hexhub.errors import CannotStart, HubError
 from hexhub.node import app, components
 from tests.hexhub import hubs
@@ -46,7 +48,7 @@ async def bring_back(path: Path, folder: Path, *, root: bytes | None = None) -> 
         target = restore.Target(
             data_dir=loaded.data_dir, node="hex_hub1", storage=storage, root=root or old
         )
-        await restore.restore(path, header, old, target, lambda size: None)
+        await restore.restore(restore.FileBackup(path), old, target, lambda size: None)
     finally:
         await storage.close()
     return root or old
@@ -184,11 +186,11 @@ async def test_a_restore_that_was_cut_off_starts_no_node_and_can_be_run_again(
             raise KeyError("as a crash would end it")
 
     with pytest.raises(KeyError):
-        await restore.restore(path, header, old, target, die)
+        await restore.restore(restore.FileBackup(path), old, target, die)
     with pytest.raises(CannotStart, match="was interrupted"):
         async with app.open_hub(loaded):
             pass
-    await restore.restore(path, header, old, target, lambda size: None)
+    await restore.restore(restore.FileBackup(path), old, target, lambda size: None)
     await storage.close()
     async with app.open_hub(loaded) as hub:
         assert hub.keys.fingerprint == filled.hub.keys.fingerprint
@@ -276,8 +278,8 @@ def test_a_locked_secret_that_was_changed_does_not_open() -> None:
 async def test_scheduled_backups_are_made_when_due_and_the_newest_are_kept(
     filled: TestHub, tmp_path: Path
 ) -> None:
-    def schedule() -> Schedule:
-        return Schedule(
+    def schedule() -> DirectorySchedule:
+        return DirectorySchedule(
             folder=tmp_path / "kept",
             every=timedelta(hours=6),
             keep=2,
@@ -317,27 +319,25 @@ def test_a_header_with_invalid_utf8_is_refused(tmp_path):
 
 async def test_incomplete_scheduled_backups_fail_and_never_replace_a_complete_one(filled, tmp_path):
     source, every = filled.hub.backup_source(), timedelta(hours=6)
-    schedule = Schedule(
+    schedule = DirectorySchedule(
         folder=tmp_path / "backups", every=every, keep=1, passphrase=None, tables_only=False
     )
     complete = await schedule.create_backup(source)
     last_success = schedule.last.replace(microsecond=0)
     next((filled.folder / "data/storage").glob("??/*")).unlink()
-    outcomes = []
-
-    async def record(outcome):
-        outcomes.append(outcome)
 
     for _ in range(2):
         filled.clock.ahead += every
         with suppress(HubError):
-            await schedule.task(source, record).step()
+            await schedule.task(lambda: source).step()
         assert complete.exists()
         assert not schedule.due(filled.clock())
 
     assert (schedule.failures, schedule.last) == (2, last_success)
     (incomplete,) = set(schedule.folder.iterdir()) - {complete}
-    assert incomplete.name in outcomes[-1].error
+    with filled.hub.store.view() as view:
+        (outcome,) = backups.outcomes(view).values()
+    assert incomplete.name in outcome.error
     assert read.verify(schedule.find(incomplete.name)).objects == 1
 
 
@@ -345,6 +345,8 @@ async def test_the_verify_command_lists_missing_objects(filled, tmp_path):
     lost = next((filled.folder / "data/storage").glob("??/*"))
     lost.unlink()
     path = await backup(filled, tmp_path / "b")
-    output = CliRunner().invoke(verify, [str(path)]).output
+    result = await asyncio.to_thread(CliRunner().invoke, verify, [str(path)])
+    output = result.output
+    assert result.exception.exit_code == 10
     assert f"{path}: incomplete," in output
     assert f"missing  {lost.name}" in output

@@ -77,6 +77,6 @@ async def test_an_unreadable_backup_folder_is_reported_until_backups_resume(
     assert "PermissionError: access denied" in (await browser.get("/admin/jobs")).text
 
     assert await hub.hub.tasks.run_once(tasks["backup"])
-    assert len(hub.hub.backups.kept()) == 1
+    assert len(await hub.hub.backups.entries()) == 1
     assert (await doctor())["task backup"] == "ok"
     assert "none failing" in (await browser.get("/admin")).text

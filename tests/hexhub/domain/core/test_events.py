@@ -103,6 +103,8 @@ NOT_CHANGES = {
     "applied_files.record_applied": "follows from changes",
     "audit.seal": "gives records their places",
     "authorization_codes.create": "a step of signing in",
+    "backups.acquire_lease": "coordination between members",
+    "backups.renew_lease": "coordination between members",
     "backups.record_outcome": "the outcome of a job",
     "cached_files.record_uses": "a count",
     "cached_files.write": "the mirror's own work",

@@ -1,0 +1,12 @@
+"""Incremental backups in an S3 bucket. The keys below the configured prefix are:
+
+    blobs/abc/abc…                  objects, table chunks and pages, by SHA-256
+    manifests/hexhub-TIME.json      one per backup, written after everything that it references
+    .hexhub-backup/                 ownership markers
+
+A manifest lists pages. A page lists table chunks and the objects that their rows reference. A
+changed row therefore costs one chunk, one page and the manifest.
+
+Later formats must keep the manifests' names and `format` field, so that this release finds them
+and stops pruning.
+"""

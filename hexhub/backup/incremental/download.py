@@ -1,0 +1,101 @@
+"""Reads an incremental backup, to verify or restore it. Every blob is checked against its name."""
+
+from __future__ import annotations
+
+import asyncio
+import zlib
+from collections.abc import Awaitable, Callable, Iterator
+from pathlib import Path
+
+from cluster.export import write_snapshot
+from hexhub.backup import TABLES, Header, InvalidBackup, Progress
+from hexhub.backup.incremental.bucket import BackupBucket
+from hexhub.backup.incremental.checksums import ChecksumSet, for_each
+from hexhub.backup.incremental.manifest import Manifest, split_checksums
+from hexhub.backup.read import Summary
+from hexhub.errors import NotFound
+from hexhub.storage import Storage
+from hexhub.storage.damage import Damaged
+from hexhub.storage.spool import Spool
+
+
+class BucketBackup:
+    """One backup in a bucket. Damaged tables raise InvalidBackup; damaged objects are reported."""
+
+    def __init__(self, bucket: BackupBucket, manifest: Manifest) -> None:
+        self._bucket = bucket
+        self._manifest = manifest
+        self.header: Header = manifest.header
+        self.secret = manifest.secret
+
+    async def verify(self, progress: Progress) -> Summary:
+        """Download and verify every blob."""
+
+        async def verify_chunk(checksum: bytes) -> int:
+            return len(await self._bucket.read_table_blob(checksum))
+
+        summary, _ = await self._walk(verify_chunk, self._bucket.verify, progress)
+        return summary
+
+    async def unpack(self, folder: Path, storage: Storage, progress: Progress) -> Summary:
+        """Write the tables as a snapshot below `folder`, and the objects to `storage`."""
+        downloads = folder / "downloads"
+        spool = Spool(downloads)
+
+        async def save_chunk(checksum: bytes) -> int:
+            data = await self._bucket.read_table_blob(checksum)
+            return await asyncio.to_thread((downloads / checksum.hex()).write_bytes, data)
+
+        async def save_object(checksum: bytes) -> int:
+            blob = await self._bucket.open(checksum)
+            async with spool.take(blob.chunks(0, blob.size), blob.size) as spooled:
+                await storage.keep(spooled)
+            return blob.size
+
+        summary, chunks = await self._walk(save_chunk, save_object, progress)
+        rows = _decompress(downloads, chunks)
+        await asyncio.to_thread(write_snapshot, folder / TABLES, self._manifest.metadata, rows)
+        return summary
+
+    async def _walk(
+        self,
+        take_chunk: Callable[[bytes], Awaitable[int]],
+        take_object: Callable[[bytes], Awaitable[int]],
+        progress: Progress,
+    ) -> tuple[Summary, list[bytes]]:
+        chunks: list[bytes] = []
+        missing: list[str] = []
+        objects, total = ChecksumSet(), 0
+        for checksum in self._manifest.pages:
+            page = await self._bucket.read_page(checksum)
+            chunks += split_checksums(page.chunks)
+            objects.update(split_checksums(page.objects))
+
+        def count(size: int) -> None:
+            nonlocal total
+            total += size
+            progress(size)
+
+        async def read_chunk(checksum: bytes) -> None:
+            count(await take_chunk(checksum))
+
+        async def read_object(checksum: bytes) -> None:
+            # An object that the manifest lists as missing may have been uploaded by a later run.
+            try:
+                count(await take_object(checksum))
+            except (NotFound, Damaged):
+                missing.append(checksum.hex())
+
+        await for_each(chunks, read_chunk)
+        await for_each(objects, read_object)
+        found = len(objects) - len(missing)
+        files = len(self._manifest.pages) + len(chunks) + found
+        return Summary(self.header, files, found, total, tuple(sorted(missing))), chunks
+
+
+def _decompress(folder: Path, chunks: list[bytes]) -> Iterator[bytes]:
+    for checksum in chunks:
+        try:
+            yield zlib.decompress((folder / checksum.hex()).read_bytes())
+        except zlib.error as error:
+            raise InvalidBackup(f"table chunk {checksum.hex()} cannot be read: {error}") from None

@@ -1,0 +1,152 @@
+"""Scheduled backups to a bucket: decides when to upload, rescan and prune."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+from pathlib import Path
+from typing import ClassVar
+
+import structlog
+
+from cluster import ClusterError
+from hexhub.backup import Progress
+from hexhub.backup.catalog import Entry
+from hexhub.backup.incremental import exclusion, prune
+from hexhub.backup.incremental.bucket import BackupBucket, connect
+from hexhub.backup.incremental.download import BucketBackup
+from hexhub.backup.incremental.upload import Uploader
+from hexhub.backup.read import Summary
+from hexhub.backup.schedule import IncompleteBackup, Schedule
+from hexhub.backup.write import Source
+from hexhub.domain.operations.backups import Outcome
+from hexhub.errors import HubError, Unavailable
+from hexhub.formats.s3_url import S3Url
+from hexhub.storage import ownership
+from hexhub.storage.s3 import Bucket
+from hexhub.task_runner import describe
+
+RESCAN_EVERY = timedelta(hours=23)
+"""Less than a day, so that a daily schedule rescans every time."""
+PRUNE_RETRY = timedelta(hours=1)
+LOOKUP_TIMEOUT_S = 10.0
+
+
+@dataclass
+class _Cache:
+    """State that is valid while no other member or cluster has changed the destination."""
+
+    uploader: Uploader
+    owner: ownership.Marker
+    token: str
+    scanned_at: datetime
+    prune_at: datetime | None
+    prune_error: str | None = None
+
+
+@dataclass(kw_only=True)
+class BucketSchedule(Schedule):
+    """`scratch` is a local directory for the data that awaits its upload."""
+
+    incremental: ClassVar[bool] = True
+    check_interval_s: ClassVar[float] = 5.0
+
+    bucket: Bucket
+    scratch: Path
+    _cache: _Cache | None = None
+    _known: list[Entry] = field(default_factory=list)
+
+    @property
+    def location(self) -> str:
+        return str(S3Url(self.bucket.name, self.bucket.prefix))
+
+    async def entries(self) -> list[Entry]:
+        async with self._connect_briefly() as bucket:
+            return await bucket.entries()
+
+    async def read_ownership(self, source: Source) -> ownership.Status:
+        """Read the destination's ownership markers."""
+        async with self._connect_briefly() as bucket:
+            return await exclusion.read_status(bucket, exclusion.own_marker(source).cluster)
+
+    async def claim(self, source: Source) -> None:
+        """Make this cluster the owner. The previous owner stops before its next change."""
+        async with self._connect_briefly() as bucket:
+            await ownership.take_over(bucket, exclusion.own_marker(source))
+
+    @asynccontextmanager
+    async def _connect_briefly(self) -> AsyncIterator[BackupBucket]:
+        """Connect for a waiting user, who should not sit through all of the SDK's retries."""
+        try:
+            async with connect(self.bucket) as bucket, asyncio.timeout(LOOKUP_TIMEOUT_S):
+                yield bucket
+        except TimeoutError:
+            raise Unavailable(f"the backup bucket {self.bucket.name} did not respond") from None
+
+    async def verify(self, name: str, progress: Progress) -> Summary:
+        async with connect(self.bucket) as bucket:
+            return await BucketBackup(bucket, await bucket.read_manifest(name)).verify(progress)
+
+    async def _is_due(self, source: Source) -> bool:
+        if not self._is_due_after(self._known, source.now()):
+            return False
+        async with connect(self.bucket) as bucket:
+            await exclusion.require_owner(bucket, source)  # another hub's backups do not count
+            self._known = await bucket.entries()
+        return self._is_due_after(self._known, source.now())
+
+    async def _create(self, source: Source, progress: Progress, rescan: bool) -> Outcome:
+        before = self.written_bytes
+        async with connect(self.bucket) as bucket, exclusion.hold(bucket, source) as lease:
+            cache = await self._load_cache(bucket, lease, source, rescan)
+            name, backup = await cache.uploader.upload(
+                bucket, lease, source, self.passphrase, progress
+            )
+            at = backup.header.created_at
+            self._known.append(Entry(at, not backup.missing, name))
+            if not backup.missing:
+                self.last = at
+            if cache.prune_at is not None and source.now() >= cache.prune_at:
+                await self._prune(bucket, lease, cache, name, source.now())
+        if backup.missing:
+            raise IncompleteBackup(name, len(backup.missing))
+        size = self.written_bytes - before
+        return Outcome(at=source.now(), file=name, size=size, warning=cache.prune_error)
+
+    async def _load_cache(
+        self, bucket: BackupBucket, lease: exclusion.Lease, source: Source, rescan: bool
+    ) -> _Cache:
+        """Reuse the last run's state, or list the bucket and export every row again."""
+        cache, now = self._cache, source.now()
+        if cache is not None:
+            undisturbed = (cache.token, cache.owner) == (lease.previous, lease.owner)
+            if undisturbed and not rescan and abs(now - cache.scanned_at) < RESCAN_EVERY:
+                cache.token = lease.token
+                return cache
+            cache.uploader.close()
+            cache = self._cache = None
+        uploader = Uploader(source.node, self.scratch)
+        try:
+            await uploader.list_blobs(bucket)
+        except BaseException:
+            uploader.close()
+            raise
+        self._cache = _Cache(uploader, lease.owner, lease.token, scanned_at=now, prune_at=now)
+        return self._cache
+
+    async def _prune(
+        self, bucket: BackupBucket, lease: exclusion.Lease, cache: _Cache, name: str, now: datetime
+    ) -> None:
+        """Prune, and report a failure as a warning: the backup itself is valid."""
+        try:
+            await prune.prune(bucket, lease, cache.uploader.stored, name, self.keep)
+        except (HubError, ClusterError) as error:
+            self.prune_failures += 1
+            cache.prune_at = now + PRUNE_RETRY
+            cache.prune_error = f"old backups were not pruned: {describe(error)}"
+            structlog.get_logger().warning("backup pruning failed", error=describe(error))
+        else:
+            cache.prune_at = cache.prune_error = None

@@ -1,0 +1,172 @@
+"""Creates an incremental backup: uploads the blobs that the bucket lacks, then the manifest."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import shutil
+import zlib
+from collections.abc import Iterator
+from contextlib import aclosing
+from dataclasses import dataclass
+from pathlib import Path
+
+import msgspec
+
+from cluster import DiskFull, Node
+from cluster.export import Chunk, Exporter
+from hexhub.backup import Progress, catalog, write
+from hexhub.backup.incremental import manifest
+from hexhub.backup.incremental.bucket import BackupBucket
+from hexhub.backup.incremental.checksums import ChecksumSet, for_each
+from hexhub.backup.incremental.exclusion import Lease
+from hexhub.domain.core import objects
+from hexhub.errors import NotFound, TooLarge
+from hexhub.storage import Spooled, Storage
+from hexhub.storage.damage import Damaged
+from hexhub.storage.hybrid import HybridStorage
+from hexhub.storage.spool import Spool
+
+CHUNKS_PER_PAGE = 8
+IN_MEMORY = 256 << 10
+
+
+@dataclass(frozen=True, slots=True)
+class _SavedChunk:
+    checksum: bytes
+    objects: bytes
+    starts_page: bool
+
+
+class Uploader:
+    """Remembers the bucket's blobs and the exported chunks between runs.
+
+    New chunks wait in `folder`, so that a slow bucket does not prolong the export.
+    """
+
+    def __init__(self, node: Node, folder: Path) -> None:
+        self._node = node
+        self._folder = folder
+        self._exporter = Exporter(node.store, self._save_chunk, self._is_saved)
+        self._staged: dict[bytes, Spooled] = {}
+        self._complete_pages: set[bytes] = set()
+        self.stored = ChecksumSet()
+        self.close = self._exporter.close
+
+    async def list_blobs(self, bucket: BackupBucket) -> None:
+        """Load the inventory. Call this once, before the first upload."""
+        async with aclosing(bucket.names()) as names:
+            async for checksum, _, _ in names:
+                self.stored.add(checksum)
+
+    async def upload(
+        self,
+        bucket: BackupBucket,
+        lease: Lease,
+        source: write.Source,
+        passphrase: str | None,
+        progress: Progress,
+    ) -> tuple[str, manifest.Manifest]:
+        """Create a backup, and return its name and manifest."""
+        spool = await asyncio.to_thread(Spool, self._folder)
+        status = source.node.status()
+        # Reading through the cache would evict the objects that clients use.
+        storage = source.storage
+        storage = storage.bucket if isinstance(storage, HybridStorage) else storage
+        missing: list[bytes] = []
+
+        async def copy(checksum: bytes) -> None:
+            if staged := self._staged.get(checksum):
+                await bucket.upload(staged)
+                progress(staged.size)
+            elif (size := await _copy_object(storage, spool, bucket, checksum)) is None:
+                missing.append(checksum)
+                return
+            else:
+                progress(size)
+            self.stored.add(checksum)
+
+        try:
+            export = await self._exporter.export(
+                lambda view: write.build_header(
+                    source, status, view, passphrase, tables_only=False
+                ),
+                lease.renew,
+            )
+            pages, absent = await asyncio.to_thread(self._plan, export.chunks)
+            await for_each(absent, copy)
+        finally:
+            self._staged = {}
+            await asyncio.to_thread(shutil.rmtree, self._folder, ignore_errors=True)
+        self._complete_pages = set() if missing else set(pages)
+        backup = manifest.Manifest(
+            header=export.description,
+            secret=await write.encrypt_root_secret(source, passphrase),
+            metadata=export.metadata,
+            pages=pages,
+            missing=missing,
+        )
+        name = catalog.format_name(backup.header.created_at, manifest.SUFFIX, complete=not missing)
+        data = manifest.encode(backup)
+        async with lease.confirmed():
+            await bucket.write_manifest(name, data)
+        progress(len(data))
+        return name, backup
+
+    def _save_chunk(self, chunk: Chunk) -> _SavedChunk:
+        records = chunk.records if chunk.table in objects.REFERENCING_TABLES else ()
+        return _SavedChunk(
+            self._stage(zlib.compress(chunk.data, write.TABLES_LEVEL)),
+            b"".join(checksum for row in records for checksum in objects.checksums_of(row)),
+            # Decided by key, so that a new chunk does not shift all later pages.
+            starts_page=hashlib.sha256(chunk.start).digest()[0] % CHUNKS_PER_PAGE == 0,
+        )
+
+    def _is_saved(self, chunk: _SavedChunk) -> bool:
+        return chunk.checksum in self.stored or chunk.checksum in self._staged
+
+    def _stage(self, data: bytes) -> bytes:
+        checksum = hashlib.sha256(data).digest()
+        if checksum not in self.stored and checksum not in self._staged:
+            if not self._node.settings.room(len(data)):
+                raise DiskFull("not enough disk space for a backup in the data directory")
+            path = self._folder / checksum.hex()
+            path.touch(0o600)
+            path.write_bytes(data)
+            self._staged[checksum] = Spooled(path, len(data), checksum)
+        return checksum
+
+    def _plan(self, chunks: list[_SavedChunk]) -> tuple[list[bytes], ChecksumSet]:
+        """Stage the pages. Returns their checksums, and all blobs that the bucket lacks."""
+        pages, absent = [], ChecksumSet()
+        for page in _paginate(chunks):
+            checksum = self._stage(msgspec.msgpack.encode(page))
+            pages.append(checksum)
+            if checksum not in self._complete_pages:
+                needed = manifest.split_checksums(checksum + page.chunks + page.objects)
+                absent.update(each for each in needed if each not in self.stored)
+        return pages, absent
+
+
+def _paginate(chunks: list[_SavedChunk]) -> Iterator[manifest.Page]:
+    starts = [number for number, chunk in enumerate(chunks) if chunk.starts_page or not number]
+    for start, stop in zip(starts, [*starts[1:], len(chunks)], strict=True):
+        yield manifest.Page(
+            b"".join(chunk.checksum for chunk in chunks[start:stop]),
+            b"".join(chunk.objects for chunk in chunks[start:stop]),
+        )
+
+
+async def _copy_object(
+    storage: Storage, spool: Spool, bucket: BackupBucket, checksum: bytes
+) -> int | None:
+    """Copy an object and return its size; None if it is missing or corrupt. An outage raises."""
+    try:
+        blob = await storage.open(checksum)
+        async with spool.take(blob.chunks(0, blob.size), blob.size, in_memory=IN_MEMORY) as spooled:
+            if spooled.checksum != checksum:
+                return None
+            await bucket.upload(spooled)
+            return spooled.size
+    except (NotFound, Damaged, TooLarge):
+        return None

@@ -1,0 +1,102 @@
+"""Operator routes for the configured backup destination. A request can never name another one."""
+
+from __future__ import annotations
+
+from aiohttp.web import StreamResponse
+
+from hexhub.backup.incremental import exclusion
+from hexhub.backup.incremental.schedule import BucketSchedule
+from hexhub.backup.schedule import IncompleteBackup, require_schedule
+from hexhub.domain.core import audit
+from hexhub.domain.operations import backups
+from hexhub.errors import StateConflict, Unavailable
+from hexhub.http import parameters
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
+
+routes = Routes(operator_pipeline)
+
+
+@routes.get("/backups", allow=READ)
+@Spec()
+async def list_backups(call: Call) -> StreamResponse:
+    """List the scheduled backups, newest first, with the latest result on any node."""
+    hub, schedule = call.hub, require_schedule(call.hub.backups)
+    try:
+        entries = await schedule.entries()
+    except OSError as error:
+        raise Unavailable(f"cannot read {schedule.location}: {error.strerror}") from None
+    problem = None
+    if isinstance(schedule, BucketSchedule):
+        problem = exclusion.describe_problem(await schedule.read_ownership(hub.backup_source()))
+    with hub.store.view() as view:
+        latest = max(backups.outcomes(view).values(), key=lambda each: each.at, default=None)
+    return json_response(
+        {
+            "location": schedule.location,
+            "node": hub.node.settings.name,
+            "interval_seconds": int(schedule.every.total_seconds()),
+            "backups": [entry.as_json() for entry in reversed(entries)],
+            "problem": problem,
+            "latest_result": latest,
+        }
+    )
+
+
+@routes.post("/backups", allow=WRITE)
+@Spec(body={"rescan": bool})
+async def run_backup(call: Call) -> StreamResponse:
+    """Create a backup at the configured destination now. `rescan` lists the bucket again."""
+    hub, schedule = call.hub, require_schedule(call.hub.backups)
+    node, rescan = hub.node.settings.name, parameters.flag(call, "rescan")
+    details = {"about": node, "node": node}
+    await hub.store.transact(
+        audit.record, operator_origin(call), "backup.create", details, call.now
+    )
+    result: dict[str, object] = {"location": schedule.location, "node": node}
+    try:
+        outcome = await schedule.run(hub.backup_source(), rescan=rescan)
+    except IncompleteBackup as error:
+        result |= {"name": error.name, "complete": False, "bytes": None, "warning": str(error)}
+    except OSError as error:
+        raise Unavailable(f"backup failed: {error.strerror or error}") from None
+    else:
+        result |= {"name": outcome.file, "complete": True}
+        result |= {"bytes": outcome.size, "warning": outcome.warning}
+    return json_response(result)
+
+
+@routes.post("/backups/claim", allow=WRITE)
+@Spec(body={"dry_run": bool})
+async def claim_backups(call: Call) -> StreamResponse:
+    """Make this cluster the owner of its backup prefix, and report the displaced clusters."""
+    hub, schedule = call.hub, require_schedule(call.hub.backups)
+    dry_run, source = parameters.dry_run(call), hub.backup_source()
+    if not isinstance(schedule, BucketSchedule):
+        raise StateConflict("a backup directory has no owner; only S3 destinations are claimed")
+    await hub.store.barrier()  # a partitioned node may have been removed from its cluster
+    before, cluster = await schedule.read_ownership(source), hub.node.status().cluster
+    markers = (before.owner, *before.other_writers)
+    displaced = {each.cluster: each for each in markers if each and each.cluster != cluster}
+    if not dry_run and before.state != "owned":
+        # Recorded first: a claim allows deletion, so it must never take effect without a record.
+        details = {"about": schedule.location, "displaced": ", ".join(sorted(displaced))}
+        origin = operator_origin(call)
+        await hub.store.transact(audit.record, origin, "backup.claim", details, call.now)
+        await schedule.claim(source)
+    return json_response(
+        {
+            "location": schedule.location,
+            "cluster": cluster,
+            "claimed": not dry_run,
+            "displaced": list(displaced.values()),
+        }
+    )
