@@ -124,11 +124,13 @@ def test_invalid_commands_are_detected(line):
 async def test_operator_snippets_run(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     (tmp_path / "passphrase.txt").write_text("correct horse battery\n")
-    lines = [snippets.render(name, TARGET) for name in snippets.CATALOG]
     async with operated(tmp_path) as node:
+        target = snippets.Target(node.hub.url, "acme", node.hub.hub.keys.fingerprint)
+        lines = [snippets.render(name, target) for name in snippets.CATALOG]
         await node.hub.organization("acme", await node.hub.user("mara"))
         for line in lines:
             if line.startswith("hexhub "):
-                output = await node(*shlex.split(line)[1:])
+                output = await node(*shlex.split(line)[1:], UPSTREAM_REPO_URL=target.url)
                 assert output.code == 0, output.err
     assert (tmp_path / "hub.tar.gz").exists()
+    assert (tmp_path / "data/upstream.pem").read_bytes() == node.hub.hub.keys.public_key_pem
