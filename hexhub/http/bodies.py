@@ -94,10 +94,12 @@ async def read_file(call: Call, size_max: int) -> bytes:
     return await _read(call.request, size_max)
 
 
-async def parse(request: BaseRequest, json_values_max: int) -> Mapping[str, object]:
+async def parse(
+    request: BaseRequest, json_values_max: int, *, strict: bool = False
+) -> Mapping[str, object]:
     """The fields of a parsed body; empty for any other body, which is not read.
 
-    Raises BadRequest, TooLarge, TimedOut.
+    `strict` rejects a value that is not an object. Raises BadRequest, TooLarge, TimedOut.
     """
     of = kind(request)
     if of is None or not request.body_exists or _is_scim(request):
@@ -117,6 +119,8 @@ async def parse(request: BaseRequest, json_values_max: int) -> Mapping[str, obje
         except Malformed as error:
             raise BadRequest(str(error)) from None
     value = await _decoded(partial(_decode, of, json_values_max), data)
+    if strict and not isinstance(value, dict):
+        raise BadRequest("The request body must be a JSON object.")
     return value if isinstance(value, dict) else {}
 
 

@@ -71,7 +71,7 @@ async def _read_parameters(call: Call, spec: Spec) -> None:
     if request.body_exists and bodies.kind(request) != (None if spec.upload else "json"):
         # Ignoring the body would also ignore its `dry_run`.
         raise BadRequest(f"Send the body with Content-Type: {BYTES if spec.upload else JSON}.")
-    call.body = await bodies.parse(request, bodies.PARSED_SIZE_MAX)
+    call.body = await bodies.parse(request, bodies.PARSED_SIZE_MAX, strict=True)
     if request.body_exists and not spec.upload:
         await _check_credential(call)  # it may have been revoked while the body was arriving
     parameters.reject_unsupported_dry_run(call)

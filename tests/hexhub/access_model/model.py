@@ -36,6 +36,8 @@ class Credential:
     source: Credential | None = None
     """The credential that was exchanged for this token."""
     revoked: bool = False
+    admin: str | None = None
+    """`admin` or `admin:read`, for a key that has only this permission."""
 
     def __repr__(self):
         return self.label
@@ -85,7 +87,7 @@ class Model:
         self.blocked_by = {user: set() for user in roles}
         self.packages = {(r, name): Package(r, name) for r in (ORG, PUBLIC) for name in names}
         self.invitations, self.in_file = [], set()
-        self.approvals = 0
+        self.approvals, self.hub_admins = 0, {"root"}
 
     # Permissions
 
@@ -111,6 +113,9 @@ class Model:
         owner, narrow = credential.owner, credential.only_package
         if credential.revoked or not self.is_active(owner):
             return False
+        if credential.admin or action in ("admin", "admin:read"):
+            granted = credential.admin and action in (credential.admin, "admin:read")
+            return bool(granted) and owner in self.hub_admins
         if action in ("publish", "revert", "manage"):
             if narrow not in (None, package):
                 return False

@@ -21,7 +21,7 @@ from hypothesis.stateful import (
 )
 
 from hexhub import schema
-from hexhub.domain.accounts import invitations, organizations, suspension
+from hexhub.domain.accounts import invitations, organizations, suspension, users as user_accounts
 from hexhub.domain.auth import keys
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core.audit import OPERATOR
@@ -69,6 +69,7 @@ class AccessControl(RuleBasedStateMachine):
         self.wait = self.loop.run_until_complete
         self.model = Model(ROLES | {"root": "admin"}, NAMES)
         self.packages = list(self.model.packages.values())
+        self.admin_keys = []
         self.credentials, self.logins, self.otp, self.serial = [], {}, {}, count()
 
     def teardown(self):
@@ -92,6 +93,7 @@ class AccessControl(RuleBasedStateMachine):
         assert self._create_key(bob, ORG, None)
         assert self._exchange_key(self.credentials[-1])
         assert self._invite(bob, "admin")
+        assert self._toggle_hub_admin("ann")
         assert self._require_approvals(None, approvals)
         assert self._restrict(core, trusted_only)
 
@@ -270,6 +272,23 @@ class AccessControl(RuleBasedStateMachine):
             self.model.remove_member(user)
         self.model.roles |= members
         self.model.in_file = set(members)
+        return True
+
+    @operation
+    def promote_or_demote(self, random):
+        return self._toggle_hub_admin(random.choice(("ann", "bob")))
+
+    def _toggle_hub_admin(self, user):
+        if not self.operate(user_accounts.set_admin, user, user not in self.model.hub_admins):
+            return False
+        self.model.hub_admins ^= {user}
+        for key in self.admin_keys:
+            key.revoked |= key.owner == user
+        for level in ("admin", "admin:read") if user in self.model.hub_admins else ():
+            secret = self.wait(self.hub.key(user, level)).authorization
+            self.admin_keys.append(
+                Credential(f"{level} of {user}", secret, frozenset({user}), user, admin=level)
+            )
         return True
 
     # Credentials
@@ -481,6 +500,13 @@ class AccessControl(RuleBasedStateMachine):
             if self.model.has_role(user, "read"):
                 for action in PROBES if user == "root" else ("list members",):
                     assert self.attempt(credential, action, None, PROBES[action], "GET"), user
+
+    @invariant()
+    def only_admin_keys_of_active_administrators_reach_the_admin_api(self):
+        for key in (*self.admin_keys, self.logins["ann"], self.credentials[-1]):
+            for level, path in (("admin", "setup"), ("admin:read", "whoami")):
+                accepted = self.attempt(key, level, None, f"/api/admin/{path}", "GET")
+                assert bool(accepted) == self.model.allows(key, level), key
 
     @invariant()
     def authors_cannot_approve(self):
