@@ -15,6 +15,7 @@ from typing import Any
 
 import aiohttp
 import msgspec
+import structlog
 from aiohttp.client_proto import ResponseHandler
 from aiohttp.web import BaseRequest, StreamResponse
 from yarl import URL
@@ -149,7 +150,11 @@ class _Relayed(Streamed):
     async def send(self, request: BaseRequest) -> None:
         """Send the body and close the stream."""
         async with self._opened:
-            await super().send(request)
+            try:
+                await super().send(request)
+            except aiohttp.ClientError as error:
+                structlog.get_logger().warning("forwarded response truncated", reason=str(error))
+                raise ConnectionResetError from error
 
 
 class _SocketConnector(aiohttp.BaseConnector):

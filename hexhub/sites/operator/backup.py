@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import gzip
 from collections.abc import AsyncIterator
 
 from aiohttp.web import StreamResponse
@@ -29,6 +30,8 @@ from hexhub.sites.operator.specs import Spec
 
 routes = Routes(operator_pipeline)
 SECRET_MIN = 32
+KEEPALIVE_S = 20.0
+EMPTY_GZIP_MEMBER = gzip.compress(b"", mtime=0)
 
 
 @routes.post("/backup", allow=WRITE)
@@ -45,8 +48,22 @@ async def create(call: Call) -> StreamResponse:
         passphrase=passphrase,
         tables_only=parameters.flag(call, "tables_only"),
     )
+    pieces = _keep_alive(pieces)
     first = await anext(pieces)  # an early error returns a status instead of truncating the stream
     return Streamed(200, {"Content-Type": "application/gzip"}, _all(first, pieces))
+
+
+async def _keep_alive(pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Send empty gzip members until the snapshot is ready, so that a proxy does not time out."""
+    first = asyncio.ensure_future(anext(pieces))
+    try:
+        while not (await asyncio.wait([first], timeout=KEEPALIVE_S))[0]:
+            yield EMPTY_GZIP_MEMBER
+    except BaseException:
+        first.cancel()
+        raise
+    async for piece in _all(first.result(), pieces):
+        yield piece
 
 
 async def _all(first: bytes, pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
