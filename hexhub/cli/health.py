@@ -17,6 +17,9 @@ PATHS = {"all": "/health", "live": "/health/live", "read": "/health/read", "read
 
 def request_health(options: Options, path: str) -> tuple[int, bytes]:
     """GET a path on the node or hub and return status and body. Raises Failed if unreachable."""
+    if options.target_node is not None:
+        value = options.request("GET", "/health/all" if path == PATHS["all"] else path)
+        return value["status"], json.dumps(value["body"]).encode()
     if options.is_remote:
         with options.hub_client.connection.open(Request("GET", path)) as response:
             return response.status, response.data
@@ -46,7 +49,7 @@ def request_health(options: Options, path: str) -> tuple[int, bytes]:
 def health(options: Options, part: str, as_json: bool) -> None:
     """Check the health of a node.
 
-    With --hub, checks the node that receives the request, and needs no login.
+    With --hub, checks the node that receives the request, and needs no login. --node needs one.
     Exit code 6: the node is unhealthy or unreachable.
     """
     status, body = request_health(options, PATHS[part])

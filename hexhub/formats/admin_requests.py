@@ -51,6 +51,8 @@ ROUTES = {
     "POST /cluster/members/{name}/remove": Behavior(job="cluster remove"),
     "POST /compact": Behavior(Scope.NODE, "compact"),
     "POST /config/reload": Behavior(Scope.NODE),
+    "GET /health/{check}": Behavior(Scope.NODE_STATE),
+    "GET /whoami": Behavior(Scope.NODE_STATE),
     "GET /tasks": Behavior(Scope.NODE_STATE),
     "GET /storage": Behavior(Scope.NODE_STATE, "storage stats"),
     "GET /storage/status": Behavior(Scope.NODE_STATE),

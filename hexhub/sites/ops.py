@@ -2,23 +2,19 @@
 
 from __future__ import annotations
 
-import re
-
 import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core.actors import Actor
-from hexhub.domain.rules import upstream_names
-from hexhub.errors import BadRequest, Forbidden, HubError, Unauthenticated
+from hexhub.errors import Forbidden, HubError, Unauthenticated
 from hexhub.formats import ip_addresses
 from hexhub.http import auth, otp, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
-from hexhub.hub import Hub
 from hexhub.metrics.page import CONTENT_TYPE, Metrics
-from hexhub.sites.shared import admin_networks, cluster_members
+from hexhub.sites.shared import admin_networks, cluster_members, health_checks
 
 ANYONE = Access("anyone")
 ADMINISTRATOR = Access("an administrator", credentials=True, permission="write")
@@ -49,7 +45,7 @@ async def status(call: Call) -> StreamResponse:
 @routes.get("/health/live", allow=ANYONE)
 async def live(call: Call) -> StreamResponse:
     """Liveness check: the process is responding."""
-    return _json({"status": "ok"})
+    return _json(*await health_checks.live(call))
 
 
 @routes.get("/health/read", allow=ANYONE)
@@ -58,94 +54,19 @@ async def read(call: Call) -> StreamResponse:
 
     With `max_stale`, the node's data must be at most that many seconds old.
     """
-    reason = cluster_members.out_of_service(call.hub)
-    if (max_stale := call.query.get("max_stale")) is not None:
-        if not re.fullmatch(r"[0-9]{1,9}", max_stale):
-            raise BadRequest("max_stale must be a whole number of seconds")
-        if not call.hub.node.in_sync_within(int(max_stale)):
-            reason = reason or "stale"
-    with call.hub.store.view() as view:
-        applied = view.applied
-    return _json({"status": reason or "ok", "applied": applied}, 503 if reason else 200)
+    return _json(*await health_checks.read(call))
 
 
 @routes.get("/health/ready", allow=ANYONE)
 async def ready(call: Call) -> StreamResponse:
     """Readiness check: this node accepts writes."""
-    missing = await _not_ready_reason(call.hub)
-    return _json({"status": missing or "ok"}, 503 if missing else 200)
-
-
-async def _not_ready_reason(hub: Hub) -> str | None:
-    """Return the reason why this node cannot accept writes, or None."""
-    if reason := cluster_members.out_of_service(hub):
-        return reason
-    state = hub.node.status()
-    if state.disk_read_only:
-        return "disk read-only"
-    if not state.quorum:
-        return "no quorum"
-    if state.disk_free < hub.node.settings.disk_reserve:
-        return "disk full"
-    if not await hub.storage.writable():
-        return "storage cannot be written"
-    return None
-
-
-def _upstream(hub: Hub) -> dict[str, object]:
-    """Return the upstream's health, which does not affect the node's status."""
-    if hub.mirror is None:
-        return {}
-    circuit, settings = hub.mirror.upstream.circuit.state, hub.mirror.upstream.settings
-    with hub.store.view() as view:
-        clashes = len(upstream_names.list_conflicts(view))
-    return {
-        "upstream": {
-            "ok": circuit == "closed" and not clashes and not settings.key_unknown,
-            "circuit": circuit,
-            "offline": settings.offline,
-            **({"key_unknown": True} if settings.key_unknown else {}),
-            "name_clashes": clashes,
-        }
-    }
+    return _json(*await health_checks.ready(call))
 
 
 @routes.get("/health", allow=ANYONE)
 async def health(call: Call) -> StreamResponse:
     """Return the health of each component."""
-    state = call.hub.node.status()
-    missing = await _not_ready_reason(call.hub)
-    writable = await call.hub.storage.writable()
-    room = state.disk_free >= call.hub.node.settings.disk_reserve and not state.disk_read_only
-    return _json(
-        {
-            "status": "degraded" if missing else "ok",
-            "node": state.node,
-            **({"reason": missing} if missing else {}),
-            "parts": {
-                "cluster": {
-                    "ok": state.quorum and not call.hub.node.former_member,
-                    "role": state.role,
-                    **(
-                        {"refused": cluster_members.describe_rejected_peers(state)}
-                        if state.refused
-                        else {}
-                    ),
-                },
-                "tables": {"ok": room, "applied": state.applied},
-                "storage": {
-                    "ok": writable and call.hub.storage.damaged == 0,
-                    "writable": writable,
-                    "damaged": call.hub.storage.damaged,
-                    "missing": call.hub.storage.damage.missing,
-                    "ownership": call.hub.files.collector.ownership.status.state,
-                    "behind": call.hub.storage.behind,
-                },
-                **_upstream(call.hub),
-            },
-        },
-        503 if missing else 200,
-    )
+    return _json(*await health_checks.components(call))
 
 
 @routes.get("/api/cluster/status", allow=ANYONE)

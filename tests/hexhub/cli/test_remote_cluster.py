@@ -11,6 +11,7 @@ from datetime import timedelta
 import msgspec
 import pytest
 import pytest_asyncio
+from structlog.testing import capture_logs
 
 from hexhub.backup import read, write
 from hexhub.cli import job_polling
@@ -45,7 +46,8 @@ class Pair:
 
     async def __call__(self, *arguments, key=None):
         environ = {"HEXHUB_HUB": self.a.url, "HEXHUB_API_KEY": key or self.key}
-        return await asyncio.to_thread(run, *map(str, arguments), environ=environ)
+        with capture_logs():  # The nodes share standard output with the command.
+            return await asyncio.to_thread(run, *map(str, arguments), environ=environ)
 
     async def start(self, path, *, through=None, node="b", key=None, body=None):
         headers = {"Idempotency-Key": key or os.urandom(8).hex()}
@@ -173,7 +175,7 @@ async def test_a_command_stays_on_the_first_node_that_describes_itself(pair, mon
 
     monkeypatch.setattr(remote_execution, "execute", recording)
     assert (await pair("doctor")).err.count("hexhub: node a\n") == 1
-    assert targets["/api/admin/tasks"] == targets["/api/admin/storage/status"] == "a"
+    assert targets["/api/admin/health/all"] == targets["/api/admin/storage/status"] == "a"
 
 
 async def test_a_write_that_is_not_idempotent_is_never_repeated(pair, monkeypatch):

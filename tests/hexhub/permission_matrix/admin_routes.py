@@ -11,6 +11,7 @@ READ = (
     "GET /cluster",
     "GET /cluster/clocks",
     "GET /grants/review",
+    "GET /health/{check}",
     "GET /hooks",
     "GET /import/releases",
     "GET /issuers",

@@ -1,0 +1,112 @@
+"""The health checks of a node."""
+
+from __future__ import annotations
+
+import re
+
+from hexhub.domain.rules import upstream_names
+from hexhub.errors import BadRequest
+from hexhub.http.call import Call
+from hexhub.hub import Hub
+from hexhub.sites.shared import cluster_members
+
+Result = tuple[dict[str, object], int]
+"""The response body and status."""
+
+
+async def live(call: Call) -> Result:
+    """Liveness check: the process is responding."""
+    return {"status": "ok"}, 200
+
+
+async def read(call: Call) -> Result:
+    """Read health check: return 200 if this node serves reads, or else 503.
+
+    With `max_stale`, the node's data must be at most that many seconds old.
+    """
+    reason = cluster_members.out_of_service(call.hub)
+    if (max_stale := call.query.get("max_stale")) is not None:
+        if not re.fullmatch(r"[0-9]{1,9}", max_stale):
+            raise BadRequest("max_stale must be a whole number of seconds")
+        if not call.hub.node.in_sync_within(int(max_stale)):
+            reason = reason or "stale"
+    with call.hub.store.view() as view:
+        applied = view.applied
+    return ({"status": reason or "ok", "applied": applied}, 503 if reason else 200)
+
+
+async def ready(call: Call) -> Result:
+    """Readiness check: this node accepts writes."""
+    missing = await _not_ready_reason(call.hub)
+    return ({"status": missing or "ok"}, 503 if missing else 200)
+
+
+async def _not_ready_reason(hub: Hub) -> str | None:
+    """Return the reason why this node cannot accept writes, or None."""
+    if reason := cluster_members.out_of_service(hub):
+        return reason
+    state = hub.node.status()
+    if state.disk_read_only:
+        return "disk read-only"
+    if not state.quorum:
+        return "no quorum"
+    if state.disk_free < hub.node.settings.disk_reserve:
+        return "disk full"
+    if not await hub.storage.writable():
+        return "storage cannot be written"
+    return None
+
+
+def _upstream(hub: Hub) -> dict[str, object]:
+    """Return the upstream's health, which does not affect the node's status."""
+    if hub.mirror is None:
+        return {}
+    circuit, settings = hub.mirror.upstream.circuit.state, hub.mirror.upstream.settings
+    with hub.store.view() as view:
+        clashes = len(upstream_names.list_conflicts(view))
+    return {
+        "upstream": {
+            "ok": circuit == "closed" and not clashes and not settings.key_unknown,
+            "circuit": circuit,
+            "offline": settings.offline,
+            **({"key_unknown": True} if settings.key_unknown else {}),
+            "name_clashes": clashes,
+        }
+    }
+
+
+async def components(call: Call) -> Result:
+    """Return the health of each component."""
+    state = call.hub.node.status()
+    missing = await _not_ready_reason(call.hub)
+    writable = await call.hub.storage.writable()
+    room = state.disk_free >= call.hub.node.settings.disk_reserve and not state.disk_read_only
+    return (
+        {
+            "status": "degraded" if missing else "ok",
+            "node": state.node,
+            **({"reason": missing} if missing else {}),
+            "parts": {
+                "cluster": {
+                    "ok": state.quorum and not call.hub.node.former_member,
+                    "role": state.role,
+                    **(
+                        {"refused": cluster_members.describe_rejected_peers(state)}
+                        if state.refused
+                        else {}
+                    ),
+                },
+                "tables": {"ok": room, "applied": state.applied},
+                "storage": {
+                    "ok": writable and call.hub.storage.damaged == 0,
+                    "writable": writable,
+                    "damaged": call.hub.storage.damaged,
+                    "missing": call.hub.storage.damage.missing,
+                    "ownership": call.hub.files.collector.ownership.status.state,
+                    "behind": call.hub.storage.behind,
+                },
+                **_upstream(call.hub),
+            },
+        },
+        503 if missing else 200,
+    )
