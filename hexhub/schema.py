@@ -1386,6 +1386,8 @@ class Invitation(Record, kw_only=True):
     """The accountable user. Differs from `invited_by` when an organization key sent it."""
     key: str | None = None
     """The lookup of that organization key. Revoking the key cancels the invitation."""
+    privileged: bool = False
+    """Whether it was sent with operator authority, which needs no role in the organization."""
     created_at: datetime
     expires_at: datetime
 

@@ -45,6 +45,8 @@ def is_valid(view: View, row: Invitation, now: datetime) -> bool:
     user = view.get(User, name)
     if user is None or user.disabled:
         return False
+    if row.privileged and user.admin:
+        return True
     return organizations.role_of(view, row.organization, name) == "admin"
 
 
@@ -91,6 +93,7 @@ def invite(
         invited_by=origin.by,
         created_by=origin.creator,
         key=origin.actor.key_lookup if origin.actor.organization else None,
+        privileged=origin.operator,
         created_at=now,
         expires_at=now + LIFETIME,
     )

@@ -79,7 +79,12 @@ def disable(tx: Transaction, origin: Origin, username: str, now: datetime) -> No
     if row is not None:
         tx.delete(row)
         audit.record(
-            tx, origin, "security.update", audit_params.user(users.find(tx, username)), now
+            tx,
+            origin,
+            "security.update",
+            audit_params.user(users.find(tx, username)),
+            now,
+            user=username,
         )
         _notify(tx, username, "two_factor_disabled", now)
 

@@ -24,6 +24,7 @@ from hexhub.tasks import audit_chain
 routes = Routes(operator_pipeline)
 
 LINES_MAX = 500
+PLACE_DIGITS_MAX = 12
 
 
 @routes.get("/audit", allow=READ)
@@ -46,10 +47,12 @@ def _moment(text: str | None) -> datetime | None:
         return None
     try:
         moment = datetime.fromisoformat(text)
-    except ValueError:
+        return moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
+    except (ValueError, OverflowError):
         raise BadRequest("since: must be an ISO 8601 date or time, such as 2026-01-31") from None
-    return moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
 
 
 def _place(text: str | None) -> int:
-    return int(text) if text and text.isascii() and text.isdigit() else 0
+    if text and not (text.isascii() and text.isdigit() and len(text) <= PLACE_DIGITS_MAX):
+        raise BadRequest("after: must be the `place` of a record")
+    return int(text or 0)

@@ -160,11 +160,11 @@ def _published_at(call: Call) -> datetime | None:
         return None
     try:
         moment = datetime.fromisoformat(text)
-    except ValueError:
+        if moment.tzinfo is None:
+            raise BadRequest("published_at must have a time zone")
+        return moment.astimezone(UTC)
+    except (ValueError, OverflowError):
         raise BadRequest("published_at must be in ISO 8601") from None
-    if moment.tzinfo is None:
-        raise BadRequest("published_at must have a time zone")
-    return moment.astimezone(UTC)
 
 
 def _compare(call: Call, read: tarball.Tarball) -> None:

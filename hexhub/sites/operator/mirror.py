@@ -8,7 +8,7 @@ from datetime import datetime
 
 from aiohttp.web import StreamResponse
 
-from hexhub.errors import HubError, Invalid, NotFound, RefusedByRule, TooLarge
+from hexhub.errors import HubError, Invalid, Malformed, NotFound, RefusedByRule, TooLarge
 from hexhub.formats.version import Version
 from hexhub.http import blobs, bodies, parameters
 from hexhub.http.call import Call
@@ -57,7 +57,10 @@ async def fetch(call: Call) -> StreamResponse:
     name, version = body.get("name"), body.get("version")
     if not isinstance(name, str) or not isinstance(version, str):
         raise Invalid({"name": "name and version are required"})
-    Version.parse(version)
+    try:
+        Version.parse(version)
+    except Malformed as error:
+        raise Invalid({"version": str(error)}) from None
     with call.hub.store.view() as view:
         ours = view.get(Package, PUBLIC, name) is not None
     if ours and name not in mirror.preferred:

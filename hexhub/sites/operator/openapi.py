@@ -93,13 +93,18 @@ def _operation(route: Route) -> dict[str, object]:
         operation["requestBody"] = {"required": True, "content": {BYTES: {}}}
     elif spec.body:
         required = [name for name, kind in spec.body.items() if is_required(kind)]
-        properties = {name: msgspec.json.schema(kind) for name, kind in spec.body.items()}
+        properties = {name: _schema(kind) for name, kind in spec.body.items()}
         schema = {"type": "object", "properties": properties, "required": required}
         operation["requestBody"] = {
             "required": bool(required),
             "content": {JSON: {"schema": schema}},
         }
     return operation
+
+
+def _schema(kind: object) -> dict[str, Any]:
+    # msgspec treats `object` as a custom type.
+    return msgspec.json.schema(kind, schema_hook=lambda _: {"description": "Any JSON value."})
 
 
 def _parameters(route: Route, spec: Spec) -> Iterator[dict[str, object]]:

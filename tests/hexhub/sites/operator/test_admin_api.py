@@ -2,6 +2,7 @@
 
 import inspect
 import re
+from itertools import count
 from urllib.parse import quote, urlencode, urljoin
 
 import pytest
@@ -21,6 +22,7 @@ ROUTES = sorted(
     key=lambda route: route.pattern.endswith(("/remove", "/delete")),
 )
 SECRET = "do-not-disclose-this-value"
+serial = count()
 VALUES = {
     **dict.fromkeys(("organization", "repository", "org"), "acme"),
     **dict.fromkeys(("user", "username", "who", "admin"), "mara"),
@@ -76,11 +78,13 @@ async def send(caller, route, **changed):
         values["kind"] = "github"
     if spec.body.get("admin") is bool:
         del values["admin"]
+    if route.pattern == "/import/release":
+        values["version"] = f"2.0.{next(serial)}"
+    data = package("core", values["version"]) if spec.upload else None
     values |= changed
     path = re.sub(r"\{(\w+)\}", lambda m: quote(str(values.get(m[1], "xyz")), ""), route.pattern)
     query = urlencode({name: values[name] for name in spec.query if name in values})
     body = {name: values[name] for name in spec.body if name in values}
-    data = package("core", "2.0.0") if spec.upload else None
     return await caller.request(route.method, f"{API}{path}?{query}", json=body or None, data=data)
 
 
@@ -97,7 +101,7 @@ async def test_every_change_is_attributed_to_the_administrator(hub, root):
         elif route.method != "GET" and response.status < 300 and not added:
             unaudited.append(f"{route.method} {route.pattern}")
     # With these parameters, the hub is already in the requested state.
-    assert unaudited == []
+    assert unaudited == [], str(unaudited)
 
 
 async def test_audit_records_name_the_affected_account_and_no_secret(hub, root):
@@ -150,6 +154,15 @@ async def test_publisher_added_with_an_admin_key_can_fetch(hub, root):
         assert job_keys.fetch_problem(view, next(view.scan(Publisher)), "acme") is None
 
 
+async def test_invitation_is_valid_while_its_sender_administers_the_hub(hub, root):
+    sender = await hub.user("otto", admin=True, permissions=("admin",))
+    path = f"{API}/orgs/acme/invitations"
+    await sender.post(path, {"email": "a@example.org", "role": "admin"})
+    assert len((await root.get(path)).value) == 1
+    await root.post(f"{API}/users/otto/admin", {"admin": False})
+    assert (await root.get(path)).value == []
+
+
 async def test_link_header_leads_through_all_pages_and_keeps_filters(hub, root):
     for _ in range(3):
         await hub.key("mara", "api")
@@ -199,10 +212,8 @@ async def test_malformed_parameters_cause_no_server_error(tmp_path, values):
                 for value in values:
                     response = await send(root, route, **{name: value})
                     if response.status == 500:
-                        failed.append(
-                            f"{route.pattern} {name}={value!r:.30} {hub.faults[-1][-400:]}"
-                        )
-        assert not failed, "\n".join(failed)
+                        failed.append(f"{route.pattern} {name}={value!r:.30}")
+        assert not failed, "\n".join((*failed, *(fault[-500:] for fault in hub.faults)))
 
 
 def test_declarations_match_the_handlers():
