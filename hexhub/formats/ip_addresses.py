@@ -9,6 +9,8 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_add
 Address = IPv4Address | IPv6Address
 Network = IPv4Network | IPv6Network
 
+PROXY_HEADERS = ("x-forwarded-for", "forwarded", "x-real-ip", "via")
+"""Headers that show that a request passed through a proxy."""
 HOPS_MAX = 32
 MEMOIZED_LENGTH_MAX = 256
 

@@ -23,6 +23,7 @@ from yarl import URL
 from cluster import ClusterError, Member, Node
 from cluster.streams import FrameReader, FrameWriter, StreamPeer
 from hexhub.errors import MemberTooOld, NoResponse, NotFound, Unavailable
+from hexhub.formats.ip_addresses import PROXY_HEADERS
 from hexhub.http import bodies
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
@@ -33,7 +34,7 @@ FIRST_SCHEMA = 3
 PIECE = 256 * 1024
 RESPONSE_TIMEOUT_S = 300.0
 NOT_FORWARDED = frozenset(
-    {"connection", "keep-alive", "transfer-encoding", "te", "upgrade", "expect", "x-forwarded-for"}
+    {"connection", "keep-alive", "transfer-encoding", "te", "upgrade", "expect", *PROXY_HEADERS}
 )
 
 

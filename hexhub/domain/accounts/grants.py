@@ -53,6 +53,17 @@ def from_key(key: Key) -> Grant:
     return Grant("key", organization, key.name, key.made_by or "", key.created_at, command)
 
 
+def keys_for_other_users(view: View, now: datetime) -> Iterator[Grant]:
+    """Yield the active personal keys that a hub administrator created for another user."""
+    for key in view.scan(Key):
+        kind, _, user = key.owner.partition(":")
+        by = key.made_by or ""
+        delegated = kind == "user" and by.startswith("user:") and by != key.owner
+        if delegated and key.provenance is None and not key.revoked(now):
+            command = f"hexhub key revoke {quote_argument(key.name)} --user {user}"
+            yield Grant("key", HUB, key.name, by, key.created_at, command)
+
+
 def from_publisher(view: View, row: Publisher) -> Grant:
     """Describe a trusted publisher as a grant, with the command that removes it."""
     package = f"{row.repository}/{row.package}"

@@ -102,6 +102,7 @@ def _active(view: View, now: datetime) -> Iterator[Grant]:
     yield from (grants.from_publisher(view, row) for row in view.scan(Publisher))
     yield from (grants.from_webhook(view, row) for row in view.scan(Hook))
     yield from _invitations(view, now)
+    yield from grants.keys_for_other_users(view, now)
 
 
 def _organization_keys(view: View, now: datetime) -> Iterator[Key]:
@@ -118,7 +119,7 @@ def _invitations(view: View, now: datetime) -> Iterator[Grant]:
 def concerns(view: View, now: datetime) -> list[Concern]:
     """Return the grants that their creator is no longer permitted to create, with reasons.
 
-    Grants are organization keys, trusted publishers, webhooks and invitations.
+    Grants are organization keys, keys for other users, trusted publishers, webhooks and invitations.
     """
     found: list[tuple[Grant, str | None]] = []
     for key in _organization_keys(view, now):
@@ -130,7 +131,7 @@ def concerns(view: View, now: datetime) -> list[Concern]:
         grant = grants.from_publisher(view, current)
         found.append((grant, _publisher_problem(view, current, grant)))
     webhooks = (grants.from_webhook(view, hook) for hook in view.scan(Hook))
-    others = (*webhooks, *_invitations(view, now))
+    others = (*webhooks, *_invitations(view, now), *grants.keys_for_other_users(view, now))
     found += [(grant, _creator_problem(view, grant, "admin")) for grant in others]
     return [Concern(grant, reason) for grant, reason in found if reason]
 

@@ -33,7 +33,7 @@ def require_allowed(call: Call) -> None:
 def _proxy_hides_client(call: Call) -> bool:
     """Whether `call.ip` may be a proxy's address, which is often inside the allowed networks."""
     headers = call.request.headers
-    if not any(name in headers for name in ("X-Forwarded-For", "Forwarded", "X-Real-IP", "Via")):
+    if not any(name in headers for name in ip_addresses.PROXY_HEADERS):
         return False
     peer = ip_addresses.parse(call.request.remote or "")
     if peer is None or not ip_addresses.in_networks(peer, call.hub.limits.proxies):
