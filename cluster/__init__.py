@@ -22,7 +22,14 @@ from cluster.errors import (
     TooLarge,
 )
 from cluster.node import Node
-from cluster.offline import addresses_on_disk, members_on_disk, plan, recover, restore
+from cluster.offline import (
+    addresses_on_disk,
+    members_on_disk,
+    plan,
+    recover,
+    replicas_on_disk,
+    restore,
+)
 from cluster.plan import Plan
 from cluster.settings import NodeSettings
 from cluster.status import Figures, Member, Status
@@ -63,5 +70,6 @@ __all__ = [
     "members_on_disk",
     "plan",
     "recover",
+    "replicas_on_disk",
     "restore",
 ]

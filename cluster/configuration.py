@@ -1,26 +1,95 @@
-"""Raft configuration changes: log entries that add or remove a member."""
+"""The Raft configuration, and the log entries that change it."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 import msgspec
 
-from cluster.errors import SchemaTooNew
+from cluster.errors import DECODE_ERRORS, SchemaTooNew
 
 MEMBERSHIP = b"\x02"
 """The first byte of an entry that changes the members."""
 
 ADD, REMOVE = "add", "rem"
+"""ADD adds a voter or promotes a replica. REMOVE is permanent."""
+ADD_REPLICA, EXPIRE, FORGET = "replica", "expire", "forget"
+"""ADD_REPLICA adds a replica or demotes a voter. EXPIRE removes a replica that may return, and
+FORGET stops listing it as expired. All three require `log_entries.REPLICAS_VERSION`."""
 
 
 class MemberChange(msgspec.Struct, frozen=True, array_like=True):
-    """The addition or removal of a member, with its address at that time."""
+    """The addition, removal or new role of a member, with its address at that time."""
 
     kind: str
     member: str
     host: str
     port: int
+
+
+class NonVoters(msgspec.Struct, frozen=True):
+    """Member IDs that are stored apart from the voters, where older programs never read them."""
+
+    replicas: tuple[str, ...] = ()
+    expired: tuple[str, ...] = ()
+    removed: tuple[str, ...] = ()
+
+
+NO_NON_VOTERS = NonVoters()
+
+
+class Configuration(msgspec.Struct, frozen=True):
+    """The member IDs as of one log entry. The four sets are disjoint."""
+
+    voters: frozenset[str]
+    replicas: frozenset[str] = frozenset()
+    expired: frozenset[str] = frozenset()
+    """Former replicas that were absent for too long, and may still serve stale reads."""
+    removed: frozenset[str] = frozenset()
+    """Former members that left or were removed by an operator. They never rejoin as replicas."""
+
+    @classmethod
+    def from_stored(cls, voters: tuple[str, ...], rest: NonVoters) -> Configuration:
+        """Build a configuration from its form in the journal and in snapshots."""
+        return cls(*map(frozenset, (voters, rest.replicas, rest.expired, rest.removed)))
+
+    def to_stored(self) -> tuple[tuple[str, ...], NonVoters]:
+        """Return the arguments of `from_stored`."""
+        rest = (tuple(sorted(ids)) for ids in (self.replicas, self.expired, self.removed))
+        return tuple(sorted(self.voters)), NonVoters(*rest)
+
+    @property
+    def members(self) -> frozenset[str]:
+        """The voters and replicas."""
+        return self.voters | self.replicas
+
+    @property
+    def tracked(self) -> frozenset[str]:
+        """The members and the expired replicas."""
+        return self.members | self.expired
+
+    def allows(self, change: MemberChange) -> bool:
+        """Whether a change is valid. Another one may have preceded it since it was requested."""
+        member = change.member
+        if change.kind == EXPIRE:
+            return member in self.replicas
+        if change.kind == FORGET:
+            return member in self.expired
+        if change.kind == REMOVE:
+            return member in self.tracked
+        excluded = self.voters | self.expired if change.kind == ADD else self.replicas
+        return member not in excluded | self.removed
+
+    def apply(self, change: MemberChange) -> Configuration:
+        """Return the configuration after a change."""
+
+        def updated(ids: frozenset[str], kind: str) -> frozenset[str]:
+            return ids | {change.member} if change.kind == kind else ids - {change.member}
+
+        return Configuration(
+            updated(self.voters, ADD),
+            updated(self.replicas, ADD_REPLICA),
+            updated(self.expired, EXPIRE),
+            updated(self.removed, REMOVE),
+        )
 
 
 _decode = msgspec.msgpack.Decoder(MemberChange).decode
@@ -37,22 +106,11 @@ def decode(entry: bytes) -> MemberChange | None:
         return None
     try:
         change = _decode(entry[1:])
-    except msgspec.MsgspecError as error:
+    except DECODE_ERRORS as error:
         raise SchemaTooNew(f"the log contains an unreadable membership change: {error}") from None
-    if change.kind not in (ADD, REMOVE):
+    if change.kind not in (ADD, REMOVE, ADD_REPLICA, EXPIRE, FORGET):
         raise SchemaTooNew(f"the log contains an unknown membership change: {change.kind}")
     return change
-
-
-def apply_changes(members: Iterable[str], changes: Iterable[MemberChange]) -> frozenset[str]:
-    """The members after these changes."""
-    found = set(members)
-    for change in changes:
-        if change.kind == ADD:
-            found.add(change.member)
-        else:
-            found.discard(change.member)
-    return frozenset(found)
 
 
 def name_of(member: str) -> str:

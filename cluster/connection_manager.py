@@ -12,7 +12,7 @@ import msgspec
 
 from cluster.configuration import name_of
 from cluster.discovery import Discovery
-from cluster.errors import LinkRefused
+from cluster.errors import DECODE_ERRORS, LinkRefused
 from cluster.files import replace_file
 from cluster.handshake import Address, Hello, Link
 from cluster.raft import Raft
@@ -25,6 +25,8 @@ FIRST_RETRY_SECONDS: Final = 0.1
 LAST_RETRY_SECONDS: Final = 0.5
 PASSIVE_WAIT_SECONDS: Final = 1.0
 """The member with the smaller id waits this long for the other to connect."""
+REPLICA_WAIT_SECONDS: Final = 3.0
+"""A voter dials a replica only this often. Replicas dial first, unless they do not know the voter."""
 ADDRESSES: Final = "addresses"
 """The file name of the address book in the data directory."""
 REDISCOVER_AFTER: Final = 4
@@ -41,7 +43,7 @@ class AddressBook:
             self.addresses = msgspec.json.decode(path.read_bytes(), type=dict[str, Address])
         except FileNotFoundError:
             pass
-        except msgspec.MsgspecError:
+        except DECODE_ERRORS:
             log.warning("%s cannot be read: members will be looked up again", path)
 
     def update(self, found: dict[str, Address]) -> None:
@@ -50,6 +52,10 @@ class AddressBook:
         if any(self.addresses.get(member) != where for member, where in known.items()):
             self.addresses |= known
             replace_file(self._path, msgspec.json.encode(self.addresses))
+
+    def forget(self, member: str) -> None:
+        """Discard an address. The next update saves the file."""
+        self.addresses.pop(member, None)
 
     def resolve(self, who: str, members: frozenset[str]) -> Address | None:
         """The address of a member by id or name."""
@@ -93,7 +99,12 @@ class ConnectionManager:
         loop = asyncio.get_running_loop()
         try:
             while True:
-                for member in self._raft.others:
+                neighbors = self._raft.neighbors
+                for member in self._tries.keys() - neighbors:
+                    task = self._tries[member].task
+                    if task is None or task.done():
+                        del self._tries[member]
+                for member in neighbors:
                     self._ensure_connected(member, loop.time())
                 await asyncio.sleep(POLL_SECONDS)
         finally:
@@ -110,14 +121,17 @@ class ConnectionManager:
         if self._raft.carrier.has(member):
             self._tries.pop(member, None)
             return
-        attempt = self._tries.get(member)
+        raft, attempt = self._raft, self._tries.get(member)
+        least = REPLICA_WAIT_SECONDS if member in raft.replicas else 0.0
         if attempt is None:
-            wait = 0.0 if self._raft.member > member else PASSIVE_WAIT_SECONDS
-            attempt = self._tries[member] = _Reconnect(now + wait)
+            wait = 0.0 if raft.replica or raft.member > member else PASSIVE_WAIT_SECONDS
+            attempt = self._tries[member] = _Reconnect(now + max(wait, least))
         if attempt.task is not None and attempt.task.done():
             attempt.task = None
         if attempt.task is None and now >= attempt.at:
-            attempt.at = now + min(FIRST_RETRY_SECONDS * 2**attempt.failures, LAST_RETRY_SECONDS)
+            # Without the cap, a long absence would overflow the float.
+            wait = min(FIRST_RETRY_SECONDS * 2 ** min(attempt.failures, 16), LAST_RETRY_SECONDS)
+            attempt.at = now + max(wait, least)
             attempt.task = asyncio.create_task(self._dial(member, attempt))
 
     async def _dial(self, member: str, attempt: _Reconnect) -> None:
@@ -134,6 +148,16 @@ class ConnectionManager:
             link.close()
         attempt.failures += 1
 
+    async def connect_to_leader(self, name: str, members: dict[str, Address]) -> None:
+        """Connect to a leader that may have joined or moved during this member's absence.
+
+        Raises OSError, LinkRefused.
+        """
+        for member, address in members.items():
+            known = member in self._raft.others and self._book.addresses.get(member) == address
+            if name_of(member) == name and not known and not self._raft.has_wire(member):
+                self.register_link(await self._streams.dial(address, RAFT))
+
     def register_link(self, link: Link) -> None:
         """Hand a connection to the Raft log after its handshake, whichever side opened it."""
         self._book.update({link.peer.member: link.peer.address})
@@ -148,4 +172,7 @@ class ConnectionManager:
         if self._discovery is not None and (known is None or failures >= REDISCOVER_AFTER):
             peers = await self._discovery.peers()
             found += [(p.host, p.port) for p in peers if p.name == name_of(member) and p.port]
-        return list(dict.fromkeys(found))
+        # An absent member's address may have been reused. Dialing it would replace a live connection.
+        raft = self._raft
+        taken = {self._book.addresses.get(one) for one in raft.neighbors if raft.has_wire(one)}
+        return [address for address in dict.fromkeys(found) if address not in taken]

@@ -7,7 +7,7 @@ for unresponsive peers.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, Protocol
@@ -33,11 +33,11 @@ class RaftState(Protocol):
 
     @property
     def others(self) -> frozenset[str]:
-        """The IDs of the other members."""
+        """The IDs of the other voters."""
 
     @property
-    def members(self) -> frozenset[str]:
-        """The IDs of all members."""
+    def voters(self) -> frozenset[str]:
+        """The IDs of all voters."""
 
 
 class Contact:
@@ -65,14 +65,19 @@ class Contact:
         if held_up > PAUSED_SECONDS:
             self._majority_at = max(self._majority_at, now + RECONNECT_SECONDS)
         self._heard |= dict.fromkeys(heard, now)
-        self.current_until = max(self.current_until, lease_until)
-        if lease_until > now or 2 * (len(heard) + 1) > len(facts.members):
+        if lease_until > 0:  # negative without any lease
+            self.current_until = max(self.current_until, lease_until)
+        if lease_until > now or 2 * len(facts.others - heard) < len(facts.voters):
             self._majority_at = now
         if led:
             self._led_at = now
         self.cut_off = (
             now - self._majority_at > CUT_SECONDS or now - self._led_at > LEADERLESS_SECONDS
         )
+
+    def forget(self, member: str) -> None:
+        """Discard the last contact with a former member."""
+        self._heard.pop(member, None)
 
     def save_lease_time(self, path: Path) -> None:
         """Save the time of the last valid lease as a file's modification time."""
@@ -90,16 +95,17 @@ class Contact:
                 self.current_until = max(self.current_until, self._clock() - ago)
 
     def stale_members(
-        self, applied: dict[str, int], index: int, believes: float
+        self, members: Iterable[str], applied: dict[str, int], index: int, believes: float
     ) -> dict[str, float]:
         """Map each member that has not applied `index` to its remaining seconds of stale reads.
 
         `believes` is how long a member serves stale reads after its last lease.
         """
         now = self._clock()
-        found = {}
-        for member in sorted(self._facts.others):
+        found: dict[str, float] = {}
+        for member in sorted(members):
             left = self._heard.get(member, self._began) + SLACK_SECONDS + believes - now
             if applied.get(member, 0) < index and left > 0:
-                found[name_of(member)] = left
+                name = name_of(member)  # an expired replica may share it with its replacement
+                found[name] = max(left, found.get(name, 0.0))
         return found

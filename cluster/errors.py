@@ -1,5 +1,10 @@
 """The exceptions of the cluster package."""
 
+import msgspec
+
+DECODE_ERRORS = (msgspec.MsgspecError, UnicodeDecodeError)
+"""The exceptions for malformed input. msgspec does not wrap the one for invalid UTF-8."""
+
 
 class ClusterError(Exception):
     """Base class of this package's exceptions."""

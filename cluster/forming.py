@@ -60,6 +60,8 @@ async def join_or_form(node: FreshNode, membership: Membership) -> None:
             except (ClusterError, OSError, TimeoutError) as error:
                 node.waits_for = f"the cluster at {format_address(member)}: {error}"
                 log.warning("failed to join the cluster: %s", error)
+        elif settings.replica:
+            node.waits_for = "a cluster to join as a replica"
         elif len(names := sorted({name, *fresh})) < expect or name in fresh:
             node.waits_for = f"{expect} fresh nodes, found {', '.join(names)}"
             node.lacks = max(0, expect - len(names))

@@ -27,7 +27,7 @@ from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from cluster.errors import LinkRefused
+from cluster.errors import DECODE_ERRORS, LinkRefused
 
 PROTOCOL: Final = 1
 """The newest supported protocol version."""
@@ -249,7 +249,7 @@ async def _read_hello(link: Link) -> Hello:
     frame = await link.read(HELLO_BYTES_MAX)
     try:
         hello = _hello.decode(frame or b"")
-    except msgspec.MsgspecError:
+    except DECODE_ERRORS:
         raise LinkRefused("the peer sent an unsupported handshake") from None
     if hello.protocol > PROTOCOL or (hello.speaks or hello.protocol) < OLDEST:
         raise LinkRefused(

@@ -17,9 +17,9 @@ from typing import overload
 import msgspec
 
 from cluster import configuration
-from cluster.configuration import MemberChange
+from cluster.configuration import NO_NON_VOTERS, Configuration, MemberChange, NonVoters
 from cluster.disk import Log, ReadOnlyHandler
-from cluster.errors import Damaged, SchemaTooNew
+from cluster.errors import DECODE_ERRORS, Damaged, SchemaTooNew
 from cluster.files import Durations
 
 LogEntry = tuple[bytes, int, int]
@@ -40,6 +40,8 @@ class Identity(msgspec.Struct, frozen=True):
     """The first configuration. Settings and discovery never change it afterwards."""
     format: int = FORMAT
     """The format of the whole directory. Programs that know only older formats refuse it."""
+    joins_as_replica: bool = False
+    """The role that this node requests while the log does not list it as a member."""
 
 
 class Journal:
@@ -62,6 +64,7 @@ class Journal:
         self.changes: dict[int, MemberChange] = {}
         """Entries that change the members, by index."""
         self._base: tuple[int, tuple[str, ...]] = (1, ())
+        self._non_voters = NO_NON_VOTERS
         self._load()
 
     def set_read_only_handler(self, handler: ReadOnlyHandler) -> None:
@@ -78,39 +81,56 @@ class Journal:
         self.sync()
         self._log.compact()
 
-    def begin(self, base: tuple[LogEntry, LogEntry], identity: Identity) -> None:
+    def begin(
+        self,
+        base: tuple[LogEntry, LogEntry],
+        identity: Identity,
+        non_voters: NonVoters = NO_NON_VOTERS,
+    ) -> None:
         """Initialize an empty journal with two base entries and an identity."""
         for entry in base:
             self.add(*entry)
         self._values[b"identity"] = msgspec.msgpack.encode(identity)
         self.identity = identity
-        self.rebase(base[1][1], identity.members)
+        self.rebase(base[1][1], identity.members, non_voters)
         self.sync()
 
     def replace_identity(self, identity: Identity) -> None:
         """Give the data a new cluster and member identity; durable."""
         self._values[b"identity"] = msgspec.msgpack.encode(identity)
         self.identity = identity
-        self.rebase(self.last_index, identity.members)
+        self.rebase(self.last_index, identity.members, NO_NON_VOTERS)
         self.setCurrentTerm(self._term, None)
 
     def raise_format(self) -> None:
         """Raise the format before anything is written that older programs would misread; durable."""
         if self.identity.format < FORMAT:
-            self.identity = msgspec.structs.replace(self.identity, format=FORMAT)
-            self._values[b"identity"] = msgspec.msgpack.encode(self.identity)
-            self.sync()
+            self._update_identity(msgspec.structs.replace(self.identity, format=FORMAT))
 
-    def rebase(self, index: int, members: tuple[str, ...]) -> None:
+    def join_as_replica(self) -> None:
+        """Record durably that this node must never request membership as a voter."""
+        if not self.identity.joins_as_replica:
+            self._update_identity(msgspec.structs.replace(self.identity, joins_as_replica=True))
+
+    def _update_identity(self, identity: Identity) -> None:
+        self.identity = identity
+        self._values[b"identity"] = msgspec.msgpack.encode(identity)
+        self.sync()
+
+    def rebase(self, index: int, voters: tuple[str, ...], non_voters: NonVoters) -> None:
         """Record the members as of entry `index`, so that earlier entries can be deleted."""
-        self._base = index, tuple(members)
+        self._base, self._non_voters = (index, tuple(voters)), non_voters
         self._values[b"base"] = msgspec.msgpack.encode(self._base)
+        self._values[b"non-voters"] = msgspec.msgpack.encode(non_voters)
 
-    def members_at(self, index: int) -> frozenset[str]:
+    def configuration_at(self, index: int) -> Configuration:
         """The members after entry `index`, counting every entry up to it, committed or not (C8)."""
-        start, members = self._base
-        changes = [one for at, one in sorted(self.changes.items()) if start < at <= index]
-        return configuration.apply_changes(members, changes)
+        start, voters = self._base
+        found = Configuration.from_stored(voters, self._non_voters)
+        for at, change in sorted(self.changes.items()):
+            if start < at <= index:
+                found = found.apply(change)
+        return found
 
     def __len__(self) -> int:
         return len(self._terms)
@@ -194,7 +214,7 @@ class Journal:
         self._cut = (self.first_index, self.first_index + entryTo)
         if self._base[0] < self.first_index + entryTo:
             at = self.first_index + entryTo
-            self.rebase(at, tuple(sorted(self.members_at(at))))
+            self.rebase(at, *self.configuration_at(at).to_stored())
         self.first_index += entryTo
         self.bytes -= sum(self._sizes[:entryTo])
         del self._terms[:entryTo], self._sizes[:entryTo]
@@ -316,7 +336,9 @@ class Journal:
                 self._base = msgspec.msgpack.decode(
                     values[b"base"], type=tuple[int, tuple[str, ...]]
                 )
-        except msgspec.MsgspecError as error:
+            if b"non-voters" in values:
+                self._non_voters = msgspec.msgpack.decode(values[b"non-voters"], type=NonVoters)
+        except DECODE_ERRORS as error:
             raise Damaged(f"the journal metadata is unreadable: {error}") from None
         for index, sealed in self._log.entries():
             command, term = _decode_entry(index, sealed)

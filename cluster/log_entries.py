@@ -3,6 +3,7 @@
 The first byte of an entry is its version:
 
 version 1: Commit, Stage, Migrate
+version 2: the same commands; membership changes may concern replicas
 
 Every version up to `VERSION` can be read. New entries use the highest version that all members
 support, which is stored in the state.
@@ -12,9 +13,10 @@ from __future__ import annotations
 
 import msgspec
 
-from cluster.errors import SchemaTooNew
+from cluster.errors import DECODE_ERRORS, SchemaTooNew
 
-VERSION = 1
+VERSION = 2
+REPLICAS_VERSION = 2
 PROPOSAL_ID_BYTES = 16
 
 
@@ -95,6 +97,14 @@ def join(proposals: list[bytes], version: int = 1) -> bytes:
     return bytes((version, 0xDD)) + len(proposals).to_bytes(4, "big") + b"".join(proposals)
 
 
+def automatic_version(supported: int) -> int:
+    """The version to switch to once all members support `supported`.
+
+    REPLICAS_VERSION waits for the first replica, so that it prevents no rollback without need.
+    """
+    return supported - 1 if supported == REPLICAS_VERSION else supported
+
+
 def version_of(entry: bytes) -> int:
     """The version of the commands in an entry; 0 for an entry without commands."""
     return int.from_bytes(entry[:1], "big")
@@ -106,7 +116,7 @@ def decode(entry: bytes) -> tuple[Proposal, ...]:
         raise SchemaTooNew("the log holds an entry written by a newer version of this program")
     try:
         return _decode(entry[1:])
-    except msgspec.MsgspecError as error:
+    except DECODE_ERRORS as error:
         raise SchemaTooNew(f"the log holds an entry this program cannot read: {error}") from None
 
 

@@ -1,7 +1,7 @@
-"""Membership operations: form, join, leave, remove and transfer leadership.
+"""Membership operations: form, join, leave, remove, change roles and transfer leadership.
 
 Requests use the `members` stream, which accepts any node that has the secret. A joining node first
-copies a snapshot and the entries after it, starts with that data, and only then becomes a voter.
+copies a snapshot and the entries after it, starts with that data, and only then becomes a member.
 """
 
 from __future__ import annotations
@@ -16,14 +16,16 @@ from typing import Any, Final, Protocol
 
 import msgspec
 
-from cluster import recovery
-from cluster.configuration import ADD, REMOVE, MemberChange, name_of
-from cluster.errors import LinkRefused, NoLeader, NotJoined
+from cluster import log_entries, recovery, roles
+from cluster.configuration import ADD, ADD_REPLICA, EXPIRE, REMOVE, MemberChange, name_of
+from cluster.errors import DECODE_ERRORS, LinkRefused, NoLeader, NotJoined
 from cluster.handshake import Address, Hello
 from cluster.membership_messages import (
+    AddReplica,
     Done,
     Entries,
     Fetch,
+    FetchAsReplica,
     Knock,
     More,
     No,
@@ -31,6 +33,7 @@ from cluster.membership_messages import (
     Remove,
     Reply,
     Request,
+    SetRole,
     Standing,
     Stands,
     Transfer,
@@ -43,6 +46,7 @@ from cluster.promises import load_promise, save_promise
 from cluster.raft import Raft
 from cluster.snapshots import Meta, load, new_digest
 from cluster.streams import FrameReader, FrameWriter, Streams
+from cluster.versions import Versions, replicas_unsupported
 
 log = logging.getLogger(__name__)
 
@@ -56,6 +60,9 @@ BEHIND_MAX: Final = 5000
 DEADLINE_SECONDS: Final = 8.0
 REQUEST_SECONDS: Final = 2.0
 RETRY_SECONDS: Final = 0.25
+STALLED_COPY_SECONDS: Final = 300.0
+"""The leader abandons the copy for a joining node that makes no progress for this long."""
+CHANGE_IN_PROGRESS: Final = No("another membership change is in progress", again=True)
 
 
 class LocalNode(Protocol):
@@ -78,6 +85,10 @@ class LocalNode(Protocol):
         """Whether the operator drained this node, so that it avoids leadership."""
 
     @property
+    def replica(self) -> bool:
+        """Whether this node is a replica, or is going to join as one."""
+
+    @property
     def words(self) -> int: ...
     @property
     def addresses(self) -> dict[str, Address]:
@@ -90,10 +101,9 @@ class LocalNode(Protocol):
 class Membership:
     """Sends and serves membership requests."""
 
-    def __init__(self, here: LocalNode) -> None:
+    def __init__(self, here: LocalNode, versions: Versions) -> None:
         self._here = here
-        self.agreeing = asyncio.Lock()
-        """Prevents adding a member while the entry version or schema number is being raised."""
+        self._versions = versions
         here.streams.serve(SERVICE, self._serve, open=True)
 
     # Outgoing requests
@@ -118,7 +128,9 @@ class Membership:
         ):
             return isinstance(await send_request(reader, writer, Promise()), Done)
 
-    async def fetch(self, target: Address, room: Callable[[int], bool]) -> dict[str, Address]:
+    async def fetch(
+        self, target: Address, room: Callable[[int], bool], *, replica: bool
+    ) -> dict[str, Address]:
         """Download the leader's data into a staging directory, which the next start adopts.
 
         Returns the members' addresses. Raises OSError, TimeoutError, NotJoined.
@@ -126,7 +138,9 @@ class Membership:
         member = f"{secrets.token_hex(8)}/{self._here.name}"
         for _ in range(5):
             async with self._here.streams.meet(target, SERVICE) as (peer, reader, writer):
-                await writer.write(encode(Fetch()))
+                request = FetchAsReplica() if replica else Fetch()
+                _check_supported(request, peer)
+                await writer.write(encode(request))
                 first = await reader.read() or b""
                 reply = decode_reply(first)
                 if reply is None:
@@ -135,7 +149,7 @@ class Membership:
                         raise NotJoined(
                             f"not enough disk space: joining needs {2 * meta.size} bytes"
                         )
-                    await self._copy(meta, member, reader, writer)
+                    await self._copy(meta, member, reader, writer, replica=replica)
                     return meta.addresses | {peer.member: peer.address}
             if not isinstance(reply, No) or reply.leader is None:
                 raise NotJoined(
@@ -145,11 +159,30 @@ class Membership:
         raise NotJoined("the members do not agree on a leader: try again")
 
     async def request_membership(self, index: int) -> None:
-        """Request that the leader add this node as a voter.
+        """Request that the leader add this node, in the role that it joined with.
 
         Raises NotJoined after a permanent rejection, NoLeader, OSError.
         """
-        await self._send_to_leader(Knock(index))
+        await self._send_to_leader(AddReplica() if self._here.replica else Knock(index))
+
+    async def rejoin(self, raft: Raft, target: Address) -> None:
+        """Request through `target` that this expired replica be added again.
+
+        Raises NotJoined, OSError, LinkRefused.
+        """
+
+        def record(done: Callable[[None, int], None]) -> None:
+            # Catching up replays the expiry, during which this node must not ask to be a voter.
+            raft.journal.join_as_replica()
+            done(None, 0)
+
+        await _await(lambda done: raft.call(lambda: record(done)))
+        if isinstance(reply := await self._send_request(target, AddReplica()), No):
+            raise NotJoined(reply.why)
+
+    async def set_role(self, name: str, *, replica: bool) -> None:
+        """Promote or demote a member. Raises NotJoined, NoLeader."""
+        await self._send_to_leader(SetRole(name, replica))
 
     async def remove(self, name: str) -> None:
         """Remove a member. Raises NotJoined, NoLeader."""
@@ -182,12 +215,15 @@ class Membership:
 
     async def _send_request(self, target: Address, request: Request) -> Reply | None:
         async with asyncio.timeout(DEADLINE_SECONDS):
-            async with self._here.streams.open(target, SERVICE) as (reader, writer):
-                reply = await send_request(reader, writer, request)
+            reply = await self._exchange(target, request)
             if isinstance(reply, No) and reply.leader is not None and reply.leader != target:
-                async with self._here.streams.open(reply.leader, SERVICE) as (reader, writer):
-                    reply = await send_request(reader, writer, request)
+                reply = await self._exchange(reply.leader, request)
         return reply
+
+    async def _exchange(self, target: Address, request: Request) -> Reply:
+        async with self._here.streams.meet(target, SERVICE) as (peer, reader, writer):
+            _check_supported(request, peer)
+            return await send_request(reader, writer, request)
 
     def _leader_first(self) -> list[Address]:
         raft, book = self._here.raft, self._here.addresses
@@ -198,9 +234,11 @@ class Membership:
         return list(dict.fromkeys(found))
 
     async def _copy(
-        self, meta: Meta, member: str, reader: FrameReader, writer: FrameWriter
+        self, meta: Meta, member: str, reader: FrameReader, writer: FrameWriter, *, replica: bool
     ) -> None:
-        copy = await asyncio.to_thread(recovery.JoinCopy, self._here.directory, meta, member)
+        copy = await asyncio.to_thread(
+            recovery.JoinCopy, self._here.directory, meta, member, replica=replica
+        )
         try:
             while piece := await reader.read():
                 await asyncio.to_thread(copy.write, piece)
@@ -227,6 +265,9 @@ class Membership:
             reply: Reply = No("this version does not support the request")
             if request is not None:
                 reply = await self._handle(request, peer)
+            if isinstance(request, FetchAsReplica) and isinstance(reply, Done):
+                await self._serve_copy(reader, writer)
+                return
             await writer.write(encode(reply))
 
     async def _handle(self, request: Request, peer: Hello | None) -> Reply:
@@ -239,7 +280,24 @@ class Membership:
                 return refused
         if (refused := self._redirect_to_leader()) is not None:
             return refused
+        try:
+            return await self._handle_as_leader(request, peer)
+        except (NotJoined, NoLeader) as error:
+            return No(str(error), again=isinstance(error, NoLeader))
+
+    async def _handle_as_leader(self, request: Request, peer: Hello | None) -> Reply:
+        raft = self._here.raft
+        assert raft is not None
         match request:
+            case FetchAsReplica():
+                if (refused := self._join_rejection(peer, replica=True)) is not None:
+                    return refused
+                await self._versions.enable_replicas(raft)  # older programs reject the copy too
+                return Done()
+            case AddReplica() if peer is not None:
+                return await self._add_replica(raft, peer)
+            case SetRole(name, replica):
+                return await self._set_role(raft, name, replica=replica)
             case Knock(index) if peer is not None:
                 return await self._add_member(peer, index)
             case Remove(name):
@@ -251,16 +309,20 @@ class Membership:
     def _report_state(self, peer: Hello | None, index: int) -> Stands:
         here, raft = self._here, self._here.raft
         if raft is None:
-            return Stands(True, 0, {}, "", False)
+            return Stands(not here.replica, 0, {}, "", False)
         known = {one: here.addresses[one] for one in raft.members if one in here.addresses}
         out = peer is not None and peer.member not in raft.members and raft.applied >= index > 0
-        return Stands(False, raft.applied, known, name_of(raft.leader or ""), out, here.drained)
+        may_rejoin = peer is not None and _may_be_replica(raft, peer)
+        leader = name_of(raft.leader or "")
+        return Stands(False, raft.applied, known, leader, out, here.drained, may_rejoin)
 
     def _promise(self, peer: Hello | None) -> Reply:
         """Grant a promise to the first node that requests one, and never to another."""
         here = self._here
         if peer is None or here.raft is not None:
             return No("this node is part of a cluster already")
+        if here.replica:
+            return No("a replica does not form a cluster")
         kept = load_promise(here.directory)
         if kept is None:
             save_promise(here.directory, peer.name)
@@ -268,7 +330,7 @@ class Membership:
             return No(f"this node has promised to let {kept} form the cluster")
         return Done()
 
-    def _join_rejection(self, peer: Hello | None) -> No | None:
+    def _join_rejection(self, peer: Hello | None, *, replica: bool = False) -> No | None:
         """Return the reason why `peer` cannot become a member, or None."""
         raft = self._here.raft
         if raft is None:
@@ -285,8 +347,8 @@ class Membership:
                 f"the cluster's log is written in version {self._here.words}, {peer.name} (version "
                 f"{peer.version}) reads up to {peer.words}: run the same version on both"
             )
-        same = [one for one in raft.members if name_of(one) == peer.name and one != peer.member]
-        if same:
+        replaceable = raft.replicas - raft.peers.reachable() if replica else frozenset()
+        if _named(raft.members - replaceable - {peer.member}, peer.name):
             return No(
                 f"a member named {peer.name} already exists: choose another name, or remove that "
                 "member first if its data is lost"
@@ -332,11 +394,11 @@ class Membership:
             await writer.write(encode(named))
             while piece := await asyncio.to_thread(file.read, PIECE_BYTES):
                 digest.update(piece)
-                await writer.write(piece)
+                await asyncio.wait_for(writer.write(piece), STALLED_COPY_SECONDS)
         if digest.digest() != meta.digest:
             raft.call(lambda: raft.snapshots.discard_damaged(meta))
         await writer.write(b"")
-        while (frame := await reader.read()) is not None:
+        while (frame := await asyncio.wait_for(reader.read(), STALLED_COPY_SECONDS)) is not None:
             request = decode_request(frame)
             reply: Reply = No("unexpected request")
             if isinstance(request, More):
@@ -350,42 +412,97 @@ class Membership:
         assert raft is not None
         if peer.member in raft.members:
             return Done()
+        if peer.member in raft.configuration.removed:
+            return No(f"{peer.name} was removed: it must join again")
         if raft.commit - index > BEHIND_MAX:
             return No(f"{peer.name} is {raft.commit - index} entries behind: it must join again")
         host, port = peer.address
         log.info("%s was added as a member at %s:%d", peer.member, host, port)
-        async with self.agreeing:
+        async with self._versions.lock:
             return self._join_rejection(peer) or await self._change(
                 raft, MemberChange(ADD, peer.member, host, port)
             )
 
+    async def _add_replica(self, raft: Raft, peer: Hello) -> Reply:
+        if not _may_be_replica(raft, peer):
+            return No(f"{peer.name} was removed or belongs to another cluster: it must join again")
+        await self._versions.enable_replicas(raft)
+        async with self._versions.lock:
+            if peer.member in raft.members:
+                return Done()
+            if (refused := self._join_rejection(peer, replica=True)) is not None:
+                return refused
+            for replaced in _named(raft.replicas, peer.name):
+                reply = await self._change(raft, MemberChange(EXPIRE, replaced, "", 0))
+                if isinstance(reply, No):
+                    return reply
+            log.info("adding %s as a replica at %s:%d", peer.member, *peer.address)
+            return await self._change(raft, MemberChange(ADD_REPLICA, peer.member, *peer.address))
+
+    async def _set_role(self, raft: Raft, name: str, *, replica: bool) -> Reply:
+        # Only a committed role is reported as done.
+        configuration = raft.configuration
+        changing, _ = await _await(lambda done: raft.call(lambda: done(raft.changing, 0)))
+        if changing or configuration is not raft.configuration:
+            return CHANGE_IN_PROGRESS
+        found = _named(configuration.members, name)
+        if not found:
+            return No(f"no member is called {name}")
+        member = found[0]
+        if (member in configuration.replicas) == replica:
+            return Done()
+        if replica:
+            await roles.check_demotion(raft, member)
+            await self._versions.enable_replicas(raft)
+        else:
+            await roles.check_promotion(raft, member)
+        if member == raft.member:
+            return await self._step_down()
+        async with self._versions.lock:
+            if configuration is not raft.configuration:  # the checks are outdated
+                return CHANGE_IN_PROGRESS
+            log.info("%s %s", "demoting" if replica else "promoting", member)
+            address = self._here.addresses.get(member, ("", 0))
+            kind = ADD_REPLICA if replica else ADD
+            return await self._change(raft, MemberChange(kind, member, *address))
+
     async def _remove(self, name: str) -> Reply:
         raft = self._here.raft
         assert raft is not None
-        found = [one for one in raft.members if name_of(one) == name]
-        if not found:
-            return Done()
-        if found[0] == raft.member:
+        found = _named(raft.configuration.tracked, name)
+        if raft.member in found:
             if raft.alone:
                 return No(f"{name} is the only member of its cluster")
-            await self._transfer(None)  # a leader cannot remove itself; its successor does
-            return No("leadership is transferred first", again=True)
-        log.info("%s was removed", found[0])
-        return await self._change(raft, MemberChange(REMOVE, found[0], "", 0))
+            return await self._step_down()
+        for member in found:
+            log.info("%s was removed", member)
+            reply = await self._change(raft, MemberChange(REMOVE, member, "", 0))
+            if isinstance(reply, No):
+                return reply
+        return Done()
+
+    async def _step_down(self) -> No:
+        """Transfer leadership. A leader cannot remove or demote itself; its successor does."""
+        reply = await self._transfer(None)
+        return reply if isinstance(reply, No) else No("leadership is transferred first", again=True)
 
     async def _change(self, raft: Raft, change: MemberChange) -> Reply:
         done, _ = await _await(lambda done: raft.change(change, lambda ok: done(ok, 0)))
-        return Done() if done else No("another membership change is in progress", again=True)
+        return Done() if done else CHANGE_IN_PROGRESS
 
     async def _transfer(self, name: str | None) -> Reply:
         raft = self._here.raft
         assert raft is not None
-        found = [one for one in raft.members if name_of(one) == name]
+        found = _named(raft.members, name)
         if name is not None and not found:
             return No(f"no member is called {name}")
         if found and found[0] == raft.member:
             return Done()
         target = found[0] if found else None
+        if target in raft.replicas:
+            return No(f"{name} is a replica and cannot lead: promote it first")
+        if raft.sole_voter:
+            return No(f"{self._here.name} is the only voter: promote a replica first")
         asked, _ = await _await(lambda done: raft.transfer(target, lambda ok: done(ok, 0)))
         for _ in range(40 if asked else 0):
             await asyncio.sleep(0.05)
@@ -394,10 +511,26 @@ class Membership:
         return No("that member is not ready to lead", again=True)
 
 
+def _named(members: frozenset[str], name: str | None) -> list[str]:
+    return sorted(member for member in members if name_of(member) == name)
+
+
+def _may_be_replica(raft: Raft, peer: Hello) -> bool:
+    same_cluster = peer.cluster == raft.journal.identity.cluster
+    return same_cluster and peer.member not in raft.configuration.removed
+
+
+def _check_supported(request: Request, peer: Hello) -> None:
+    """Raise NotJoined instead of sending a request that the peer's program cannot decode."""
+    about_replicas = isinstance(request, FetchAsReplica | AddReplica | SetRole)
+    if about_replicas and peer.words < log_entries.REPLICAS_VERSION:
+        raise NotJoined(replicas_unsupported(f"{peer.name} runs version {peer.version}"))
+
+
 def _meta(frame: bytes) -> Meta:
     try:
         return msgspec.msgpack.decode(frame, type=Meta)
-    except msgspec.MsgspecError:
+    except DECODE_ERRORS:
         raise NotJoined("the peer did not send a snapshot") from None
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import msgspec
 
-from cluster.errors import LinkRefused
+from cluster.errors import DECODE_ERRORS, LinkRefused
 from cluster.handshake import Address
 from cluster.journal import LogEntry
 from cluster.streams import FrameReader, FrameWriter
@@ -20,7 +20,10 @@ class Standing(msgspec.Struct, frozen=True, tag=True):
 
 
 class Stands(msgspec.Struct, frozen=True, tag=True):
-    """A node's state. `fresh`: it has no cluster. `out`: the requester was removed."""
+    """A node's state. `fresh`: it can form a cluster. `out`: the requester is not a member.
+
+    `may_rejoin`: no operator removed the requester, so it can be added as a replica.
+    """
 
     fresh: bool
     applied: int
@@ -28,6 +31,7 @@ class Stands(msgspec.Struct, frozen=True, tag=True):
     leader: str
     out: bool
     drained: bool = False
+    may_rejoin: bool = False
 
 
 class Promise(msgspec.Struct, frozen=True, tag=True):
@@ -50,9 +54,24 @@ class Entries(msgspec.Struct, frozen=True, tag=True):
 
 
 class Knock(msgspec.Struct, frozen=True, tag=True):
-    """Requests to be added as a member. The sender has all entries up to `index`."""
+    """Requests to be added as a voter. The sender has all entries up to `index`."""
 
     index: int
+
+
+class FetchAsReplica(msgspec.Struct, frozen=True, tag=True):
+    """Like Fetch, for a future replica."""
+
+
+class AddReplica(msgspec.Struct, frozen=True, tag=True):
+    """Requests to be added as a replica. An older leader would ignore a new field in Knock."""
+
+
+class SetRole(msgspec.Struct, frozen=True, tag=True):
+    """Requests the promotion or demotion of a member."""
+
+    name: str
+    replica: bool
 
 
 class Remove(msgspec.Struct, frozen=True, tag=True):
@@ -77,7 +96,18 @@ class No(msgspec.Struct, frozen=True, tag=True):
     again: bool = False
 
 
-Request = Standing | Promise | Fetch | More | Knock | Remove | Transfer
+Request = (
+    Standing
+    | Promise
+    | Fetch
+    | More
+    | Knock
+    | Remove
+    | Transfer
+    | FetchAsReplica
+    | AddReplica
+    | SetRole
+)
 Reply = Stands | Entries | Done | No
 _requests: msgspec.msgpack.Decoder[Request] = msgspec.msgpack.Decoder(Request)
 _replies: msgspec.msgpack.Decoder[Reply] = msgspec.msgpack.Decoder(Reply)
@@ -88,7 +118,7 @@ def decode_request(frame: bytes) -> Request | None:
     """Decode a request; None if it is unsupported."""
     try:
         return _requests.decode(frame)
-    except msgspec.MsgspecError:
+    except DECODE_ERRORS:
         return None
 
 
@@ -96,7 +126,7 @@ def decode_reply(frame: bytes) -> Reply | None:
     """Decode a reply; None if the frame is not one."""
     try:
         return _replies.decode(frame)
-    except msgspec.MsgspecError:
+    except DECODE_ERRORS:
         return None
 
 

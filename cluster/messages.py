@@ -11,7 +11,7 @@ from typing import Any, Final, NotRequired, TypedDict
 
 import msgspec
 
-from cluster.errors import LinkRefused
+from cluster.errors import DECODE_ERRORS, LinkRefused
 
 Message = dict[str, Any]
 
@@ -111,7 +111,10 @@ class Settle(TypedDict):
 
 
 class Settled(TypedDict):
+    """Response to Settle. `hears` is as in Pong; older programs omit and ignore it."""
+
     seq: int
+    hears: NotRequired[dict[str, int]]
 
 
 class Taken(TypedDict):
@@ -158,7 +161,7 @@ def decode(frame: bytes) -> Message:
     kind, parse = _decoders[frame[0]]
     try:
         message: Message = parse(frame[1:])
-    except msgspec.MsgspecError as error:
+    except DECODE_ERRORS as error:
         raise LinkRefused(f"invalid {kind} message: {error}") from None
     message["type"] = kind
     return message

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster import log_entries, markers, recovery
-from cluster.configuration import REMOVE, MemberChange, name_of
+from cluster.configuration import EXPIRE, FORGET, REMOVE, MemberChange, name_of
 from cluster.connection_manager import ADDRESSES, POLL_SECONDS, AddressBook, ConnectionManager
 from cluster.discovery import Peer
 from cluster.disk import State
@@ -32,14 +32,16 @@ from cluster.forming import join_or_form
 from cluster.handshake import PROTOCOL, Address, Hello, Link, close_socket, format_address
 from cluster.lock import LOCK, acquire_lock
 from cluster.membership import Membership
-from cluster.migrate import check_schema_supported, is_current, migrate
+from cluster.migrate import check_schema_supported, migrate
 from cluster.raft import Raft
 from cluster.recovery import OpenData
+from cluster.replica_expiry import ReplicaExpiry
 from cluster.settings import DiskSpaceCheck, NodeSettings
 from cluster.status import Figures, Member, Status
 from cluster.store import Store
 from cluster.streams import Streams
 from cluster.table import Schema
+from cluster.versions import Versions
 
 log = logging.getLogger(__name__)
 
@@ -78,7 +80,8 @@ class Node:
         self._ready = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []
         self._incarnation = f"{secrets.token_hex(8)}/{settings.name}"
-        self._hellos: dict[str, Hello] = {}
+        self._versions = Versions(self.store, self._hello, self.snapshot)
+        self._expiry = ReplicaExpiry(settings.replica_expiry_seconds, settings.believe_seconds)
         self._book = AddressBook(settings.directory / ADDRESSES)
         self._at: Address = (settings.advertise, 0)
         self._streams: Streams | None = None
@@ -93,18 +96,17 @@ class Node:
 
         A single member is the leader when this returns. A node that has peers, or is still looking
         for a cluster, returns immediately; `store.barrier()` then waits for a leader.
-        Raises DataInUse, Damaged, SchemaTooNew, DiskFull, DiskFailed, NoLeader, OSError.
+        Raises DataInUse, Damaged, SchemaTooNew, DiskFull, DiskFailed, NoLeader, NotJoined, OSError.
         """
         directory = settings.directory
         directory.mkdir(parents=True, exist_ok=True)
         lock = acquire_lock(directory)
         try:
-            looks = (
-                settings.clustering and settings.secret is not None and settings.bind is not None
-            )
-            fresh = (
-                recovery.is_fresh(directory) and not (directory / recovery.ALONE).exists() and looks
-            )
+            listens = settings.secret is not None and settings.bind is not None
+            empty = recovery.is_fresh(directory) and not (directory / recovery.ALONE).exists()
+            if empty and settings.replica and not listens:
+                raise NotJoined("a replica needs the cluster secret and a bind address")
+            fresh = empty and listens and (settings.clustering or settings.replica)
             opened = None if fresh else await _reconcile(settings)
             rows = State(directory / EMPTY, map_size=1 << 20) if opened is None else opened.state
         except BaseException:
@@ -160,6 +162,16 @@ class Node:
         return self._streams is not None
 
     @property
+    def replica(self) -> bool:
+        """Whether this node is a replica, or is going to join as one."""
+        return self.settings.replica if self._raft is None else self._raft.replica
+
+    @property
+    def staleness(self) -> float | None:
+        """Seconds since this node's lease expired: 0 with a valid one, None if it never had one."""
+        return None if self._raft is None else self._raft.staleness
+
+    @property
     def address(self) -> Address:
         """The advertised address. The port is 0 if the node does not listen."""
         return self._at
@@ -168,11 +180,11 @@ class Node:
         """Wait until this member has all acknowledged writes, and new writes wait for it.
 
         That requires every reachable peer, not only the leader, to respond to a ping. The wait for
-        peers is limited to KNOWN_SECONDS. Raises NoLeader.
+        peers is limited to KNOWN_SECONDS. Writes never wait for a replica. Raises NoLeader.
         """
         await self.store.barrier()
         raft = self.raft
-        if raft.alone:
+        if raft.sole_voter or raft.replica:
             return
         since, end = time.monotonic(), self._loop.time() + KNOWN_SECONDS
         while True:
@@ -226,27 +238,31 @@ class Node:
     def members(self) -> tuple[Member, ...]:
         """The members as this node sees them, itself first; only itself before it has joined."""
         raft = self._raft
+        newest = self._newest_index()
         own = Member(
             name=self.settings.name,
             role=self._role(),
             reachable=True,
             applied=0 if raft is None else raft.applied,
-            lag=0,
+            lag=max(0, newest - self.store.applied) if self.replica else 0,
+            replica=self.replica,
             address=format_address(self._at),
             version=self.settings.version,
             schema=self.schema.number,
         )
         if raft is None:
             return (own,)
-        reachable = raft.peers.reachable()
+        configuration = raft.configuration
+        reachable = raft.peers.reachable() | (raft.peers.live_peers() - raft.neighbors)
         others = []
-        for member in sorted(raft.others, key=name_of):
-            role = "leader" if self._leader == member else "follower"
+        for member in sorted(configuration.members - {raft.member}, key=name_of):
+            replica = member in configuration.replicas
+            role = "replica" if replica else "leader" if self._leader == member else "follower"
             at = raft.peers.applied.get(member, 0)
-            hello = self._hellos.get(member)
+            hello = self._versions.hellos.get(member)
             where = format_address(self._book.addresses.get(member, ("", 0)))
             version, schema = ("", 0) if hello is None else (hello.version, hello.schema)
-            lag = max(0, raft.commit - at)
+            lag = max(0, newest - at)
             others.append(
                 Member(
                     name_of(member),
@@ -258,15 +274,43 @@ class Node:
                     version,
                     schema,
                     first_release=hello is not None and not hello.speaks,
+                    replica=replica,
                 )
             )
         return (own, *others)
 
-    async def join(self, target: Address | Peer) -> None:
+    def _newest_index(self) -> int:
+        """The highest index known to be committed. A lagging replica learns it from pings."""
+        raft = self._raft
+        if raft is None:
+            return 0
+        reported = [raft.peers.applied.get(one, 0) for one in raft.others] if raft.replica else []
+        return max([raft.commit, *reported])
+
+    def voters(self) -> tuple[Member, ...]:
+        """The members that count toward a quorum."""
+        return tuple(member for member in self.members() if not member.replica)
+
+    def expired_replicas(self) -> tuple[str, ...]:
+        """The names of replicas that were removed for absence and may still serve stale reads."""
+        expired = () if self._raft is None else self._raft.configuration.expired
+        return tuple(sorted({name_of(member) for member in expired}))
+
+    async def promote(self, name: str) -> None:
+        """Turn a replica that has caught up into a voter. Raises NotJoined, NoLeader."""
+        await self._require_membership().set_role(name, replica=False)
+        await self.store.barrier()
+
+    async def demote(self, name: str) -> None:
+        """Turn a voter into a replica. A leader steps down first. Raises NotJoined, NoLeader."""
+        await self._require_membership().set_role(name, replica=True)
+        await self.store.barrier()
+
+    async def join(self, target: Address | Peer, replica: bool | None = None) -> None:
         """Copy the data of the cluster at this address; the next open starts with it.
 
         This node's own data is then discarded. Raises NotJoined if rejected, and OSError or
-        TimeoutError if the target is unreachable.
+        TimeoutError if the target is unreachable. `replica` overrides `NodeSettings.replica`.
         """
         raft = self._raft
         if raft is not None and not raft.alone and not self.removed:
@@ -278,7 +322,8 @@ class Node:
             raise NotJoined(f"the target node is also named {hello.name}: names must differ")
         if stands.fresh:
             raise NotJoined(f"{hello.name} is not part of a cluster yet")
-        book = await membership.fetch(address, self.settings.room)
+        replica = self.settings.replica if replica is None else replica
+        book = await membership.fetch(address, self.settings.room, replica=replica)
         self._book.update(book | stands.members | {hello.member: address})
         if raft is None:
             await self.begin()
@@ -286,7 +331,7 @@ class Node:
     async def leave(self) -> None:
         """Leave the cluster. The data is moved to `left/` when the node is closed.
 
-        Raises NotJoined when it is the only member, NoLeader.
+        Raises NotJoined when it is the only voter, NoLeader.
         """
         if self.raft.alone:
             raise NotJoined(f"{self.settings.name} is the only member of its cluster")
@@ -330,7 +375,7 @@ class Node:
 
     async def _yield_leadership(self) -> None:
         """Transfer leadership to a member that is not drained; a drained one would pass it back."""
-        for member in sorted(self.members()[1:], key=lambda each: each.lag):
+        for member in sorted(self.voters()[1:], key=lambda each: each.lag):
             address = self._resolve(member.name)
             if not (self.leading and member.reachable and address):
                 continue
@@ -390,6 +435,8 @@ class Node:
             waits_for=self.waits_for,
             lacks=self.lacks,
             refused={} if self._streams is None else self._streams.refused,
+            replica=self.replica,
+            staleness=self.staleness,
         )
 
     @property
@@ -420,6 +467,8 @@ class Node:
         raft = self._raft
         if raft is None or not raft.standing:
             return "joining"
+        if raft.replica:
+            return "replica"
         if raft.leading:
             return "leader"
         return "candidate" if raft.leader is None else "follower"
@@ -504,7 +553,7 @@ class Node:
             resolve=self._resolve,
             on_raft=self._on_raft,
         )
-        self._membership = Membership(_LocalNode(self, self._streams))
+        self._membership = Membership(_LocalNode(self, self._streams), self._versions)
         host, port = await self._streams.listen(settings.bind)
         self._at = (settings.advertise or host, port)
 
@@ -527,12 +576,7 @@ class Node:
             return f"{own.name} is not part of a cluster yet", False
         if peer.cluster != own.cluster:
             return f"{peer.name} is not part of the cluster of {own.name}", False
-        if peer.schema < self.store.schema_number:
-            return (
-                f"the cluster is at schema {self.store.schema_number}, {peer.name} (version "
-                f"{peer.version}) at {peer.schema}: upgrade {peer.name}"
-            ), False
-        return "", False
+        return self._versions.rejection_reason(peer), False
 
     def _resolve(self, who: str) -> Address | None:
         return self._book.resolve(who, frozenset() if self._raft is None else self._raft.members)
@@ -542,11 +586,6 @@ class Node:
             close_socket(link.socket)
         else:
             self._mesh.register_link(link)
-
-    def _admit(self, hello: Hello) -> bool:
-        """Record a member's version. One that was downgraded must not receive migrated rows."""
-        self._hellos[hello.member] = hello
-        return hello.schema >= self.store.schema_number
 
     async def begin(self) -> None:
         """Start Raft on a fresh node, from downloaded data or as a new single-member cluster."""
@@ -575,7 +614,8 @@ class Node:
         )
         opened.snapshots.addresses = lambda: dict(self._book.addresses)
         for change in opened.journal.changes.values():
-            self._on_members(change)
+            if change.kind == REMOVE or change.member in raft.members:
+                self._on_members(change)
         former = markers.read(settings.directory, markers.FORMER_MEMBER)
         self.removed = former == raft.member or (self.removed and not raft.standing)
         self.former_member = self.removed or former is not None
@@ -584,13 +624,14 @@ class Node:
         if self._streams is not None:
             self._book.update({raft.member: self._at})
             self._mesh = ConnectionManager(
-                raft, self._streams, self._book, settings.discovery, self._admit
+                raft, self._streams, self._book, settings.discovery, self._versions.admit
             )
             self._spawn(self._mesh.run())
         raft.start()
-        if raft.alone:
+        if raft.sole_voter:
             await self._wait_for_leadership()
-            await store.raise_entry_version(log_entries.VERSION)
+        if raft.alone or (raft.sole_voter and self._streams is None):
+            await store.raise_entry_version(log_entries.automatic_version(log_entries.VERSION))
             await migrate(store, opened.state, self.snapshot)
         if self._streams is not None:
             raft.contact.load_lease_time(self.settings.directory / CONTACT)
@@ -611,11 +652,16 @@ class Node:
             if own and self._raft is not None and not self.closed:
                 self._mark_removed()
             self.removed = self.removed or own
+        elif change.kind == FORGET:
+            if self._raft is not None and change.member != self._raft.member:
+                self._book.forget(change.member)
+                if not self._raft.has_wire(change.member):
+                    self._versions.hellos.pop(change.member, None)
         else:
             self._book.update({change.member: (change.host, change.port)})
 
     async def _watch(self, raft: Raft) -> None:
-        """Maintenance loop: finish joining, detect removal, raise versions and enforce draining."""
+        """Maintenance loop: joining, removal, replica expiry, versions and draining."""
         lost_since = outside_at = self._loop.time()
         while True:
             await asyncio.sleep(WATCH_SECONDS)
@@ -623,7 +669,10 @@ class Node:
             raft.contact.save_lease_time(self.settings.directory / CONTACT)
             if raft.quorum or raft.leading:
                 lost_since = now
+            if raft.quorum and raft.leading:
+                self._expire_replicas(raft, now)
                 await self._raise_versions(raft)
+            self._versions.disconnect_outdated(raft)
             if self.drained and raft.ready:
                 await self._yield_leadership()
             if not (self.removed and raft.standing and raft.quorum) or self._left:
@@ -633,7 +682,11 @@ class Node:
             if not raft.standing and not self.removed:
                 with suppress(NoLeader, OSError, TimeoutError, LinkRefused):
                     await self._request_membership(raft)
-            elif now - lost_since > LOST_SECONDS and not self.removed:
+            if (
+                (raft.standing or raft.replica)
+                and now - lost_since > LOST_SECONDS
+                and not self.removed
+            ):
                 lost_since = now
                 await self._check_removal(raft)
 
@@ -647,39 +700,57 @@ class Node:
     async def _request_membership(self, raft: Raft) -> None:
         try:
             await self._require_membership().request_membership(raft.journal.last_index)
+            self.waits_for = ""
         except NotJoined as error:
             self.waits_for = str(error)
             log.warning("not a member yet: %s", error)
 
     async def _check_removal(self, raft: Raft) -> None:
-        for member in sorted(raft.others):
-            address = self._book.addresses.get(member)
-            if address is None:
-                continue
+        """Query the voters for whether this node is still a member. An expired replica rejoins."""
+        known = [at for one in sorted(raft.others) if (at := self._book.addresses.get(one))]
+        discovery = self.settings.discovery if raft.replica else None
+        # Every voter may have been replaced during a long absence.
+        found = [] if discovery is None else [(p.host, p.port) for p in await discovery.peers()]
+        for address in dict.fromkeys(known + found):
+            if raft.quorum:
+                return
             with suppress(OSError, TimeoutError, LinkRefused):
-                _, stands = await self._require_membership().query_state(address, raft.applied)
-                if stands.out:
-                    log.warning("%s was removed from its cluster", self.settings.name)
-                    self._mark_removed()
-                    return
+                peer, stands = await self._require_membership().query_state(address, raft.applied)
+                ours = peer.cluster == raft.journal.identity.cluster
+                if ours and raft.replica and not stands.out and self._mesh is not None:
+                    await self._mesh.connect_to_leader(stands.leader, stands.members)
+                if not stands.out or not (ours or address in known):
+                    continue
+                # Removals are recorded reliably only since replicas were enabled.
+                if stands.may_rejoin and self.store.entry_version >= log_entries.REPLICAS_VERSION:
+                    if await self._rejoin(raft, address):
+                        return
+                    continue
+                log.warning("%s was removed from its cluster", self.settings.name)
+                self._mark_removed()
+                return
+
+    async def _rejoin(self, raft: Raft, address: Address) -> bool:
+        try:
+            await self._require_membership().rejoin(raft, address)
+        except NotJoined as error:
+            self.waits_for = str(error)
+            log.warning("this replica has expired and cannot rejoin; will retry: %s", error)
+            return False
+        self.waits_for = ""
+        return True
+
+    def _expire_replicas(self, raft: Raft, now: float) -> None:
+        configuration = raft.configuration
+        self._expiry.observe(configuration, raft.peers.reachable(), raft.term, now)
+        if (change := self._expiry.next_change(configuration)) is not None:
+            if change.kind == EXPIRE:
+                log.info("removing the absent replica %s", change.member)
+            raft.change(change, lambda done: None)  # after a failure, it is still due
 
     async def _raise_versions(self, raft: Raft) -> None:
-        """On the leader, raise the entry version and schema number once all members support them."""
         assert self._opened is not None
-        state, words = self._opened.state, self._hello().words
-        if not raft.ready or (state.words >= words and is_current(state, self.schema)):
-            return
-        async with self._require_membership().agreeing:
-            known = [self._hellos[member] for member in raft.others if member in self._hellos]
-            # An unreachable member may have been downgraded since it last connected.
-            if len(known) < len(raft.others) or not raft.others <= raft.peers.reachable():
-                return
-            try:
-                await self.store.raise_entry_version(min([words, *(one.words for one in known)]))
-                if all(one.schema >= self.schema.number for one in known):
-                    await migrate(self.store, state, self.snapshot)
-            except ClusterError as error:
-                log.warning("cluster version upgrade failed; will retry: %s", error)
+        await self._versions.upgrade(raft, self._opened.state, self._expiry.absent_seconds)
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         task = asyncio.create_task(work)
@@ -719,6 +790,10 @@ class _LocalNode:
     @property
     def drained(self) -> bool:
         return self._node.drained
+
+    @property
+    def replica(self) -> bool:
+        return self._node.replica
 
     @property
     def words(self) -> int:

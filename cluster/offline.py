@@ -27,7 +27,13 @@ def members_on_disk(directory: Path) -> tuple[str, ...]:
     Raises Damaged or DataInUse.
     """
     with hold_lock(directory):
-        return recovery.members(directory)
+        return tuple(sorted(map(name_of, recovery.read_configuration(directory).members)))
+
+
+def replicas_on_disk(directory: Path) -> tuple[str, ...]:
+    """The names of the replicas among `members_on_disk`. Raises Damaged or DataInUse."""
+    with hold_lock(directory):
+        return tuple(sorted(map(name_of, recovery.read_configuration(directory).replicas)))
 
 
 def addresses_on_disk(directory: Path) -> dict[str, Address]:

@@ -65,7 +65,18 @@ class RaftState(Protocol):
 
     @property
     def others(self) -> frozenset[str]:
-        """The IDs of the other members."""
+        """The IDs of the other voters. Only they count toward a majority."""
+
+    @property
+    def replicas(self) -> frozenset[str]:
+        """The IDs of the other replicas."""
+
+    @property
+    def neighbors(self) -> frozenset[str]:
+        """The members that this one connects to."""
+
+    def replicates_to(self, member: str) -> bool:
+        """Whether a member may receive entries and leases from this leader."""
 
     @property
     def known(self) -> frozenset[str]:
@@ -97,13 +108,14 @@ class Peers:
         self._heard: dict[str, float] = {}
         self._ponged: dict[str, float] = {}
         self._led_hears: tuple[float, dict[str, int]] = (-9.0, {})
-        self._pinged = -1.0
+        self._pinged = self._pinged_replicas = -1.0
         self._told = 0
         # answers to requests of an earlier process must not match (C12)
         self._seq = random.getrandbits(48)
         self._term = -1  # the term that `_acked` is about; -1 while another member leads
         self._acked: dict[str, float] = {}
         self._granted: dict[str, float] = {}  # until when a member may hold a lease
+        self._granted_until = -1.0
         self._leases: deque[tuple[float, int]] = deque(maxlen=32)
         self._led_at = -1.0
         self._unled: dict[str, float] = {}  # when each member last reported having no leader
@@ -137,17 +149,21 @@ class Peers:
         sent = max((sent for sent, commit in self._leases if commit <= applied), default=-9.0)
         return sent + LEASE_SECONDS
 
+    def leases_outstanding(self) -> bool:
+        """On the leader, whether another node may hold a lease, even if it is no longer a member."""
+        return self._clock() <= self._granted_until
+
     def reachable(self) -> frozenset[str]:
         """The peers that sent a message within REACHABLE_SECONDS."""
         since = self._clock() - REACHABLE_SECONDS
-        return frozenset(m for m in self._facts.others if self._heard.get(m, -9.0) >= since)
+        return frozenset(m for m in self._facts.neighbors if self._heard.get(m, -9.0) >= since)
 
     def live_peers(self) -> frozenset[str]:
         """The peers that this member or its leader can reach."""
         at, heard = self._led_hears
         if self._facts.leading or self._clock() - at >= REACHABLE_SECONDS:
             return self.reachable()
-        return self.reachable() | self._facts.others.intersection(heard)
+        return self.reachable() | (self._facts.others | self._facts.replicas).intersection(heard)
 
     def responded_since(self, since: float) -> frozenset[str]:
         """The peers that responded to a ping sent after `since`."""
@@ -161,13 +177,13 @@ class Peers:
         return facts.leader is not None and self._clock() - self._led_at < REACHABLE_SECONDS
 
     def slowest_applied(self) -> int | None:
-        """The lowest applied index among healthy peers; None if there are none.
+        """The lowest applied index among the other healthy voters; None if there are none.
 
-        A healthy peer lags by at most LAG_MAX and is reachable from here or from the leader.
+        A healthy voter lags by at most LAG_MAX and is reachable from here or from the leader.
         """
         facts = self._facts
         behind = facts.commit - LAG_MAX
-        found = {m: self.applied.get(m, 0) for m in self.reachable()}
+        found = {m: self.applied.get(m, 0) for m in self.reachable() & facts.others}
         at, heard = self._led_hears
         if not facts.leading and self._clock() - at < REACHABLE_SECONDS:
             for m in facts.others.intersection(heard).difference(found):
@@ -192,10 +208,14 @@ class Peers:
         now, facts = self._clock(), self._facts
         self._follow_leadership(now)
         if now - self._pinged >= PING_SECONDS:
-            self._ping(now)
+            self._pinged = now
+            self._ping(facts.others, now)
+        if now - self._pinged_replicas >= PING_SECONDS:  # a read index triggers no ping to them
+            self._pinged_replicas = now
+            self._ping(facts.neighbors - facts.others, now)
         if facts.applied != self._told:
             self._told = facts.applied
-            for member in sorted(facts.others):
+            for member in sorted(facts.neighbors):
                 self._send(member, {"type": "applied", "index": self._told})
         self._answer_waiting(now)
 
@@ -221,11 +241,28 @@ class Peers:
                     message["index"], lambda index: self._settled_at(member, seq, index)
                 )
             case "reading" | "settled":
+                self._record_relayed(message)
                 if (asked := self._asked.pop(message["seq"], None)) is not None:
                     asked.answer(message.get("index", asked.index))
             case _:
                 return False
         return True
+
+    def forget(self, member: str) -> None:
+        """Discard the state of a former member, except for a lease that it may still hold."""
+        for table in (self.applied, self._heard, self._ponged, self._acked, self._unled):
+            table.pop(member, None)
+        now = self._clock()
+        self._granted = {one: until for one, until in self._granted.items() if until >= now}
+
+    def _progress(self) -> dict[str, int]:
+        return {member: self.applied.get(member, 0) for member in self.reachable()}
+
+    def _record_relayed(self, message: Message) -> None:
+        """Record the replicas' progress from the leader. Replicas do not connect to each other."""
+        relayed = message.get("hears", {})
+        for member in self._facts.replicas.intersection(relayed):
+            self._applied(member, relayed[member])
 
     def _applied(self, member: str, index: int) -> None:
         self.applied[member] = max(index, self.applied.get(member, 0))
@@ -245,7 +282,7 @@ class Peers:
 
     def _settled_at(self, member: str, seq: int, index: int | None) -> None:
         if index is not None:  # otherwise the sender times out and retries with the next leader
-            self._tell(member, {"type": "settled", "seq": seq})
+            self._tell(member, {"type": "settled", "seq": seq, "hears": self._progress()})
 
     def _begin_read(self, answer: AtIndex) -> None:
         facts = self._facts
@@ -287,21 +324,22 @@ class Peers:
         if facts.leading:  # the previous leader may have granted leases, and holds one itself
             until = now + (EVIDENCE_SECONDS + LEASE_SECONDS) * CLOCK_MARGIN
             self._granted = dict.fromkeys(facts.known, until)
+            self._granted_until = until if self._granted else -1.0
 
-    def _ping(self, now: float) -> None:
-        self._pinged = now
-        for member in sorted(self._facts.others):
+    def _ping(self, members: frozenset[str], now: float) -> None:
+        for member in sorted(members):
             self._send(member, {"type": "ping", "sent": now, "applied": self._facts.applied})
 
     def _pong(self, member: str, sent: float) -> None:
         facts, now = self._facts, self._clock()
         behind = any(one.index > self.applied.get(member, 0) for one in self._settles)
-        follows = member in facts.others and not behind
+        follows = facts.replicates_to(member) and not behind
         lease = facts.ready and follows and now - self._quorum_confirmed_at() < EVIDENCE_SECONDS
         if lease:
             self._granted[member] = now + LEASE_SECONDS * CLOCK_MARGIN
+            self._granted_until = max(self._granted_until, self._granted[member])
         led = facts.leading or now - self._led_at < LED_SECONDS
-        hears = {m: self.applied.get(m, 0) for m in self.reachable()} if facts.leading else {}
+        hears = self._progress() if facts.leading else {}
         self._send(
             member,
             {
@@ -323,7 +361,7 @@ class Peers:
             self._unled.pop(member, None)
         else:
             self._unled[member] = now
-        if message["term"] > facts.term and facts.leading and member in facts.others:
+        if message["term"] > facts.term and facts.leading and member in facts.neighbors:
             facts.unseat(member, message["term"])  # the peer ignores leaders of older terms
         if message["term"] != facts.term or message["sent"] > now:
             return
@@ -332,6 +370,7 @@ class Peers:
             self._serve_reads()
         elif member == facts.leader:
             self._led_hears = now, message.get("hears", {})
+            self._record_relayed(message)
             if message["lease"]:
                 self._leases.append((message["sent"], message["commit"]))
 

@@ -53,7 +53,7 @@ def plan(directory: Path, schema: Schema) -> Plan | None:
     journal = Journal(Log(directory / recovery.RAFT, map_size=1 << 20))
     try:
         identity = journal.identity
-        members = journal.members_at(journal.last_index)
+        members = journal.configuration_at(journal.last_index).members
     finally:
         journal.close()
     found = read_state(directory / recovery.STATE)

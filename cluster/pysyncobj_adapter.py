@@ -19,6 +19,7 @@ from pysyncobj.node import Node as Member
 from pysyncobj.transport import Transport
 
 from cluster import configuration
+from cluster.configuration import ADD, REMOVE, MemberChange
 from cluster.journal import Journal, LogEntry
 from cluster.messages import Message
 from cluster.snapshots import Snapshots
@@ -56,8 +57,8 @@ class Edges(Protocol):
     journal: Journal
 
     @property
-    def changing(self) -> bool:
-        """Whether a change of members is in progress."""
+    def voting(self) -> bool:
+        """Whether this member is a voter according to its log."""
 
     def outgoing(self, member: str, message: Message) -> bool:
         """Send a message from PySyncObj. Returns whether it was queued."""
@@ -65,17 +66,17 @@ class Edges(Protocol):
     def has_wire(self, member: str) -> bool:
         """Whether there is a connection to a member."""
 
-    def drop_wire(self, member: str) -> None:
-        """Close the connection to a member, if there is one."""
-
     def announced(self) -> bool:
         """Whether the followers were already sent the current commit index and all entries."""
 
     def apply(self, index: int, entry: bytes) -> Applied | None:
         """Sync the journal and apply a committed entry. Return its commands' outcome, if any."""
 
-    def reconfigured(self, request: tuple[str, str], *, reverse: bool) -> None:
-        """Handle a membership change, which takes effect when appended and not when committed."""
+    def begin_change(self, change: MemberChange) -> bool:
+        """On the leader, adopt a change that is about to be appended. False rejects it."""
+
+    def reload_configuration(self) -> None:
+        """Adopt the members in the journal. A change takes effect when it is appended."""
 
 
 class _Transport(Transport):  # type: ignore[misc]
@@ -99,7 +100,7 @@ class _Transport(Transport):  # type: ignore[misc]
             self._onNodeConnected(node)
 
     def dropNode(self, node: Member) -> None:
-        self._raft.drop_wire(node.id)
+        """Keep the connection, because a demoted voter still needs it."""
 
 
 class Core(SyncObj):  # type: ignore[misc]
@@ -114,6 +115,7 @@ class Core(SyncObj):  # type: ignore[misc]
         transport = self.transport = _Transport(raft, member)
         nodes = [Member(other) for other in others]
         self._parked: dict[Member, int] = {}
+        self._reconfigured = False
         conf = _conf(raft.journal)
         super().__init__(member, nodes, conf, nodeClass=Member, transport=transport)
         self._SyncObj__serializer = snapshots
@@ -122,9 +124,8 @@ class Core(SyncObj):  # type: ignore[misc]
     def _SyncObj__doApplyCommand(self, command: bytes) -> Applied | None:
         return self._raft.apply(self.raftLastApplied + 1, command)
 
-    def _SyncObj__parseChangeClusterRequest(self, command: bytes) -> tuple[str, str] | None:
-        change = configuration.decode(command)
-        return None if change is None else (change.kind, change.member)
+    def _SyncObj__parseChangeClusterRequest(self, command: bytes) -> MemberChange | None:
+        return configuration.decode(command)
 
     def _SyncObj__getEntries(
         self, start: int | None, count: int | None = None, maxSizeBytes: int | None = None
@@ -155,15 +156,23 @@ class Core(SyncObj):  # type: ignore[misc]
         index = self._parked[node] = self._raft.journal.last_index + 1
         self._SyncObj__raftNextIndex[node] = index
 
-    def _SyncObj__changeCluster(self, request: tuple[str, str]) -> bool:
-        """Reject concurrent membership changes. PySyncObj's own check never fires (C9)."""
-        alone = not self._raft.changing
-        return alone and bool(SyncObj._SyncObj__changeCluster(self, request))
+    def _SyncObj__changeCluster(self, request: MemberChange) -> bool:
+        return self._raft.begin_change(request)
 
-    def _SyncObj__doChangeCluster(self, request: tuple[str, str], reverse: bool = False) -> bool:
-        done = bool(SyncObj._SyncObj__doChangeCluster(self, request, reverse))
-        self._raft.reconfigured(request, reverse=reverse)
-        return done
+    def _SyncObj__doChangeCluster(self, request: MemberChange, reverse: bool = False) -> None:
+        """Note that a follower appends or truncates a change. Only the journal knows the result."""
+        self._reconfigured = True
+
+    def _SyncObj__connectedToAnyone(self) -> bool:
+        """PySyncObj's last condition for starting an election."""
+        return self._raft.voting and bool(SyncObj._SyncObj__connectedToAnyone(self))
+
+    def set_voters(self, others: frozenset[str]) -> None:
+        """Set the other members that PySyncObj replicates to and counts."""
+        before = self.others
+        for member in sorted(before ^ others):
+            self._SyncObj__serializer.cancelTransmisstion(Member(member))
+            SyncObj._SyncObj__doChangeCluster(self, (REMOVE if member in before else ADD, member))
 
     # State
 
@@ -196,7 +205,7 @@ class Core(SyncObj):  # type: ignore[misc]
 
     @property
     def others(self) -> frozenset[str]:
-        """The IDs of the other members."""
+        """The IDs of the other voters."""
         return frozenset(str(node.id) for node in self.otherNodes)
 
     # Requests
@@ -243,6 +252,9 @@ class Core(SyncObj):  # type: ignore[misc]
     def deliver(self, member: str, message: Message) -> None:
         """Pass a member's message to PySyncObj."""
         self.transport._onMessageReceived(Member(member), message)
+        if self._reconfigured:
+            self._reconfigured = False
+            self._raft.reload_configuration()
 
     # Triggers
 

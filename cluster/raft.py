@@ -17,17 +17,18 @@ from typing import Protocol
 
 from cluster import configuration, messages
 from cluster.compaction import Compaction, should_compact
-from cluster.configuration import MEMBERSHIP, MemberChange
+from cluster.configuration import MEMBERSHIP, Configuration, MemberChange
 from cluster.contact import Contact
 from cluster.disk import State
 from cluster.errors import Damaged, DiskFull, DiskReadOnly
 from cluster.handshake import Link, close_socket
 from cluster.journal import NO_OP, Journal, LogEntry
-from cluster.message_filter import REGULAR, MessageFilter
+from cluster.message_filter import BACKLOG_BYTES_MAX, REGULAR, MessageFilter
 from cluster.messages import Message
 from cluster.peers import Peers
 from cluster.pysyncobj_adapter import Core, Member
 from cluster.raft_connections import RaftConnections
+from cluster.replica_feed import ReplicaFeed
 from cluster.snapshots import Snapshots
 from cluster.state_machine import Applied
 
@@ -46,6 +47,15 @@ EXIT_FATAL = 70
 
 FROM_ANYONE = frozenset({"append_entries", "request_vote", "ping", "pong"})
 """Message types accepted from a sender that our configuration does not list yet."""
+FROM_REPLICAS = FROM_ANYONE | {
+    "next_node_idx",
+    "taken",
+    "applied",
+    "apply_command",
+    "read",
+    "settle",
+}
+"""Message types accepted from a replica. Votes are not among them."""
 
 OnOutcome = Callable[[Applied | None, bool], None]
 """Callback for a proposal: its result, or None and whether it certainly was not applied."""
@@ -129,9 +139,8 @@ class Raft:
         self._lease_until = -1.0
         self._told: tuple[int, int] | None = None
         self.member = journal.identity.member
-        members = journal.members_at(journal.last_index)
-        self.standing = self.member in members
-        self.others = members - {self.member}
+        self._set_configuration(journal.configuration_at(journal.last_index))
+        self._feed = ReplicaFeed(journal, snapshots, self._send, clock)
         self.peers = Peers(self, self._send, clock)
         self.contact = Contact(self, clock)
         self.guard = MessageFilter(
@@ -145,7 +154,7 @@ class Raft:
         core = self._core = Core(self, self.member, self.others, snapshots, state.applied[0])
         self.carrier = carrier(self) if carrier is not None else self._create_connections()
         snapshots.backlog, snapshots.park = self.carrier.backlog, core.park
-        if not self.others and self.standing:
+        if self.sole_voter:
             core.start_election()  # nobody else could lead
         core.addOnTickCallback(self._after_commands)
         self._thread = threading.Thread(target=self._run, name="raft", daemon=True)
@@ -187,39 +196,69 @@ class Raft:
     @property
     def alone(self) -> bool:
         """Whether this member is the only one."""
-        return self.standing and not self.others
+        return self.standing and not self.neighbors
+
+    @property
+    def voting(self) -> bool:
+        """Whether this member is a voter according to its log."""
+        return self.member in self.voters
+
+    @property
+    def sole_voter(self) -> bool:
+        """Whether this member is a majority by itself. It may have replicas."""
+        voters = self.voters
+        return len(voters) == 1 and self.member in voters
+
+    @property
+    def sole_lease_holder(self) -> bool:
+        """Whether no other node can hold a lease, so that a revocation needs no confirmation."""
+        return self.alone and not self.peers.leases_outstanding()
+
+    @property
+    def replica(self) -> bool:
+        """Whether this member is a replica, or is waiting to be added as one."""
+        return not self.voting and (self.standing or self.journal.identity.joins_as_replica)
 
     @property
     def quorum(self) -> bool:
         """Whether a write would find a leader and a majority now."""
         if self.stalled:
             return False
-        return self.ready if self.alone else self._quorum
+        return self.ready if self.sole_voter else self._quorum
 
     @property
     def lease_valid(self) -> bool:
         """Whether this member has applied every revocation that was acknowledged before now."""
-        return self.ready if self.alone else self._clock() < self._lease_until
+        return self.ready if self.sole_voter else self._clock() < self._lease_until
 
     @property
     def lease_seconds(self) -> float:
         """The minimum remaining duration of the lease."""
-        if self.alone:
+        if self.sole_voter:
             return ALONE_SECONDS if self.ready else 0.0
         return max(0.0, self._lease_until - self._clock())
 
     @property
     def cut_off(self) -> bool:
         """Whether this member is partitioned or stalled, so that waiting for a leader is futile."""
-        return not self.alone and (self.stalled or self.contact.cut_off)
+        return not self.sole_voter and (self.stalled or self.contact.cut_off)
 
     def had_lease_within(self, seconds: float) -> bool:
         """Whether this member held a valid lease within the last `seconds`."""
         return self._clock() < self.contact.current_until + seconds
 
+    @property
+    def staleness(self) -> float | None:
+        """Seconds since this member's lease expired; None if it never had one."""
+        if self.lease_valid:
+            return 0.0
+        until = self.contact.current_until
+        return None if until == float("-inf") else max(0.0, self._clock() - until)
+
     def stale_members(self, index: int, seconds: float) -> dict[str, float]:
         """Map each member that has not applied `index` to its remaining seconds of stale reads."""
-        return self.contact.stale_members(dict(self.peers.applied), index, seconds)
+        members = self.configuration.tracked - {self.member}
+        return self.contact.stale_members(members, dict(self.peers.applied), index, seconds)
 
     @property
     def term(self) -> int:
@@ -244,7 +283,8 @@ class Raft:
     @property
     def known(self) -> frozenset[str]:
         """All current members, and former ones whose entries are still in the log."""
-        return self.others.union(change.member for change in self.journal.changes.values())
+        changed = (change.member for change in self.journal.changes.values())
+        return self.configuration.tracked.union(changed) - {self.member}
 
     @property
     def changing(self) -> bool:
@@ -258,14 +298,19 @@ class Raft:
 
     @property
     def members(self) -> frozenset[str]:
-        """All members, including this one while it is a member."""
-        return self.others | {self.member} if self.standing else self.others
+        """All voters and replicas, including this one while it is a member."""
+        return self.configuration.members
+
+    @property
+    def voters(self) -> frozenset[str]:
+        """All voters, including this one while it is a voter."""
+        return self.configuration.voters
 
     # Requests, from any thread
 
     def propose(self, entry: bytes, answer: OnOutcome) -> None:
         """Propose an entry, from any thread. `answer` is called on the tick thread, or here."""
-        if self.stalled or (not self.alone and not self._quorum):
+        if self.stalled or (not self.sole_voter and not self._quorum):
             answer(None, True)
             return
 
@@ -306,7 +351,7 @@ class Raft:
         self.call(lambda: self.peers.settle(index, answer))
 
     def change(self, change: MemberChange, done: Callable[[bool], None]) -> None:
-        """Add or remove one member. Works on the leader, and for one change at a time (C9)."""
+        """Change one member. Works on the leader, and for one change at a time (C9)."""
 
         def called(_: Applied | None, changed: bool, __: bool) -> None:
             done(changed)
@@ -369,15 +414,20 @@ class Raft:
     def ended(self, member: str) -> None:
         """Notify PySyncObj that a member disconnected, and cancel its snapshot transfer."""
         self._core.ended(member)
+        self._feed.reset(member)
         # a restarted transfer must begin with its first piece (M2)
         self.snapshots.cancelTransmisstion(Member(member))
 
     def receive(self, member: str, frame: bytes) -> None:
         """Handle a frame of a member. Raises LinkRefused when it is not valid."""
         message = messages.decode(frame)
-        if member not in self.others and message["type"] not in FROM_ANYONE:
+        kind = message["type"]
+        accepted = FROM_REPLICAS if member in self.replicas else FROM_ANYONE
+        if member not in self.others and kind not in accepted:
             return
-        if message["type"] == "taken":
+        if kind == "next_node_idx" and member in self.replicas:
+            self._feed.receive(member, message)
+        elif kind == "taken":
             self.snapshots.record_progress(Member(member), message["transfer"], message["number"])
         elif not self.peers.receive(member, message):
             self.guard.incoming(member, message)
@@ -387,12 +437,27 @@ class Raft:
         vote = {"type": "request_vote", "term": term, "last_log_index": -1, "last_log_term": -1}
         self._deliver(member, vote)
 
-    def reconfigured(self, request: tuple[str, str], *, reverse: bool) -> None:
-        """Handle a membership change, which takes effect when appended and not when committed."""
-        kind, member = request
-        if member == self.member:
-            self.standing = (kind == configuration.ADD) != reverse
-        self._members_changed(None)
+    def begin_change(self, change: MemberChange) -> bool:
+        """On the leader, adopt a change that is about to be appended. False rejects it (C9)."""
+        if not self.ready or self.changing or not self.configuration.allows(change):
+            return False
+        self._reconfigure(self.configuration.apply(change))
+        return True
+
+    def reload_configuration(self) -> None:
+        """Adopt the members in the journal. A change takes effect when it is appended."""
+        self._reconfigure(self.journal.configuration_at(self.journal.last_index))
+
+    def replicates_to(self, member: str) -> bool:
+        """Whether a member may receive entries and leases from this leader.
+
+        A replica's addition must be committed, or the next leader might not wait for its lease.
+        """
+        if member not in self.replicas:
+            return member in self.others
+        changes = self.journal.changes
+        newest = next(reversed(changes), 0)
+        return newest <= self.applied or changes[newest].member != member
 
     def outgoing(self, member: str, message: Message) -> bool:
         """Send a message of PySyncObj, unless the filter stops it."""
@@ -463,6 +528,8 @@ class Raft:
         return not self._stopping
 
     def _send(self, member: str, message: Message) -> bool:
+        if member in self.replicas and self.carrier.backlog(member) > BACKLOG_BYTES_MAX:
+            return False
         return self.carrier.send(member, messages.encode(message))
 
     def _deliver(self, member: str, message: Message) -> None:
@@ -470,9 +537,28 @@ class Raft:
         if message["type"] == "append_entries" and self.leader == member:
             self.peers.record_heartbeat()
 
-    def _members_changed(self, change: MemberChange | None) -> None:
-        self.others = self._core.others
-        self._on_members(change)
+    def _set_configuration(self, current: Configuration) -> None:
+        self.configuration = current
+        self.others = current.voters - {self.member}
+        """The other voters."""
+        self.replicas = current.replicas - {self.member}
+        """The other replicas."""
+        self.neighbors = self.others | self.replicas if self.voting else self.others
+        """The members that this one connects to. Replicas do not connect to each other."""
+        self.standing = self.member in current.members
+
+    def _reconfigure(self, current: Configuration) -> None:
+        before = self.configuration
+        self._set_configuration(current)
+        for member in before.replicas - current.replicas:
+            self._feed.reset(member)
+        self._core.set_voters(self.others)
+        for member in sorted(before.members - current.members):
+            self.carrier.drop(member)
+        for member in before.tracked - current.tracked:
+            self.peers.forget(member)
+            self.contact.forget(member)
+        self._on_members(None)
 
     def _postpone_election(self) -> None:
         """Postpone an election that cannot be won or would depose a healthy leader (M5)."""
@@ -480,19 +566,22 @@ class Raft:
         if not core.election_due(now):
             return
         wanted = not self.others or core.asked_to_lead or self.peers.may_campaign()
-        if not self.standing or self.installing or not wanted:
+        if not self.voting or self.installing or not wanted:
             core.postpone_election(now + HOLD_SECONDS)
 
     def _after_commands(self) -> None:
         """Called in each tick, after new entries were appended and before it waits."""
         self.journal.sync()
-        if self.alone:
-            if self.leading and self.journal.last_index > self.commit:
-                self._wake()  # nothing else would wake it up: commit in the next tick
-            return
+        if self.sole_voter and self.leading and self.journal.last_index > self.commit:
+            self._wake()  # nothing else would wake it up: commit in the next tick
         self.carrier.end_silent()
+        replicas = sorted(self.replicas) if self.leading else []
+        connected = [one for one in replicas if self.has_wire(one) and self.replicates_to(one)]
+        self._feed.tick(connected, self.term, self.applied)
         peers = self.peers
         peers.tick()
+        if self.alone:
+            return
         self._quorum = peers.quorum()
         self._lease_until = peers.lease_until()
         self.contact.update(peers.live_peers(), led=self._quorum, lease_until=self._lease_until)
@@ -575,7 +664,8 @@ class Raft:
         if self.snapshots.sending:
             if self.snapshots.refill():
                 self._wake()
-            self._core.send_more()
+            if self.snapshots.recipients & self.others:
+                self._core.send_more()
         progress, leader = self.snapshots.progress(), self.leader
         if progress is not None and leader is not None:
             transfer, number = progress
@@ -593,8 +683,7 @@ class Raft:
             return
         self.journal.setRaftCommitIndex(meta.index)
         self.journal.sync()
-        self.standing = self.member in meta.members
-        self._members_changed(None)
+        self.reload_configuration()
         self._on_installed(meta.index)
         if leader is not None and leader != self.member:
             answer = {"next_node_idx": meta.index + 1, "reset": True, "success": True}

@@ -18,7 +18,7 @@ from pathlib import Path
 import msgspec
 
 from cluster import log_entries, markers, snapshots as snapshot_files
-from cluster.configuration import name_of
+from cluster.configuration import NO_NON_VOTERS, Configuration
 from cluster.disk import DATA, MARK, Log, State, check_structure
 from cluster.errors import Damaged, DataInUse, SchemaTooNew
 from cluster.files import copy_file, remove_tree, replace_file, sync_directory
@@ -97,11 +97,12 @@ def archive_data(directory: Path) -> None:
 class JoinCopy:
     """Stages the data of a joining member from the leader's snapshot and log."""
 
-    def __init__(self, directory: Path, meta: Meta, member: str) -> None:
+    def __init__(self, directory: Path, meta: Meta, member: str, *, replica: bool = False) -> None:
         self._directory = directory
         self._made = directory / (JOINING + ".tmp")
         self._meta = meta
         self._member = member
+        self._replica = replica
         self._journal: Journal | None = None
         if self._made.exists():
             shutil.rmtree(self._made)
@@ -139,8 +140,10 @@ class JoinCopy:
                 f"snapshot metadata is at {(meta.index, meta.term)}, its data at {applied}"
             )
         self._journal = Journal(Log(self._made / RAFT, map_size=1 << 20))
-        identity = Identity(meta.cluster, self._member, meta.members)
-        self._journal.begin((meta.before, meta.last), identity)
+        identity = Identity(
+            meta.cluster, self._member, meta.members, joins_as_replica=self._replica
+        )
+        self._journal.begin((meta.before, meta.last), identity, meta.non_voters)
 
     @property
     def last_index(self) -> int:
@@ -173,13 +176,13 @@ class JoinCopy:
             self._journal = None
 
 
-def members(directory: Path) -> tuple[str, ...]:
-    """The names of all members according to a stopped member's log. Raises Damaged."""
+def read_configuration(directory: Path) -> Configuration:
+    """The members according to a stopped member's log. Raises Damaged."""
     journal = Journal(Log(directory / RAFT, map_size=1 << 20))
     try:
         if not len(journal):
             raise Damaged(f"{directory} contains no data from a cluster member")
-        return tuple(sorted(map(name_of, journal.members_at(journal.last_index))))
+        return journal.configuration_at(journal.last_index)
     finally:
         journal.close()
 
@@ -197,7 +200,9 @@ def recover(directory: Path, name: str) -> tuple[int, int]:
             raise Damaged(f"{directory} contains no data from a cluster member")
         meta = snapshot_files.load(directory / SNAPSHOTS)
         if meta is not None:
-            kept = msgspec.structs.replace(meta, cluster=made.cluster, members=made.members)
+            kept = msgspec.structs.replace(
+                meta, cluster=made.cluster, members=made.members, non_voters=NO_NON_VOTERS
+            )
             replace_file(directory / SNAPSHOTS / snapshot_files.META, msgspec.msgpack.encode(kept))
         journal.replace_identity(made)
         index = journal.last_index
@@ -342,7 +347,7 @@ def _finish_snapshot_install(journal: Journal, state: State, meta: Meta, directo
         journal.clear()
         journal.add(*meta.before)
         journal.add(*meta.last)
-        journal.rebase(meta.index, meta.members)
+        journal.rebase(meta.index, meta.members, meta.non_voters)
         journal.sync()
 
 

@@ -45,6 +45,11 @@ class NodeSettings:
     believe_seconds: float = 0.0
     """How long after its last lease a partitioned member may serve stale reads
     (`Node.allows_stale_reads`). Must be the same on all members."""
+    replica: bool = False
+    """Whether this node joins as a replica and never forms a cluster. Once it is a member, the log
+    decides its role."""
+    replica_expiry_seconds: float = 3600.0
+    """While this node leads, it removes replicas that are unreachable for this long; 0: never."""
 
     def room(self, size: int = 0) -> bool:
         """Whether this many bytes can be written without touching the reserve."""

@@ -19,8 +19,9 @@ from typing import IO, Any, Final
 
 import msgspec
 
+from cluster.configuration import NO_NON_VOTERS, Configuration, NonVoters
 from cluster.disk import Generation, State
-from cluster.errors import Damaged
+from cluster.errors import DECODE_ERRORS, Damaged
 from cluster.files import replace_file, sync_directory
 from cluster.journal import Journal, LogEntry
 
@@ -47,8 +48,10 @@ class Meta(msgspec.Struct, frozen=True):
     last: LogEntry
     before: LogEntry
     members: tuple[str, ...]
+    """The voters."""
     cluster: str
     addresses: dict[str, tuple[str, int]] = {}
+    non_voters: NonVoters = NO_NON_VOTERS
 
     @property
     def index(self) -> int:
@@ -162,10 +165,6 @@ class Snapshots:
             self.meta = None
         self._remove_others()
 
-    def members_at(self, index: int) -> frozenset[str]:
-        """The member IDs as of entry `index`."""
-        return self._journal.members_at(index)
-
     # Taking a snapshot
 
     def checkSerializing(self) -> tuple[int, int | None]:
@@ -188,7 +187,7 @@ class Snapshots:
             self._phase = FAILED
             return
         copy = self._state.begin_copy()
-        members = tuple(sorted(self.members_at(last[1])))
+        members = self._journal.configuration_at(last[1])
         addresses = self.addresses()
 
         def work() -> None:
@@ -246,6 +245,11 @@ class Snapshots:
         """Whether a snapshot is being sent to any member."""
         return bool(self._sending)
 
+    @property
+    def recipients(self) -> set[str]:
+        """The members to which a snapshot is being sent."""
+        return {str(node.id) for node in self._sending}
+
     def refill(self) -> bool:
         """Reset each snapshot transfer's chunk budget for the next tick.
 
@@ -264,13 +268,14 @@ class Snapshots:
             sending.taken = max(number, sending.taken)
 
     def getTransmissionData(self, node: Any) -> tuple[bytes, bool, bool] | None:
-        """Return (chunk, is first, is last) for a member, or None if nothing can be sent now."""
-        found = self._next_piece(node)
+        """Return the next chunk for a voter, and skip the voter in this tick if there is none."""
+        found = self.next_piece(node)
         if found is None:
             self.park(node)
         return found
 
-    def _next_piece(self, node: Any) -> tuple[bytes, bool, bool] | None:
+    def next_piece(self, node: Any) -> tuple[bytes, bool, bool] | None:
+        """Return (chunk, is first, is last) for a member, or None if nothing can be sent now."""
         if self.backlog(str(node.id)) > BACKLOG_BYTES_MAX:
             return None
         sending = self._sending.get(node)
@@ -325,7 +330,7 @@ class Snapshots:
             if first:
                 self._begin_receiving(piece)
                 return False
-        except (msgspec.MsgspecError, Damaged, OSError) as error:
+        except (*DECODE_ERRORS, Damaged, OSError) as error:
             log.warning("failed to receive a snapshot: %s", error)
             return False
         receiving = self._receiving
@@ -373,7 +378,7 @@ class Snapshots:
         """
         self._count(arrived.meta)
         self._state.switch(arrived.rows)
-        self._journal.rebase(arrived.meta.index, arrived.meta.members)
+        self._journal.rebase(arrived.meta.index, arrived.meta.members, arrived.meta.non_voters)
 
     def deserialize(self) -> tuple[None, LogEntry, LogEntry, list[str]]:
         """Give PySyncObj the last two entries and the peers of the installed snapshot."""
@@ -456,7 +461,7 @@ class Snapshots:
         copy: Callable[[int], None],
         last: LogEntry,
         before: LogEntry,
-        members: tuple[str, ...],
+        members: Configuration,
         addresses: dict[str, tuple[str, int]],
     ) -> None:
         name = f"snap-{last[1]}-{secrets.token_hex(4)}.mdb"
@@ -467,7 +472,8 @@ class Snapshots:
         digest, size = _digest(target)
         sync_directory(self.path)
         self._state.sync()  # durable up to here, before the journal is truncated
-        self._count(Meta(name, size, digest, last, before, members, self._cluster, addresses))
+        voters, rest = members.to_stored()
+        self._count(Meta(name, size, digest, last, before, voters, self._cluster, addresses, rest))
 
     def _count(self, meta: Meta) -> None:
         with self._lock:
@@ -521,7 +527,7 @@ def load(path: Path) -> Meta | None:
         return msgspec.msgpack.decode((path / META).read_bytes(), type=Meta)
     except FileNotFoundError:
         return None
-    except msgspec.MsgspecError as error:
+    except DECODE_ERRORS as error:
         raise Damaged(f"{path / META} cannot be read: {error}") from None
 
 

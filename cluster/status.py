@@ -22,11 +22,13 @@ class Member:
     """The schema number of the member's program; 0 until this node has connected to it."""
     first_release: bool = False
     """Whether it runs the first release, which has the same version and schema as the second."""
+    replica: bool = False
+    """Whether it follows the log without counting toward any majority."""
 
 
 @dataclass(frozen=True, slots=True)
 class Status:
-    """The state of this node; `role` is leader, follower, candidate or joining."""
+    """The state of this node; `role` is leader, follower, candidate, replica or joining."""
 
     node: str
     cluster: str
@@ -49,6 +51,9 @@ class Status:
     """How many more fresh nodes it needs to form a cluster with."""
     refused: dict[str, str] = field(default_factory=dict)
     """Addresses of nodes that refuse this one, or that it refuses, and why."""
+    replica: bool = False
+    staleness: float | None = None
+    """See `Node.staleness`."""
 
 
 @dataclass(frozen=True, slots=True)

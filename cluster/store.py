@@ -42,7 +42,7 @@ RETRY_SECONDS: Final = 0.02
 RUNS_MAX: Final = 16
 BACKOFF_MAX_SECONDS: Final = 0.25
 VISIBILITY_SECONDS: Final = 1.0
-"""How long a committed write waits for the other healthy members to apply it."""
+"""How long a committed write waits for the other healthy voters to apply it."""
 
 BATCH_ITEMS_MAX: Final = 512
 BATCH_BYTES_MAX: Final = 512 * 1024
@@ -75,6 +75,14 @@ class Raft(Protocol):
         """Whether this member is the only one."""
 
     @property
+    def sole_voter(self) -> bool:
+        """Whether this member is a majority by itself. It may have replicas."""
+
+    @property
+    def sole_lease_holder(self) -> bool:
+        """Whether no other node can hold a lease, so that a revocation needs no confirmation."""
+
+    @property
     def lease_valid(self) -> bool:
         """Whether this member has applied every revocation that was acknowledged before now."""
 
@@ -99,7 +107,7 @@ class Raft(Protocol):
 class _DetachedRaft:
     """Placeholder for the log while the node is not part of a cluster. Rejects every request."""
 
-    ready = alone = lease_valid = cut_off = False
+    ready = alone = sole_voter = sole_lease_holder = lease_valid = cut_off = False
     lease_seconds = 0.0
 
     def propose(self, entry: bytes, answer: Callable[[Applied | None, bool], None]) -> None:
@@ -306,16 +314,16 @@ class Store:
     async def barrier(self) -> None:
         """Return once everything committed anywhere before this call is applied here.
 
-        A single member applies an entry before acknowledging it, so leadership is sufficient.
+        A sole voter applies an entry before any member acknowledges it, so leadership is sufficient.
         Otherwise concurrent callers share one read index request. Raises NoLeader at the deadline,
         or immediately if this member is partitioned.
         """
         deadline = self._loop.time() + DEADLINE_SECONDS
-        while not (self._raft.alone and self._raft.ready):
+        while not (self._raft.sole_voter and self._raft.ready):
             left = deadline - self._loop.time()
             if left <= 0 or self._raft.cut_off:
                 raise NoLeader("there is no leader")
-            if not self._raft.alone and await self._await_read_index(left):
+            if not self._raft.sole_voter and await self._await_read_index(left):
                 return
             await asyncio.sleep(RETRY_SECONDS)
 
@@ -373,7 +381,7 @@ class Store:
         """Wait until every member has applied the writes applied here or has lost its lease."""
         deadline = self._loop.time() + DEADLINE_SECONDS
         index = self.applied
-        while not self._raft.alone and not await self._confirm_revocation(index):
+        while not self._raft.sole_lease_holder and not await self._confirm_revocation(index):
             if self._loop.time() > deadline:
                 raise OutcomeUnknown("the write is committed, but not confirmed by every member")
             await asyncio.sleep(RETRY_SECONDS)
@@ -403,7 +411,7 @@ class Store:
                 future.set_result(None)
 
     async def _wait_until_visible(self, index: int) -> None:
-        """Wait briefly until every healthy member has applied entry `index`."""
+        """Wait briefly until every healthy voter has applied entry `index`."""
         if self._peer_index is None or self._peer_index >= index:
             return
         future: asyncio.Future[None] = self._loop.create_future()

@@ -80,6 +80,7 @@ class _Refusal:
     why: str
     times: int
     at: float
+    service: str
 
 
 class Streams:
@@ -149,12 +150,15 @@ class Streams:
         try:
             link = await handshake.dial(address, self._key, hello)
         except LinkRefused as error:
-            self._note_refusal(address, str(error))
+            self._note_refusal(address, str(error), service)
             raise
         except (OSError, TimeoutError):
             self._refusals.pop(address, None)
             raise
-        self._refusals.pop(address, None)
+        before, served = self._refusals.get(address), self._served.get(service)
+        # An open service also accepts a node that the log rejects.
+        if not (before and before.service == RAFT and served and served.open):
+            self._refusals.pop(address, None)
         return link
 
     @property
@@ -167,11 +171,11 @@ class Streams:
             if one.times >= REFUSALS_BEFORE_WARNING and one.at > since
         }
 
-    def _note_refusal(self, address: Address, why: str) -> None:
+    def _note_refusal(self, address: Address, why: str, service: str) -> None:
         """Count a rejection, and log once if it persists. A single one may be a restarting node."""
         before = self._refusals.get(address)
         times = before.times + 1 if before is not None and before.why == why else 1
-        self._refusals[address] = _Refusal(why, times, time.monotonic())
+        self._refusals[address] = _Refusal(why, times, time.monotonic(), service)
         if times == REFUSALS_BEFORE_WARNING:
             log.warning("no link with the node at %s: %s", format_address(address), why)
 

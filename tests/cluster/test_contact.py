@@ -13,7 +13,7 @@ TICK = 0.05
 
 class Facts:
     others = OTHERS
-    members = OTHERS | {"0/a"}
+    voters = OTHERS | {"0/a"}
 
 
 class Life:
@@ -70,9 +70,9 @@ def test_a_pause_is_not_the_silence_of_the_others(life: Life) -> None:
 
 def test_who_has_not_applied_an_entry_is_named_until_it_believes_no_more(life: Life) -> None:
     applied = {"1/b": 7, "2/c": 6}
-    assert list(life.contact.stale_members(applied, 7, 60)) == ["c"]
-    assert life.contact.stale_members(applied, 6, 60) == {}
+    assert list(life.contact.stale_members(OTHERS, applied, 7, 60)) == ["c"]
+    assert life.contact.stale_members(OTHERS, applied, 6, 60) == {}
     life.passes(50, frozenset({"1/b"}), led=True)
-    assert 10 < life.contact.stale_members(applied, 7, 60)["c"] < 15
+    assert 10 < life.contact.stale_members(OTHERS, applied, 7, 60)["c"] < 15
     life.passes(20, frozenset({"1/b"}), led=True)
-    assert life.contact.stale_members(applied, 7, 60) == {}
+    assert life.contact.stale_members(OTHERS, applied, 7, 60) == {}

@@ -245,9 +245,9 @@ async def test_a_lone_member_writes_raised_words_at_once_and_still_reads_the_old
     open_node: OpenNode, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await old_rows(open_node)
-    monkeypatch.setattr(log_entries, "VERSION", 2)
+    monkeypatch.setattr(log_entries, "VERSION", 3)
     node = await open_node(first)
-    assert node.store.entry_version == 2
+    assert node.store.entry_version == 3
     await node.store.transact(put, PersonWas(name="Cid"))
     await node.snapshot()
     await node.close()
@@ -255,7 +255,7 @@ async def test_a_lone_member_writes_raised_words_at_once_and_still_reads_the_old
     assert [get(node, PersonWas, name).name for name in ("Ann", "Cid")] == ["Ann", "Cid"]
     await node.close()
     monkeypatch.setattr(log_entries, "VERSION", 1)
-    with pytest.raises(SchemaTooNew, match="version 2, this program knows 1"):
+    with pytest.raises(SchemaTooNew, match="version 3, this program knows 1"):
         await open_node(first)
 
 
@@ -266,27 +266,27 @@ async def test_several_members_write_raised_words_once_the_last_one_reads_them(
     real = Node._hello
 
     def hello(node: Node) -> Hello:
-        return msgspec.structs.replace(real(node), words=1 if node.settings.name in older else 2)
+        return msgspec.structs.replace(real(node), words=1 if node.settings.name in older else 3)
 
     monkeypatch.setattr(Node, "_hello", hello)
     nodes = list(await members.three(schema=first))
-    monkeypatch.setattr(log_entries, "VERSION", 2)
+    monkeypatch.setattr(log_entries, "VERSION", 3)
     older -= {"a", "b"}
     for at, name in enumerate("ab"):
         nodes[at] = await members.reopen(name, schema=first, bind=nodes[at].address)
         await written(nodes[at], put, PersonWas(name=name))
     await nodes[0].transfer("a")
-    await until(lambda: nodes[0].raft.ready and len(nodes[0]._hellos) == 2)
+    await until(lambda: nodes[0].raft.ready and len(nodes[0]._versions.hellos) == 2)
     await nodes[0]._raise_versions(nodes[0].raft)
     assert [node.store.entry_version for node in nodes] == [1, 1, 1], "c does not read them"
     older.remove("c")
     nodes[2] = await members.reopen("c", schema=first, bind=nodes[2].address)
-    await until(lambda: all(node.store.entry_version == 2 for node in nodes))
+    await until(lambda: all(node.store.entry_version == 3 for node in nodes))
     await written(nodes[2], put, PersonWas(name="c"))
     for node in nodes:
         await until(lambda node=node: get(node, PersonWas, "c") is not None)  # type: ignore[misc]
-        assert node.raft.journal[-1][0][:2] == bytes([0, 2])
-    with pytest.raises(NotJoined, match=r"written in version 2, d .* reads up to 1"):
+        assert node.raft.journal[-1][0][:2] == bytes([0, 3])
+    with pytest.raises(NotJoined, match=r"written in version 3, d .* reads up to 1"):
         await members.join("d", nodes[0], schema=first)
 
 

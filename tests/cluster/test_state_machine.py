@@ -136,7 +136,8 @@ def test_staged_writes_are_seen_only_when_the_migration_is_whole() -> None:
 
 def test_an_entry_of_a_newer_version_stops_the_machine() -> None:
     rows = Rows()
-    for unknown in (b"", b"\x02\x90", b"\x01\x91\x92\xc4\x00\x91\x63", b"\x01garbage"):
+    newer = log_entries.join([], log_entries.VERSION + 1)
+    for unknown in (b"", newer, b"\x01\x91\x92\xc4\x00\x91\x63", b"\x01garbage"):
         with pytest.raises(SchemaTooNew):
             state_machine.apply(2, 1, unknown, rows)
     assert not rows.data

@@ -29,7 +29,7 @@ Answer = Callable[[Applied | None, bool], None]
 class Link:
     """Stands between a store and what orders its entries."""
 
-    ready = alone = lease_valid = True
+    ready = alone = sole_voter = sole_lease_holder = lease_valid = True
     lease_seconds = 1.0
     cut_off = False
 

@@ -50,11 +50,14 @@ class Fleet:
     """What runs instead of a plain member."""
     snapshot_entries: int = 2000
     disk_reserve: int = 0
+    replicas: int = 0
+    """How many replicas start in addition to the `count` voters."""
     running: dict[str, subprocess.Popen[bytes]] = field(default_factory=dict)
     _logs: list[Any] = field(default_factory=list)
 
     def __post_init__(self) -> None:
         self.names = [f"n{at}" for at in range(self.count)]
+        self.names += [f"r{at}" for at in range(self.replicas)]
         self.ports = {name: free_port() for name in self.names}
 
     def start(self, name: str) -> None:
@@ -71,6 +74,7 @@ class Fleet:
             expect=self.count,
             snapshot_entries=self.snapshot_entries,
             disk_reserve=self.disk_reserve,
+            replica=name.startswith("r"),
         )
         log = (self.root / f"{name}.log").open("ab")
         self._logs.append(log)

@@ -41,6 +41,7 @@ class Settings(msgspec.Struct, kw_only=True):
     expect: int = 3
     snapshot_entries: int = 100_000
     disk_reserve: int = 0
+    replica: bool = False
 
 
 class Bound(asyncio.SelectorEventLoop):
@@ -109,6 +110,10 @@ async def answer(node: Node, question: list[Any]) -> Any:
             return str(await node.snapshot())
         case ["transfer", name]:
             return await node.transfer(name)
+        case ["promote", name]:
+            return await node.promote(name)
+        case ["demote", name]:
+            return await node.demote(name)
         case ["remove", name]:
             return await node.remove(name)
     raise ValueError(f"no such question: {question}")
@@ -191,6 +196,7 @@ async def main(settings: Settings) -> None:
             disk_reserve=settings.disk_reserve,
             version="1",
             snapshot_entries=settings.snapshot_entries,
+            replica=settings.replica,
         ),
         schema,
     )

@@ -61,6 +61,56 @@ async def test_many_kills_lose_nothing(tmp_path: Path, members_count: int, seed:
     await kills(tmp_path, LONG_KILLS, members_count, seed)
 
 
+async def change_role(members: Fleet, chance: random.Random) -> bool:
+    """Promote or demote a random member. Returns whether the change was acknowledged."""
+    with suppress(Silent, Refused):
+        asked = chance.choice(list(members.running))
+        target = chance.choice((await members.ask(asked, "status"))["members"])
+        await members.ask(asked, "promote" if target["replica"] else "demote", target["name"])
+        return True
+    return False
+
+
+@pytest.mark.parametrize(
+    ("voters", "count"),
+    [
+        pytest.param(2, 8, marks=pytest.mark.release),
+        pytest.param(1, 40, marks=pytest.mark.long),
+        pytest.param(3, 40, marks=pytest.mark.long),
+    ],
+)
+async def test_kills_during_role_changes_lose_nothing(tmp_path: Path, voters: int, count: int):
+    chance = random.Random(voters)
+    async with fleet(tmp_path, voters, replicas=2, snapshot_entries=100) as members:
+        clients = Clients(members, 4, voters)
+        changes = 0
+        for _ in range(count):
+            await clients.go_on()
+            changes += await change_role(members, chance)
+            interrupted = asyncio.create_task(change_role(members, chance))
+            await asyncio.sleep(chance.uniform(0, 0.15))
+            await kill_one(members, chance)
+            await interrupted
+        await clients.stop()
+        await clients.check()
+        assert changes
+        seen = [(await members.ask(name, "status"))["members"] for name in members.names]
+        assert len({frozenset((m["name"], m["replica"]) for m in one) for one in seen}) == 1
+
+
+@pytest.mark.release
+async def test_a_frozen_replica_blocks_no_write_snapshot_or_revocation(tmp_path: Path) -> None:
+    async with fleet(tmp_path, 1, replicas=1) as members:
+        members.running["r0"].send_signal(signal.SIGSTOP)
+        for at in range(40):
+            await members.ask("n0", "fill", "large", str(at), 500_000)
+        await members.ask("n0", "snapshot")
+        await members.ask("n0", "revoke", "keys", "one")
+        members.running["r0"].send_signal(signal.SIGCONT)
+        assert not await members.ask("r0", "lets in", "keys", "one")
+        await members.alike()
+
+
 async def test_a_leader_that_is_stopped_and_goes_on_lies_to_nobody(tmp_path: Path) -> None:
     async with fleet(tmp_path) as members:
         clients = Clients(members, 4, 5)

@@ -114,13 +114,15 @@ class World:
         self.newest = 0
         self.asked: list[bytes] = []
         self.disorder = seed % 2 == 0
-        size = 3 if seed % 3 else 5
-        members = tuple(f"0/{at}" for at in range(size))
+        members = tuple(f"0/{at}" for at in range(self.initial_size()))
         for member in members:
             self.disks[member] = Disk(root, Identity("sim", member, members))
         self.first = members
         for member in members:
             self.start(member)
+
+    def initial_size(self) -> int:
+        return 3 if self.seed % 3 else 5
 
     # Time and network
 
@@ -139,7 +141,7 @@ class World:
         here, there = self.running.get(one), self.running.get(other)
         if here is None or there is None:
             return
-        if other in here.others or one in there.others:
+        if other in here.neighbors or one in there.neighbors:
             self.links.add(link)
             here.connected(other)
             there.connected(one)
@@ -422,13 +424,7 @@ class World:
                 if member not in self.running:
                     self.start(member)
             self.connect_all()
-            self.time += 0.01
-            for member in list(self.running):
-                self.tick(member)
-            for sender, receiver in list(self.queues):
-                for _ in range(len(self.queues[sender, receiver])):
-                    if self.queues[sender, receiver]:
-                        self.deliver(sender, receiver)
+            self.round()
             if round > 150 and round % 25 == 0 and self.alike():
                 break
         else:
@@ -438,6 +434,16 @@ class World:
             lost = [id for id in self.acknowledged if b"row" + id not in rows]
             if lost:
                 raise Broken(f"{len(lost)} acknowledged writes are not on {member}")
+
+    def round(self) -> None:
+        """Tick every member and deliver all queued messages."""
+        self.time += 0.01
+        for member in list(self.running):
+            self.tick(member)
+        for sender, receiver in list(self.queues):
+            for _ in range(len(self.queues[sender, receiver])):
+                if self.queues[sender, receiver]:
+                    self.deliver(sender, receiver)
 
     def final(self) -> frozenset[str]:
         leading = [raft for raft in self.running.values() if raft.leading and raft.quorum]
@@ -472,7 +478,7 @@ def virtual_time(world_time: Callable[[], float]) -> Iterator[None]:
         pysyncobj.syncobj.monotonicTime, pysyncobj.node.Node.__hash__ = clock, hashed
 
 
-def run(seed: int, *, guarded: bool = True, steps: int = STEPS) -> World:
+def run(seed: int, *, guarded: bool = True, steps: int = STEPS, kind: type[World] = World) -> World:
     """One run. Broken when an invariant does not hold; the text begins with the seed."""
     memory = Path("/dev/shm")
     root = Path(tempfile.mkdtemp(dir=memory if memory.is_dir() else None))
@@ -485,7 +491,7 @@ def run(seed: int, *, guarded: bool = True, steps: int = STEPS) -> World:
 
     try:
         with virtual_time(now):
-            world = World(seed, root, guarded=guarded)
+            world = kind(seed, root, guarded=guarded)
             try:
                 for _ in range(steps):
                     world.step()
@@ -500,13 +506,13 @@ def run(seed: int, *, guarded: bool = True, steps: int = STEPS) -> World:
         shutil.rmtree(root)
 
 
-def main(first: int, last: int, *, guarded: bool) -> None:
+def main(first: int, last: int, *, guarded: bool, kind: type[World] = World) -> None:
     """Run seeds, and say what broke and how much happened."""
     logging.disable(logging.CRITICAL)
     broken, counts = 0, Counter[str]()
     for seed in range(first, last):
         try:
-            world = run(seed, guarded=guarded)
+            world = run(seed, guarded=guarded, kind=kind)
         except Broken as error:
             broken += 1
             print(error, flush=True)
