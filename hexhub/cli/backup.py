@@ -223,6 +223,11 @@ def run(options: Options, rescan: bool, as_json: bool) -> None:
     Exit code 10: objects were missing or damaged on the hub, or old backups were not pruned.
     """
     value = options.request("POST", "/backups", body={"rescan": rescan}, timeout_s=RUN_TIMEOUT_S)
+    show_run(value, as_json)
+
+
+def show_run(value: dict[str, Any], as_json: bool) -> None:
+    """Print the result of `backup run`. Raises Failed if it has a warning."""
     show(value, as_json, f"{value['node']} created {value['name']} in {value['location']}.")
     if value["warning"]:
         raise Failed(value["warning"], PARTIAL)

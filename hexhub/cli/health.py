@@ -21,8 +21,8 @@ def request_health(options: Options, path: str) -> tuple[int, bytes]:
         value = options.request("GET", "/health/all" if path == PATHS["all"] else path)
         return value["status"], json.dumps(value["body"]).encode()
     if options.is_remote:
-        with options.hub_client.connection.open(Request("GET", path)) as response:
-            return response.status, response.data
+        with options.hub_client.connection.open(Request("GET", path)) as remote:
+            return remote.status, remote.data
     config, (host, port) = options.config, options.listening
     host = {"0.0.0.0": "127.0.0.1", "::": "::1"}.get(host, host)
     connection: http.client.HTTPConnection

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Any
 
 import click
 
 from hexhub.cli import (
+    backup,
     cluster,
     compact,
     hub_config,
@@ -82,9 +84,12 @@ def attach(options: Options, id: str, exit_code: bool, as_json: bool) -> None:
             raise Failed(f"the job failed for {ended['failed']} items: see /admin/jobs/{id}", 10)
 
 
-def _show_result(command: str, value: Any, arguments: dict[str, Any], as_json: bool) -> None:
-    printers = {
+def _printers(
+    value: Any, arguments: dict[str, Any], as_json: bool
+) -> dict[str, Callable[[], None]]:
+    return {
         "apply": lambda: hub_config.show_changes(value, as_json),
+        "backup run": lambda: backup.show_run(value, as_json),
         "cluster remove": lambda: cluster.show_removal(value, as_json, arguments["name"]),
         "cluster snapshot": lambda: cluster.show_snapshot(value, as_json),
         "compact": lambda: compact.show_compaction(value, as_json),
@@ -96,6 +101,10 @@ def _show_result(command: str, value: Any, arguments: dict[str, Any], as_json: b
         "storage sweep": lambda: storage.show_sweep(value, as_json),
         "storage verify": lambda: storage.show_verification(value, as_json, "repair" in arguments),
     }
+
+
+def _show_result(command: str, value: Any, arguments: dict[str, Any], as_json: bool) -> None:
+    printers = _printers(value, arguments, as_json)
     if command not in printers:  # such as one page of a slow list
         raise Failed(f"this job has finished, but was only one step of {command}: run it again", 6)
     printers[command]()

@@ -24,6 +24,8 @@ class Scope(Enum):
     """Any node will do, but the result depends on it, so a command stays on that node."""
     STORAGE = auto()
     """Like NODE if each node has its own object storage, and like NODE_STATE otherwise."""
+    BACKUPS = auto()
+    """Like STORAGE, for the destination of scheduled backups."""
     NODE = auto()
     """Changes one node, which the caller must name."""
 
@@ -61,7 +63,7 @@ ROUTES = {
     "POST /storage/verify": Behavior(Scope.STORAGE, "storage verify", stoppable=True),
     "POST /backup": Behavior(Scope.NODE_STATE),
     "GET /backups": Behavior(Scope.NODE_STATE),
-    "POST /backups": Behavior(Scope.NODE_STATE, "backup run", stoppable=True),
+    "POST /backups": Behavior(Scope.BACKUPS, "backup run", stoppable=True),
     "POST /backups/claim": Behavior(idempotent=True),
     "GET /secret/status": Behavior(Scope.NODE_STATE, "secret status"),
     "POST /secret/repair": Behavior(job="secret repair"),

@@ -82,6 +82,8 @@ async def _start(call: Call, job: Job, handler: Handler) -> Job:
         progress.set_output(_encode_output(call, response.status, body))
         if response.status >= 400 or isinstance(response, Streamed):
             _report_problems(msgspec.json.decode(body), progress)
+        elif body.startswith(b"{") and msgspec.json.decode(body).get("complete") is False:
+            raise HubError("The result is incomplete.")
         return "The command finished."
 
     return await call.hub.jobs.start(operator_origin(call), job, work)

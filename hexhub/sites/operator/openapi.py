@@ -14,6 +14,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub import __version__
 from hexhub.domain.accounts import scopes
+from hexhub.formats.admin_requests import KEY_HEADER, NODE_HEADER, behavior_of
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Access, Route
 from hexhub.sites.operator import paging
@@ -21,6 +22,7 @@ from hexhub.sites.operator.pipeline import READ, WRITE, json_response, operator_
 from hexhub.sites.operator.specs import BYTES, JSON, Spec, is_required, spec_of
 
 _PERMISSIONS = {READ: scopes.ADMIN_READ, WRITE: scopes.ADMIN}
+_JOB = {"description": "The request runs as a job. Poll its `Location`.", "content": {JSON: {}}}
 _ERROR = {
     "description": "The request failed.",
     "content": {
@@ -86,6 +88,7 @@ def _operation(route: Route) -> dict[str, object]:
         "parameters": list(_parameters(route, spec)),
         "responses": {
             str(spec.status): _success(spec),
+            **({"202": _JOB} if behavior_of(route.method, route.pattern).job else {}),
             "default": {"$ref": "#/components/responses/Error"},
         },
     }
@@ -118,6 +121,11 @@ def _parameters(route: Route, spec: Spec) -> Iterator[dict[str, object]]:
         size = page | {"default": paging.PER_PAGE, "maximum": paging.PER_PAGE_MAX}
         yield {"name": "page", "in": "query", "schema": page}
         yield {"name": "per_page", "in": "query", "schema": size}
+    headers = {NODE_HEADER: "The cluster member that handles the request."}
+    if behavior_of(route.method, route.pattern).job:
+        headers[KEY_HEADER] = "A random value. Allows the request to run as a job, at most once."
+    for name, text in headers.items():
+        yield {"name": name, "in": "header", "description": text, "schema": {"type": "string"}}
 
 
 def _success(spec: Spec) -> dict[str, object]:

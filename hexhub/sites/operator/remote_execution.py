@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
+from hexhub.backup.incremental.schedule import BucketSchedule
 from hexhub.errors import NodeRequired
 from hexhub.formats.admin_requests import KEY_HEADER, NODE_HEADER, Scope, behavior_of
 from hexhub.http import forwarding
@@ -34,5 +35,8 @@ async def execute(call: Call, handler: Handler) -> StreamResponse:
 
 
 def _changes_one_node(call: Call, scope: Scope) -> bool:
-    has_own_storage = isinstance(call.hub.storage, PeerStorage)
-    return scope is Scope.NODE or (scope is Scope.STORAGE and has_own_storage)
+    if scope is Scope.STORAGE:
+        return isinstance(call.hub.storage, PeerStorage)
+    if scope is Scope.BACKUPS:
+        return call.hub.backups is not None and not isinstance(call.hub.backups, BucketSchedule)
+    return scope is Scope.NODE

@@ -14,7 +14,7 @@ import pytest_asyncio
 from structlog.testing import capture_logs
 
 from hexhub.backup import read, write
-from hexhub.cli import job_polling
+from hexhub.cli import job_polling, jobs as job_commands
 from hexhub.cli.remote import cluster_transport
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import jobs
@@ -114,11 +114,19 @@ async def test_every_listed_route_exists():
     assert set(admin_requests.ROUTES) <= existing
 
 
+async def test_every_job_that_changes_the_hub_can_be_reattached():
+    names = {
+        each.job for route, each in admin_requests.ROUTES.items() if not route.startswith("GET")
+    }
+    assert names - {""} <= set(job_commands._printers(None, {}, False))
+
+
 @pytest.mark.parametrize(
     "command",
     [
         *(f"cluster {verb}" for verb in ("drain", "undrain", "leave", "snapshot")),
         *(f"storage {verb}" for verb in ("sweep", "claim", "verify")),
+        "backup run",
         "compact",
         "config reload",
     ],
@@ -214,6 +222,7 @@ async def test_concurrent_retries_through_different_nodes_start_one_job(pair):
         ("cluster snapshot", 0),
         ("cluster remove nobody", 3),
         ("retention set acme --keep 2 --dry-run", 0),
+        ("backup run", 0),
         ("secret repair", 0),
         ("package scan --all", 0),
     ],

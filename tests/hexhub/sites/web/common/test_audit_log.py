@@ -59,7 +59,7 @@ async def test_invalid_filters_and_limits_are_reported(browser, monkeypatch):
     whole = (await browser.get(f"{ORG}&export=csv")).text
     monkeypatch.setattr(audit_log, "EXPORT_CHUNK_SIZE", 100)
     streamed = await browser.get(f"{ORG}&export=csv")
-    assert (streamed.text, streamed.headers["Transfer-Encoding"]) == (whole, "chunked")
+    assert (streamed.text, streamed.answer.headers["Transfer-Encoding"]) == (whole, "chunked")
     monkeypatch.setattr(audit_log, "SCANNED_MAX", 1)
     assert "continue the search" in (await browser.get(f"{ORG}&q=first")).text
 
