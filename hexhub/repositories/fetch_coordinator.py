@@ -1,6 +1,6 @@
 """Deduplicates upstream requests across the cluster: one member fetches each package.
 
-Rendezvous hashing over the reachable members selects that member, so no consensus is needed. This
+Rendezvous hashing over the reachable voters selects that member, so no consensus is needed. This
 is only an optimization: if the member does not respond, the others fetch the file themselves.
 """
 
@@ -87,27 +87,27 @@ class FetchCoordinator:
                 )
                 frame = await reader.read()
             answer = _answer.decode(frame or b"")
-        except (OSError, TimeoutError, ClusterError, msgspec.DecodeError):
+        except (OSError, TimeoutError, ClusterError, msgspec.DecodeError, UnicodeDecodeError):
             return None
         if answer.missing:
             raise NotFound
         return answer.vouched
 
     def _member_for(self, path: str) -> str:
-        """The reachable member for a path, the same one for all files of a package."""
+        """The reachable voter for a path, the same one for all files of a package."""
         subject = path.rpartition("/")[2].partition("-")[0] if "/" in path else path
 
         def rank(name: str) -> bytes:
             return hashlib.sha256(f"{name} {subject}".encode()).digest()
 
-        names = [member.name for member in self._members() if member.reachable]
+        names = [each.name for each in self._members() if each.reachable and not each.replica]
         return max(names, key=rank, default=self._me)
 
     async def _serve(self, peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:
         frame = await reader.read()
         try:
             ask = _ask.decode(frame or b"")
-        except msgspec.DecodeError:
+        except (msgspec.DecodeError, UnicodeDecodeError):
             return
         SERVING_PEER.set(True)
         with tracing.continue_trace(ask.carried, "file for a peer"):

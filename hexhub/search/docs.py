@@ -26,6 +26,7 @@ from hexhub.errors import NotFound
 from hexhub.schema import PUBLIC, AllowedName, CachedFile, Package, Release, ReservedName
 from hexhub.search import sources
 from hexhub.search.index import Hit, Index
+from hexhub.storage.replica_cache import bulk_reads
 from hexhub.storage.unpacked import PackCache
 from hexhub.task_runner import Batch, Task
 
@@ -211,7 +212,8 @@ class DocsSearch:
 
     async def _put(self, source: _Source) -> None:
         try:
-            pack = await self._unpacked.get("docs", source.checksum)
+            with bulk_reads():
+                pack = await self._unpacked.get("docs", source.checksum)
         except NotFound as error:  # an invalid archive; retrying cannot help
             structlog.get_logger().warning(
                 "docs not indexed", package=source.package, error=str(error)

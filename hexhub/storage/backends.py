@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+from typing import NamedTuple
+
 from hexhub.storage import Storage
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.peers import PeerStorage
+from hexhub.storage.replica_bucket import ReplicaBucketStorage
+from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.s3 import S3Storage
 
 
@@ -17,3 +21,31 @@ def backend_of(storage: Storage) -> LocalStorage | S3Storage:
         return storage.local
     assert isinstance(storage, LocalStorage | S3Storage)
     return storage
+
+
+def replica_cache_of(storage: Storage) -> ReplicaCache | None:
+    """The cache that this storage uses while the node is a read replica."""
+    return storage.cache if isinstance(storage, PeerStorage | ReplicaBucketStorage) else None
+
+
+def fetches_on_demand(storage: Storage) -> bool:
+    """Whether the voters' disks are authoritative instead of `backend_of(storage)`."""
+    return isinstance(storage, PeerStorage) and storage.on_demand
+
+
+class CacheUsage(NamedTuple):
+    """The size of a disk cache in bytes, and the results of its lookups."""
+
+    cached_bytes: int
+    hits: int
+    misses: int
+
+
+def cache_usage(storage: Storage) -> CacheUsage | None:
+    """The usage of the S3 cache or the replica cache; None if neither is in use."""
+    if isinstance(storage, HybridStorage):
+        return CacheUsage(storage.cached_bytes, storage.hits, storage.misses)
+    cache = replica_cache_of(storage)
+    if cache is not None and fetches_on_demand(storage):
+        return CacheUsage(cache.size, cache.hits, cache.misses)
+    return None

@@ -4,17 +4,20 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Iterator
 
 import structlog
 
 from cluster import Change, Record, Store
 from hexhub.errors import HubError
+from hexhub.storage.backends import fetches_on_demand
 from hexhub.storage.peers import PeerStorage
+from hexhub.storage.replica_bucket import ReplicaBucketStorage
 from hexhub.task_runner import Task
 
 SETTLE_S = 0.5
 """Delay before fetching a new object, which the publishing node is probably already sending."""
+CONCURRENCY = 4
 RETRY_S = 2.0
 RETRY_MAX_S = 60.0
 FULL_SCAN_INTERVAL_S = 600.0
@@ -22,7 +25,7 @@ FULL_SCAN_INTERVAL_S = 600.0
 
 
 class Backfill:
-    """Fetches missing objects from peers.
+    """Fetches missing objects from peers, or from the bucket into a replica.
 
     `pointed_to` lists all referenced checksums. `carriers` are the record types that reference
     objects, and `of` returns the checksums in one such record.
@@ -30,7 +33,7 @@ class Backfill:
 
     def __init__(
         self,
-        storage: PeerStorage,
+        storage: PeerStorage | ReplicaBucketStorage,
         store: Store,
         carriers: tuple[type[Record], ...],
         of: Callable[[Record | None], tuple[bytes, ...]],
@@ -43,6 +46,7 @@ class Backfill:
         self._pointed_to = pointed_to
         self._new: dict[bytes, None] = {}
         self._everything = True
+        self._left = 0
         self._retry_s = RETRY_S
         self._compare_at = 0.0
         self._wake = asyncio.Event()
@@ -74,14 +78,22 @@ class Backfill:
 
     async def _step(self) -> None:
         """Fetch missing objects. Objects that no peer has are requested again with backoff."""
+        if fetches_on_demand(self._storage):
+            self._new.clear()
+            self._everything = True  # for the first run after a promotion
+            requested = list(self._storage.wanted)  # by a pending promotion, which repeats it
+            await self._fetch()
+            for checksum in requested:
+                self._storage.wanted.pop(checksum, None)
+            return
         self._everything |= time.monotonic() >= self._compare_at
-        if not (self._everything or self._new):
+        if not (self._everything or self._new or self._storage.behind > self._left):
             return
         self._compare_at = 0.0  # if this run fails, the next one compares everything
         await self._note_missing()
         before = self._storage.behind
         await self._fetch()
-        left = self._storage.behind
+        left = self._left = self._storage.behind
         stalled = left and left >= before
         self._retry_s = min(self._retry_s * 2, RETRY_MAX_S) if stalled else RETRY_S
         self._compare_at = time.monotonic() + (self._retry_s if left else FULL_SCAN_INTERVAL_S)
@@ -92,12 +104,18 @@ class Backfill:
             self._everything = False
             wanted = dict.fromkeys(await self._pointed_to(self._store))
             self._storage.wanted.clear()
-        self._storage.wanted |= dict.fromkeys(await self._storage.missing(wanted))
+        self._storage.wanted |= dict.fromkeys(await self._storage.missing_locally(wanted))
 
     async def _fetch(self) -> None:
-        for checksum in list(self._storage.wanted):
+        queue = iter(list(self._storage.wanted))
+        async with asyncio.TaskGroup() as group:
+            for _ in range(min(CONCURRENCY, self._storage.behind)):
+                group.create_task(self._fetch_each(queue))
+
+    async def _fetch_each(self, queue: Iterator[bytes]) -> None:
+        for checksum in queue:
             try:
-                if await self._storage.missing([checksum]):
+                if await self._storage.missing_locally([checksum]):
                     await self._storage.fetch(checksum)
                 self._storage.wanted.pop(checksum, None)
             except HubError as error:

@@ -31,6 +31,10 @@ class Damage:
         """The number of objects recorded as missing."""
         return list(self._problems.values()).count("missing")
 
+    def is_corrupt(self, checksum: bytes) -> bool:
+        """Whether the object is recorded as corrupt."""
+        return self._problems.get(checksum) == "corrupt"
+
     def snapshot(self) -> dict[bytes, Problem]:
         """Return a copy of the recorded problems, by object checksum."""
         return self._problems.copy()

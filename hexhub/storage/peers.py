@@ -6,6 +6,8 @@ The remaining members fetch it later. Transfers use the cluster port and are ver
     Put(checksum, size)    response: `have`, or `send` and after the chunks `kept` or `full`
 
 A Put carries a small object inline. Older members ignore that field and respond with `send`.
+
+Only voters count toward a quorum, and all requests go to voters: nothing waits for a read replica.
 """
 
 from __future__ import annotations
@@ -13,6 +15,7 @@ from __future__ import annotations
 import asyncio
 import random
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Sequence
+from contextlib import suppress
 from datetime import datetime
 from typing import TYPE_CHECKING, TypeAlias, TypeVar
 
@@ -22,7 +25,9 @@ import structlog
 from cluster import ClusterError, Member, NoQuorum
 from hexhub.errors import HubError, Malformed, NotFound, StorageFull, Unavailable
 from hexhub.storage import Spooled
+from hexhub.storage.inventory import Inventory
 from hexhub.storage.local import Damaged, LocalBlob, LocalStorage
+from hexhub.storage.replica_cache import ReplicaCache, bulk_reads
 from hexhub.storage.spool import Spool
 from hexhub.storage.stream_pool import StreamPool
 from hexhub.telemetry import tracing
@@ -70,11 +75,24 @@ Members: TypeAlias = Callable[[], Sequence[Member]]
 
 
 class PeerStorage:
-    """Local storage that replicates writes to peers and fetches missing objects from them."""
+    """Local storage that replicates writes to peers and fetches missing objects from them.
+
+    While this node is a read replica, it stores new objects in `cache`, unless `hold_all` is set.
+    """
 
     def __init__(
-        self, local: LocalStorage, spool: Spool, streams: Streams, me: str, members: Members
+        self,
+        local: LocalStorage,
+        spool: Spool,
+        streams: Streams,
+        me: str,
+        members: Members,
+        *,
+        cache: ReplicaCache | None = None,
+        hold_all: bool = False,
     ) -> None:
+        self.cache = cache
+        self._hold_all = hold_all
         self._local = local
         self.damage = local.damage
         self._spool = spool
@@ -89,7 +107,21 @@ class PeerStorage:
         """Referenced objects that have not been fetched yet."""
         self._log = structlog.get_logger()
         self._pool = StreamPool(streams, SERVICE)
+        self.inventory = Inventory(streams, me, local, self.wanted)
         streams.serve(SERVICE, self._serve)
+
+    @property
+    def _is_replica(self) -> bool:
+        return any(member.replica for member in self._members() if member.name == self._me)
+
+    @property
+    def on_demand(self) -> bool:
+        """Whether this node only caches objects, so that a missing one is not damage."""
+        return self.cache is not None and not self._hold_all and self._is_replica
+
+    @property
+    def _destination(self) -> LocalStorage:
+        return self.cache if self.cache is not None and self.on_demand else self._local
 
     @property
     def local(self) -> LocalStorage:
@@ -114,21 +146,22 @@ class PeerStorage:
     # writing
 
     async def put(self, spooled: Spooled) -> None:
-        """Store an object on a majority of members, including this one.
+        """Store an object on a majority of voters, and on this node.
 
         Without a majority, raises StorageFull if a member's disk was full, and NoQuorum otherwise.
         """
+        destination = self._destination
         if spooled.data is None:
-            await self._local.put(spooled)
-        voters = [member for member in self._members() if member.role != "joining"]
-        others = [member.name for member in voters if member.name != self._me]
-        needed = len(voters) // 2
+            await destination.put(spooled)
+        voters = self._voters()
+        others = [name for name in voters if name != self._me]
+        needed = len(voters) // 2 + 1 - (self._me in voters and destination is self._local)
         sends = {asyncio.create_task(self._send(name, spooled)) for name in others}
         self._sending |= sends
         for send in sends:
             send.add_done_callback(self._sending.discard)
         if spooled.data is not None:  # a small one is written here while it is sent
-            await self._local.put(spooled)
+            await destination.put(spooled)
         full: StorageFull | None = None
         # Transfers to slower members continue in the background.
         while needed > 0 and sends:
@@ -144,8 +177,31 @@ class PeerStorage:
             raise NoQuorum("too few members could store the object; nothing was changed")
 
     async def keep(self, spooled: Spooled) -> None:
-        """Store an object locally. Peers fetch it later through backfill."""
-        await self._local.put(spooled)
+        """Store an object locally. Peers fetch it later through backfill.
+
+        Voters do not fetch from a replica, so a replica also sends the object to one of them.
+        """
+        await self._destination.put(spooled)
+        if self._is_replica and (voters := self._others()):
+            with suppress(StorageFull):  # `supply_voters` sends it later
+                await self._send(random.choice(voters), spooled)
+
+    async def supply_voters(self) -> None:
+        """On a replica, send each voter the objects that it needs. Raises StorageFull."""
+        if not self._is_replica:
+            return
+        wanted = await self.inventory.wanted_by(self._others())
+        if not any(wanted.values()):
+            return
+        # Voters copy all other objects from each other.
+        lost = await self.missing_on_voters(set[bytes]().union(*wanted.values()))
+        for name, checksums in wanted.items():
+            for checksum in checksums & lost:
+                with suppress(NotFound, Damaged), bulk_reads():
+                    blob = await self._open_here(checksum)
+                    assert blob.path is not None
+                    if not await self._send(name, Spooled(blob.path, blob.size, checksum)):
+                        break
 
     async def _send(self, name: str, spooled: Spooled) -> bool:
         """Send an object. Returns whether the member stored it durably. Raises StorageFull."""
@@ -157,7 +213,7 @@ class PeerStorage:
             answer = await _with_timeout(reader.read())
             if answer == SEND:
                 if spooled.data is None:
-                    await _send_chunks(await self._local.open(spooled.checksum), writer)
+                    await _send_chunks(await self._open_here(spooled.checksum), writer)
                 elif data:  # an empty object has no chunks
                     await _with_timeout(writer.write(data))
                 answer = await _with_timeout(reader.read())
@@ -179,13 +235,24 @@ class PeerStorage:
     async def open(self, checksum: bytes) -> LocalBlob:
         """Open an object, first fetching it from a peer if it is missing or damaged here."""
         try:
-            return await self._local.open(checksum)
+            blob = await self._open_here(checksum)
         except (NotFound, Damaged) as error:
-            if not self._others():
+            if not self._sources():
                 raise
+            if self.cache is not None:
+                self.cache.misses += 1
             await self._fetch_for_read(checksum, error)
             if isinstance(error, Damaged):
                 self._log.warning("a damaged object was repaired", object=checksum.hex())
+            return await self._open_here(checksum)
+        if self.cache is not None:
+            self.cache.hits += 1
+        return blob
+
+    async def _open_here(self, checksum: bytes) -> LocalBlob:
+        if self.cache is not None and checksum in self.cache:
+            with suppress(NotFound):
+                return await self.cache.open(checksum)
         return await self._local.open(checksum)
 
     async def _fetch_for_read(self, checksum: bytes, error: HubError) -> None:
@@ -216,32 +283,72 @@ class PeerStorage:
             task.exception()  # mark it as retrieved; every caller may have been canceled
 
     async def _fetch(self, checksum: bytes) -> None:
-        others = self._others()
-        random.shuffle(others)
-        for name in others:
+        replaces = self.damage.is_corrupt(checksum)
+        destination = self._local if replaces or checksum in self.wanted else self._destination
+        if destination is self._local and await self._copy_from_cache(checksum):
+            return
+        responded = False
+        for name in self._sources():
             try:
-                if await self._fetch_from(name, checksum):
+                if await self._fetch_from(name, checksum, destination):
+                    self.damage.mark_present(checksum)
                     return
+                responded = True
             except (OSError, TimeoutError, ClusterError, Malformed) as error:
                 self._log.info("object not fetched", member=name, reason=_error_text(error))
+        if self._is_replica and not responded:
+            raise Unavailable("this read replica does not have the object and cannot reach a voter")
         raise NotFound("no reachable node has this object")
 
-    async def _fetch_from(self, name: str, checksum: bytes) -> bool:
-        async with self._streams.open(name, SERVICE) as (reader, writer):
+    async def _copy_from_cache(self, checksum: bytes) -> bool:
+        if self.cache is None:
+            return False
+        try:
+            blob = await self.cache.open(checksum)
+        except NotFound:
+            return False
+        async with self._spool.take(blob.chunks(0, blob.size), blob.size) as spooled:
+            if spooled.checksum != checksum:
+                return False
+            await self._local.put(spooled)
+        return True
+
+    async def _fetch_from(self, name: str, checksum: bytes, destination: LocalStorage) -> bool:
+        async def download(reader: FrameReader, writer: FrameWriter) -> bool:
             asked = Get(checksum, tracing.context_headers())
             await _with_timeout(writer.write(msgspec.msgpack.encode(asked)))
-            size = _decoded(_size, await _with_timeout(reader.read()))
+            frame = await _with_timeout(reader.read())
+            if frame is None:
+                raise ConnectionResetError("the member closed the connection")
+            size = _decoded(_size, frame)
             if not 0 <= size <= SIZE_MAX:
                 return False
             async with self._spool.take(_receive_chunks(reader, size), size) as spooled:
                 if spooled.checksum != checksum:
                     raise Malformed("the received object does not match its checksum")
-                await self._local.put(spooled)
-        return True
+                await destination.put(spooled)
+            return True
+
+        if self._is_replica:  # misses are routine there, and a handshake takes several round trips
+            return await self._pool.run_exchange(name, download)
+        async with self._streams.open(name, SERVICE) as stream:
+            return await download(*stream)
+
+    async def missing_on_voters(self, checksums: Iterable[bytes]) -> set[bytes]:
+        """Return the objects that no reachable voter stores. Raises Unavailable."""
+        return await self.inventory.scarce_on(self._voters(), checksums, 1)
+
+    async def missing_on_quorum(self, checksums: Iterable[bytes]) -> set[bytes]:
+        """Return the objects that too few voters store. Raises Unavailable."""
+        return await self.inventory.scarce_on(
+            self._others(), checksums, len(self._voters()) // 2 + 1
+        )
 
     async def missing(self, checksums: Iterable[bytes]) -> list[bytes]:
         """Return the checksums that are not stored locally."""
         return await self._local.missing(checksums)
+
+    missing_locally = missing
 
     def names(self) -> AsyncIterator[tuple[bytes, int, datetime]]:
         """List this node's objects."""
@@ -254,13 +361,16 @@ class PeerStorage:
     # garbage collection
 
     async def sweep(self, keep: Iterable[bytes], *, older_than_s: float, applied: int = 0) -> int:
-        """Collect garbage, unless a member is unreachable or has not applied index `applied`."""
-        if any(not member.reachable or member.applied < applied for member in self._members()):
+        """Collect garbage, unless a voter is unreachable or has not applied index `applied`."""
+        voters = [member for member in self._members() if not member.replica]
+        if any(not member.reachable or member.applied < applied for member in voters):
             return 0
         return await self._local.sweep(keep, older_than_s=older_than_s)
 
     async def erase(self, checksum: bytes) -> None:
         """Erase the local copy. Each member erases its own."""
+        if self.cache is not None:
+            await self.cache.erase(checksum)
         await self._local.erase(checksum)
 
     async def writable(self) -> bool:
@@ -276,6 +386,8 @@ class PeerStorage:
         await asyncio.gather(*tasks, return_exceptions=True)
         await self._pool.close()
         await self._local.close()
+        if self.cache is not None:
+            await self.cache.close()
 
     # serving peers
 
@@ -312,7 +424,7 @@ class PeerStorage:
 
     async def _serve_get(self, request: Get, writer: FrameWriter) -> None:
         try:
-            blob = await self._local.open(request.checksum)
+            blob = await self._open_here(request.checksum)
         except (NotFound, Damaged):
             await _with_timeout(writer.write(msgspec.msgpack.encode(-1)))
             return
@@ -356,8 +468,20 @@ class PeerStorage:
         self.wanted.pop(request.checksum, None)
         await _with_timeout(writer.write(KEPT))
 
+    def _voters(self) -> list[str]:
+        return [m.name for m in self._members() if m.role != "joining" and not m.replica]
+
     def _others(self) -> list[str]:
-        return [m.name for m in self._members() if m.name != self._me and m.reachable]
+        """The other voters that are reachable."""
+        return [
+            m.name for m in self._members() if m.name != self._me and m.reachable and not m.replica
+        ]
+
+    def _sources(self) -> list[str]:
+        """The voters to fetch from, in random order. A disconnected replica tries all of them."""
+        names = self._others() or (self._voters() if self._is_replica else [])
+        random.shuffle(names)
+        return names
 
 
 async def _send_chunks(blob: LocalBlob, writer: FrameWriter) -> None:
@@ -384,7 +508,7 @@ async def _with_timeout(step: Awaitable[T]) -> T:
 def _decoded(decoder: msgspec.msgpack.Decoder[T], frame: bytes | None) -> T:
     try:
         return decoder.decode(frame or b"")
-    except msgspec.MsgspecError as error:
+    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise Malformed(str(error)) from None
 
 

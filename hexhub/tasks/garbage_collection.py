@@ -63,7 +63,8 @@ class GarbageCollector:
         """Why this node does not sweep at the moment, or None."""
         if not self._is_responsible():
             return "only the leader sweeps the bucket"
-        if away := [member.name for member in self._node.members() if not member.reachable]:
+        voters = [member for member in self._node.members() if not member.replica]
+        if away := [member.name for member in voters if not member.reachable]:
             return f"not every member is reachable: {', '.join(away)}"
         return None
 

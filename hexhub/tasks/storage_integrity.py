@@ -19,10 +19,11 @@ from hexhub.domain.core import objects
 from hexhub.errors import HubError, NotFound, Unavailable
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage
-from hexhub.storage.backends import backend_of
+from hexhub.storage.backends import backend_of, replica_cache_of
 from hexhub.storage.damage import Damaged, Problem
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.peers import PeerStorage
+from hexhub.storage.replica_cache import bulk_reads
 from hexhub.storage.s3 import S3Storage
 
 SCRUB_INTERVAL_S = 3600
@@ -75,6 +76,7 @@ class StorageIntegrity:
 
     async def verify(self, report: Report, *, deep: bool, repair: bool) -> None:
         """Check every referenced object. Raises Unavailable or OSError if the storage fails."""
+        await self._discard_corrupt_cached(lambda _: deep, throttled=False)
         suspects = await self._scan(report, lambda _: deep, throttled=False)
         await self._resolve(suspects, report, repair=repair)
 
@@ -85,13 +87,15 @@ class StorageIntegrity:
         """
         hour, period = int(self._now().timestamp()) // SCRUB_INTERVAL_S, period_days * 24
         elapsed = 1 if self._scrubbed_hour is None else hour - self._scrubbed_hour
-        hashes = period > 0 and (self._node.leading or not isinstance(self._backend, S3Storage))
+        hashes = self._node.leading or not isinstance(self._backend, S3Storage)
 
         def is_due(checksum: bytes) -> bool:
-            return hashes and (hour - int.from_bytes(checksum[:4])) % period < elapsed
+            return period > 0 and (hour - int.from_bytes(checksum[:4])) % period < elapsed
 
+        await self._discard_corrupt_cached(is_due, throttled=True)
         report = Report()
-        await self._resolve(await self._scan(report, is_due, throttled=True), report, repair=True)
+        suspects = await self._scan(report, lambda each: hashes and is_due(each), throttled=True)
+        await self._resolve(suspects, report, repair=True)
         self._scrubbed_hour = hour
         for finding in report.damaged[:REPAIR_MAX]:
             structlog.get_logger().error(
@@ -131,16 +135,37 @@ class StorageIntegrity:
                 if await self._inspect(checksum):
                     suspects.add(checksum)
                 if throttled:
-                    await asyncio.sleep(max(size / SCRUB_BYTES_PER_S, 1 / SCRUB_OBJECTS_PER_S))
+                    await _throttle(size)
             report.checked += 1
         report.checked = report.total
-        return suspects | unseen
+        return suspects | await self._without_remote_copy(unseen)
+
+    async def _without_remote_copy(self, absent: set[bytes]) -> set[bytes]:
+        """A replica that fetches on demand lacks an object only if the voters lack it."""
+        if isinstance(self._storage, PeerStorage) and self._storage.on_demand:
+            return await self._storage.missing_on_voters(absent)
+        return absent
+
+    async def _discard_corrupt_cached(
+        self, should_hash: Callable[[bytes], bool], *, throttled: bool
+    ) -> None:
+        cache = replica_cache_of(self._storage)
+        if cache is None:
+            return
+        async for checksum, size, _ in cache.names():
+            if should_hash(checksum):
+                with suppress(NotFound), bulk_reads():
+                    await cache.verify(checksum)
+                if throttled:
+                    await _throttle(size)
 
     async def _inspect(self, checksum: bytes) -> Problem | None:
         try:
             await self._backend.verify(checksum)
         except NotFound:
-            return "missing"
+            if await self._without_remote_copy({checksum}):
+                return "missing"
+            self._damage.discard(checksum)
         except (Damaged, OSError):  # one unreadable file must not end the scan
             return "corrupt"
         return None
@@ -203,6 +228,10 @@ class StorageIntegrity:
                 and checksum not in objects.checksums_of(view.get(CachedFile, row.path))
                 for row in rows
             )
+
+
+async def _throttle(size: int) -> None:
+    await asyncio.sleep(max(size / SCRUB_BYTES_PER_S, 1 / SCRUB_OBJECTS_PER_S))
 
 
 def _sample(checksums: Collection[bytes], limit: int) -> set[bytes]:

@@ -14,6 +14,7 @@ from cluster.streams import Streams
 from hexhub.storage import Spooled
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.peers import PeerStorage
+from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.spool import Spool
 
 SECRET = b"a secret that is long enough, yes"
@@ -38,8 +39,9 @@ class One:
             on_raft=lambda link: link.close(),
         )
         self.local = LocalStorage(folder / "storage", journals=folder / "arriving")
+        self.cache = ReplicaCache(folder / "cache")
         self.storage = PeerStorage(
-            self.local, Spool(folder / "spool"), self.streams, name, self.members
+            self.local, Spool(folder / "spool"), self.streams, name, self.members, cache=self.cache
         )
 
     def _hello(self) -> Hello:
@@ -49,7 +51,14 @@ class One:
 
     def members(self) -> list[Member]:
         return [
-            Member(each.name, each.role, each.reachable, each.applied, 0)
+            Member(
+                each.name,
+                each.role,
+                each.reachable,
+                each.applied,
+                0,
+                replica=each.role == "replica",
+            )
             for each in self.nodes.values()
         ]
 

@@ -1,0 +1,126 @@
+"""The object cache of a read replica.
+
+It has its own directory in DATA_DIR, so eviction cannot reach STORAGE_PATH or a bucket.
+"""
+
+from __future__ import annotations
+
+import time
+from collections import OrderedDict
+from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import ContextVar
+from pathlib import Path
+from typing import NamedTuple, TypeAlias
+
+from hexhub.errors import NotFound
+from hexhub.storage import Spooled
+from hexhub.storage.local import Damaged, LocalBlob, LocalStorage
+
+DIRECTORY = "replica-cache"
+IN_USE_S = 10.0
+"""A response opens its file after the lookup, so a recently used object is not evicted."""
+EVICTION_BATCH = 2000
+
+FindMissing: TypeAlias = Callable[[list[bytes]], Awaitable[Iterable[bytes]]]
+
+_bulk: ContextVar[bool] = ContextVar("bulk_reads", default=False)
+
+
+@contextmanager
+def bulk_reads() -> Iterator[None]:
+    """Mark the reads of a scan. Its objects are evicted before those that clients requested."""
+    token = _bulk.set(True)
+    try:
+        yield
+    finally:
+        _bulk.reset(token)
+
+
+class _Entry(NamedTuple):
+    size: int
+    used_at: float
+
+
+class ReplicaCache(LocalStorage):
+    """A directory of objects that tracks their size and order of use."""
+
+    def __init__(self, folder: Path) -> None:
+        super().__init__(folder)
+        self._entries: OrderedDict[bytes, _Entry] = OrderedDict()
+        self.size = 0
+        self.hits = 0
+        self.misses = 0
+
+    def __contains__(self, checksum: bytes) -> bool:
+        return checksum in self._entries
+
+    async def load(self) -> None:
+        """Index the objects cached by an earlier run, oldest first."""
+        stored = [each async for each in self.names()]
+        for checksum, size, _ in sorted(stored, key=lambda each: each[2]):
+            self._record_use(checksum, size)
+
+    async def put(self, spooled: Spooled) -> None:
+        """Cache an object. Raises StorageFull, Unavailable."""
+        await super().put(spooled)
+        self._record_use(spooled.checksum, spooled.size)
+
+    async def open(self, checksum: bytes) -> LocalBlob:
+        """Open a cached object. Raises NotFound, also after discarding a corrupt copy."""
+        entry = self._entries.get(checksum)
+        if entry is None:
+            raise NotFound
+        self._record_use(checksum, entry.size)
+        try:
+            return await super().open(checksum)
+        except (NotFound, Damaged):
+            await self.erase(checksum)
+            raise NotFound from None
+
+    async def erase(self, checksum: bytes) -> None:
+        """Delete a cached object, if it exists."""
+        self._forget(checksum)
+        await super().erase(checksum)
+
+    async def sweep(self, keep: Iterable[bytes], *, older_than_s: float, applied: int = 0) -> int:
+        """Delete objects not in `keep` and older than `older_than_s`. Return the count."""
+        deleted = await super().sweep(keep, older_than_s=older_than_s)
+        for checksum in await self.missing(self._entries):
+            self._forget(checksum)
+        return deleted
+
+    async def evict(self, size_max: int, missing_at_origin: FindMissing) -> None:
+        """Delete the least recently used objects above `size_max` bytes.
+
+        An object that its origin lacks is retained, because this may be the last copy.
+        """
+        retained: set[bytes] = set()
+        while candidates := self._eviction_candidates(size_max, retained):
+            retained.update(await missing_at_origin(list(candidates)))
+            for checksum, entry in candidates.items():
+                if checksum not in retained and self._entries.get(checksum) is entry:
+                    await self.erase(checksum)
+
+    def _eviction_candidates(self, size_max: int, retained: set[bytes]) -> dict[bytes, _Entry]:
+        excess, idle_since = self.size - size_max, time.monotonic() - IN_USE_S
+        found: dict[bytes, _Entry] = {}
+        for checksum, entry in self._entries.items():
+            if excess <= 0 or len(found) == EVICTION_BATCH:
+                break
+            if checksum not in retained:
+                excess -= entry.size  # an object in use is evicted later, not replaced by another
+                if entry.used_at <= idle_since:
+                    found[checksum] = entry
+        return found
+
+    def _record_use(self, checksum: bytes, size: int) -> None:
+        old = self._entries.get(checksum)
+        self.size += size - (old.size if old else 0)
+        self._entries[checksum] = _Entry(size, time.monotonic())
+        if old is None or not _bulk.get():
+            self._entries.move_to_end(checksum, last=not _bulk.get())
+
+    def _forget(self, checksum: bytes) -> None:
+        if entry := self._entries.pop(checksum, None):
+            self.size -= entry.size

@@ -1,0 +1,53 @@
+"""Maintains a read replica's objects: evicts the cache, and sends voters the objects they lack."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+from cluster import Node
+from hexhub.derived import table_scans
+from hexhub.errors import Unavailable
+from hexhub.storage import Storage
+from hexhub.storage.backends import backend_of, replica_cache_of
+from hexhub.storage.peers import PeerStorage
+from hexhub.storage.replica_cache import ReplicaCache
+from hexhub.task_runner import Task
+
+EVICTION_INTERVAL_S = 2.0
+UPLOAD_INTERVAL_S = 15.0
+SWEEP_INTERVAL_S = 3600.0
+GRACE_S = 600.0
+"""A mirrored file is cached before a row references it."""
+
+
+def tasks(node: Node, storage: Storage, size_max: int | None) -> Iterator[Task]:
+    """Yield the tasks. A voter runs them too, because it can be demoted at any time.
+
+    `size_max` limits the cache in bytes, and is None for a replica that holds all objects.
+    """
+    cache = replica_cache_of(storage)
+    if cache is None:
+        return
+    yield Task("replica_eviction", lambda: evict(storage, cache, size_max), EVICTION_INTERVAL_S)
+    yield Task("replica_sweep", lambda: sweep(node, cache), SWEEP_INTERVAL_S, retry_s=60)
+    if isinstance(storage, PeerStorage):
+        yield Task("replica_upload", storage.supply_voters, UPLOAD_INTERVAL_S)
+
+
+async def evict(storage: Storage, cache: ReplicaCache, size_max: int | None) -> None:
+    """Shrink the cache to its limit. Nothing is evicted while the origin is unreachable."""
+    with suppress(Unavailable):
+        if isinstance(storage, PeerStorage) and not storage.on_demand:
+            await cache.evict(0, storage.missing)  # backfill copies these into STORAGE_PATH
+        elif size_max is not None and isinstance(storage, PeerStorage):
+            await cache.evict(size_max, storage.missing_on_quorum)
+        elif size_max is not None:
+            await cache.evict(size_max, backend_of(storage).missing)
+
+
+async def sweep(node: Node, cache: ReplicaCache) -> None:
+    """Delete the cached objects that no row references."""
+    if cache.size and not (node.cut_off or node.former_member):
+        await node.store.barrier()  # stale tables lack the newest references
+        await cache.sweep(await table_scans.referenced_objects(node.store), older_than_s=GRACE_S)

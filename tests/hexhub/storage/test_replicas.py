@@ -1,0 +1,176 @@
+"""Object storage with a read replica: quorums, the cache, and role changes."""
+
+import hashlib
+from unittest.mock import Mock
+
+import pytest
+
+from cluster import NoQuorum
+from hexhub.errors import NotFound, Unavailable
+from hexhub.sites.shared.cluster_roles import copy_to_quorum
+from hexhub.storage import open_referenced, peers, replica_cache
+from hexhub.tasks import replica_objects
+from tests.hexhub.storage.several import several
+
+A, B, C = (letter * 1000 for letter in (b"a", b"b", b"c"))
+
+
+def name(content):
+    return hashlib.sha256(content).digest()
+
+
+@pytest.fixture
+async def nodes(tmp_path, monkeypatch):
+    monkeypatch.setattr(replica_cache, "IN_USE_S", 0)
+    async with several(tmp_path, 4) as nodes:
+        nodes[3].role = "replica"
+        yield nodes
+
+
+@pytest.fixture
+def voters(nodes):
+    return nodes[:3]
+
+
+@pytest.fixture
+def replica(nodes):
+    return nodes[3]
+
+
+async def store(nodes, *contents):
+    for node in nodes:
+        for content in contents:
+            await node.local.put(node.spooled(content))
+
+
+async def evict(replica, size_max):
+    """Run an eviction and return the contents that remain on the disk."""
+    await replica_objects.evict(replica.storage, replica.cache, size_max)
+    return {path.read_bytes() for path in (replica.folder / "cache").glob("??/*")}
+
+
+@pytest.mark.parametrize("uploader", [0, 3])
+async def test_only_voters_count_toward_the_quorum(nodes, voters, uploader):
+    node = nodes[uploader]
+    voters[2].stop_answering()
+    await node.storage.put(node.spooled(A))
+    assert [voter.holds(name(A)) for voter in voters] == [True, True, False]
+    voters[1].stop_answering()
+    await node.storage._pool._close_idle("n2")
+    with pytest.raises(NoQuorum):
+        await node.storage.put(node.spooled(B))
+
+
+async def test_voters_never_contact_or_wait_for_a_replica(voters, replica):
+    handler = Mock()
+    replica.streams.serve(peers.SERVICE, handler)
+    await voters[0].storage.put(voters[0].spooled(A))
+    with pytest.raises(NotFound):
+        await voters[0].read(name(B))
+    handler.assert_not_called()
+    replica.reachable = False
+    assert await voters[0].storage.sweep([], older_than_s=-1) == 1
+
+
+async def test_least_recently_used_objects_are_evicted(voters, replica):
+    await store(voters, A, B, C)
+    for content in (A, B, C, A):
+        assert await replica.read(name(content)) == content
+    assert await evict(replica, 2000) == {A, C}
+    assert (replica.cache.hits, replica.cache.misses, replica.cache.size) == (1, 3, 2000)
+    assert await replica.local.is_empty()
+    assert await replica.read(name(B)) == B
+
+
+async def test_a_scan_does_not_displace_requested_objects(voters, replica):
+    await store(voters, A, B, C)
+    await replica.read(name(A))
+    with replica_cache.bulk_reads():
+        await replica.read(name(B))
+        await replica.read(name(C))
+    assert await evict(replica, 1000) == {A}
+
+
+async def test_an_object_in_use_is_not_evicted(voters, replica, monkeypatch):
+    monkeypatch.setattr(replica_cache, "IN_USE_S", 3600)
+    await store(voters, A)
+    await replica.read(name(A))
+    assert await evict(replica, 0) == {A}
+
+
+async def test_the_last_copy_is_retained_and_returned_to_the_voters(voters, replica):
+    await store(voters, A, B)
+    await store([replica], C)  # from its time as a voter, or in a shared directory
+    for content in (A, B, C):
+        await replica.read(name(content))
+    for voter in voters:
+        voter.path(name(A)).unlink()
+        voter.storage.wanted[name(A)] = None
+    assert await evict(replica, 0) == {A}
+    await replica.storage.supply_voters()
+    assert all(voter.holds(name(A)) for voter in voters)
+    assert await evict(replica, 0) == set()
+    assert replica.holds(name(C))
+
+
+async def test_a_disconnected_replica_evicts_nothing_and_records_no_damage(voters, replica):
+    await store(voters, A, B)
+    await replica.cache.put(replica.spooled(A))
+    for voter in voters:
+        voter.stop_answering()
+        voter.reachable = False
+    assert await evict(replica, 0) == {A}
+    assert await replica.read(name(A)) == A
+    with pytest.raises(Unavailable, match="cannot reach a voter"):
+        await open_referenced(replica.storage, name(B))
+    assert replica.storage.damaged == 0
+
+
+async def test_a_corrupt_cached_copy_is_replaced(voters, replica):
+    await store(voters, A)
+    await replica.cache.put(replica.spooled(A))
+    (path,) = (replica.folder / "cache").glob("??/*")
+    path.write_bytes(B)
+    assert await replica.read(name(A)) == A
+    assert (replica.storage.damaged, replica.cache.size) == (0, 1000)
+
+
+async def test_a_mirrored_file_reaches_a_voter(voters, replica):
+    await replica.storage.keep(replica.spooled(A))
+    assert any(voter.holds(name(A)) for voter in voters)
+
+
+async def test_erased_and_unreferenced_objects_leave_the_cache(replica):
+    for content in (A, B, C):
+        await replica.cache.put(replica.spooled(content))
+    await replica.storage.erase(name(A))
+    assert await replica.cache.sweep({name(A), name(C)}, older_than_s=-1) == 1
+    assert (await evict(replica, None), replica.cache.size) == ({C}, 1000)
+
+
+async def test_a_promoted_replica_moves_its_cache_into_storage(replica):
+    await replica.cache.put(replica.spooled(A))
+    replica.role = "follower"
+    assert await evict(replica, 5000) == {A}
+    await replica.storage.fetch(name(A))
+    assert await evict(replica, 5000) == set()
+    assert replica.holds(name(A))
+
+
+@pytest.mark.parametrize(
+    "after", [{"n2", "n3"}, {"n1", "n2", "n3", "n4"}], ids=["demote", "promote"]
+)
+async def test_a_role_change_waits_for_the_new_quorum(nodes, replica, after):
+    await store(nodes[:2], A)
+    await replica.read(name(A))  # a cached copy does not count
+    members = sorted(after | {"n1"})
+    arguments = (nodes[0].storage.inventory, {name(A), name(b"lost")}, members, after)
+    assert await copy_to_quorum(*arguments) == 1
+    last = nodes[len(members) - 1]
+    assert list(last.storage.wanted) == [name(A)]
+    await last.storage.fetch(name(A))
+    assert await copy_to_quorum(*arguments) == 0
+    for node in nodes[2:]:
+        node.stop_answering()
+    with pytest.raises(Unavailable, match="cannot reach n3"):
+        await copy_to_quorum(*arguments)
