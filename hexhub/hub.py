@@ -260,6 +260,8 @@ class Hub:
     config_file: HubConfigFile = field(default_factory=HubConfigFile)
     offline: bool = False
     webhook_hosts: frozenset[str] = frozenset()
+    replica_max_stale_s: int = 0
+    """The staleness at which a read replica fails `/health/read`; 0 is unlimited."""
     test_mode: bool = False
     first_run_token: str | None = None
     first_run_until: datetime | None = None

@@ -13,7 +13,9 @@ groups:
         labels: {severity: page}
         annotations: {summary: "The cluster has no leader and rejects writes: see docs/operations/cluster.md#quorum-loss"}
       - alert: HexHubNoQuorumHere
-        expr: hexhub_raft_has_quorum{job="hexhub"} == 0
+        expr: >-
+          hexhub_raft_has_quorum{job="hexhub"} == 0
+          unless on (instance) hexhub_raft_role{job="hexhub",role="replica"} == 1
         for: 1m
         labels: {severity: page}
         annotations: {summary: "{{ $labels.instance }} has no quorum"}
@@ -27,6 +29,13 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations: {summary: "{{ $labels.member }} is {{ $value }} entries behind"}
+      - alert: HexHubReplicaStale
+        expr: >-
+          hexhub_raft_stale_seconds{job="hexhub"} > 60
+          and on (instance) hexhub_raft_role{job="hexhub",role="replica"} == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} is out of sync: see docs/operations/read-replicas.md#disconnected-replicas"}
       - alert: HexHubErrors
         expr: >-
           sum by (route) (rate(hexhub_http_requests_total{job="hexhub",status=~"5.."}[5m]))

@@ -36,6 +36,7 @@ from hexhub.errors import HubError
 from hexhub.formats import signing_key
 from hexhub.schema import schema
 from hexhub.storage import Storage
+from hexhub.storage.replica_cache import bulk_reads
 
 CHUNK = 1 << 20
 GZIP = 31
@@ -94,7 +95,8 @@ async def stream(
     missing: list[str] = []
     for checksum in sorted(wanted):
         try:
-            blob = await source.storage.open(checksum)
+            with bulk_reads():
+                blob = await source.storage.open(checksum)
         except HubError:
             missing.append(checksum.hex())
             on_missing(checksum)

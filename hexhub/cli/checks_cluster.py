@@ -17,7 +17,20 @@ def check_membership(options: Options) -> Iterator[Finding]:
         yield Finding("membership", "bad", "this node is no longer a cluster member", REJOIN)
     elif state.get("drained"):
         yield Finding("membership", "note", "this node is drained", "hexhub cluster undrain")
-    yield _versions(state["members"])
+    if state.get("replica"):
+        yield _replica(state)
+    # Replicas do not connect to each other, so they do not know each other's versions.
+    yield _versions(
+        [each for each in state["members"] if each["version"] or not each.get("replica")]
+    )
+
+
+def _replica(state: dict[str, Any]) -> Finding:
+    stale_s = state["stale_seconds"]
+    if stale_s == 0:
+        return Finding("replica", "ok", f"in sync, {state['blobs_behind']} objects to fetch")
+    problem = "not in sync yet" if stale_s is None else f"out of sync for {stale_s:.0f} s"
+    return Finding("replica", "bad", problem, "check the network between this node and the voters")
 
 
 def _versions(members: list[dict[str, Any]]) -> Finding:

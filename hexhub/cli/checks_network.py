@@ -97,6 +97,11 @@ def check_members(options: Options) -> Iterator[Finding]:
         if name == seen["node"]:
             continue
         about = f"member {name}"
+        if not member["reachable"] and member.get("replica"):
+            yield Finding(
+                about, "note", "read replica, unreachable; the quorum is unaffected", _REACH
+            )
+            continue
         if not member["reachable"]:
             refusal = refused.pop(member["address"], None)
             if refusal is None and options.is_remote:  # cluster addresses mean nothing here
@@ -106,7 +111,8 @@ def check_members(options: Options) -> Iterator[Finding]:
             else:
                 yield Finding(about, "bad", f"handshake failed: {refusal}", _REFUSED)
             continue
-        said = f"{member['role']}, {member['lag']} entries behind, version {member['version']}"
+        version = member["version"] or "unknown"
+        said = f"{member['role']}, {member['lag']} entries behind, version {version}"
         yield Finding(about, "ok", said)
         if clocks.get(name) is not None:
             yield _clock(f"of {name}", clocks[name])

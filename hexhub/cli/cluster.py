@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
 import time
 from contextlib import suppress
+from dataclasses import asdict
 from typing import Any
 
 import click
@@ -17,6 +19,9 @@ from hexhub.local.ownership import restore_ownership
 JOIN_S = 300.0
 """Allows time for a joining node to copy the cluster's data."""
 REOPEN_S = 60.0
+COPY_STALL_S = 120.0
+COPY_POLL_MAX_S = 15.0
+MISSING_SHOWN_MAX = 20
 
 
 @click.group("cluster", cls=CommandGroup)
@@ -49,6 +54,8 @@ def status(options: Options, as_json: bool) -> None:
         f"{'a' if value['quorum'] else 'no'} quorum, leader {value['leader'] or 'unknown'}; "
         f"{value['blobs_behind']} objects to fetch\n"
     )
+    if value.get("replica") and value["stale_seconds"]:
+        words += f"this replica has been out of sync for {value['stale_seconds']:.0f} s\n"
     if value.get("removed"):
         words += "this node was removed from its cluster and rejects writes until it rejoins\n"
     if value.get("former_member"):
@@ -70,17 +77,20 @@ def status(options: Options, as_json: bool) -> None:
 
 @cluster.command("join")
 @click.argument("target", metavar="NAME@HOST[:CLUSTER_PORT]")
+@click.option("--replica", is_flag=True, help="Join as a read replica, which does not vote.")
 @click.option("--force", is_flag=True, help="Join even if this node has data. Requires --discard.")
 @click.option(
     "--discard", metavar="NODE_NAME", help="This node's name, to confirm deleting its data."
 )
 @as_json
 @click.pass_obj
-def join(options: Options, target: str, force: bool, discard: str | None, as_json: bool) -> None:
+def join(
+    options: Options, target: str, replica: bool, force: bool, discard: str | None, as_json: bool
+) -> None:
     """Join an existing cluster, replacing this node's data."""
     if force != (discard is not None):
         raise click.UsageError("--force and --discard NODE_NAME must be used together")
-    body = {"target": target, "discard": discard}
+    body = {"target": target, "discard": discard, "replica": replica}
     value = options.request("POST", "/cluster/join", body=body, timeout_s=JOIN_S)
     _wait_for_membership(options)
     show(value, as_json, f"joined {value['joined']}")
@@ -184,6 +194,46 @@ def show_removal(value: dict[str, Any], as_json: bool, name: str) -> None:
     show(value, as_json, f"{name} is no longer a member")
 
 
+@cluster.command("promote")
+@click.argument("name")
+@as_json
+@click.pass_obj
+def promote(options: Options, name: str, as_json: bool) -> None:
+    """Make a read replica a voter."""
+    show(_change_role(options, name, "promote"), as_json, f"{name} is a voter")
+
+
+@cluster.command("demote")
+@click.argument("name")
+@as_json
+@click.pass_obj
+def demote(options: Options, name: str, as_json: bool) -> None:
+    """Make a voter a read replica."""
+    show(_change_role(options, name, "demote"), as_json, f"{name} is a read replica")
+
+
+def _change_role(options: Options, name: str, action: str) -> object:
+    """Repeat the request while objects are being copied to the new quorum."""
+    path = f"/cluster/members/{quote_segment(name)}/{action}"
+    fewest, deadline, pause_s = float("inf"), 0.0, 1.0
+    while True:
+        value = options.request("POST", path, timeout_s=JOIN_S)
+        pending = value["pending_objects"]
+        if not pending:
+            return value
+        if pending < fewest:
+            fewest, deadline = pending, time.monotonic() + COPY_STALL_S
+            click.echo(f"Copying objects to the voters: {pending} left", err=True)
+        elif time.monotonic() > deadline:
+            raise Failed(
+                f"the role is unchanged, because {pending} objects could not be copied to the "
+                "voters: check their disk space and logs, then run this command again",
+                6,
+            )
+        time.sleep(pause_s)
+        pause_s = min(2 * pause_s, COPY_POLL_MAX_S)
+
+
 @cluster.command("transfer")
 @click.argument("name", required=False)
 @as_json
@@ -217,18 +267,19 @@ def restart_plan(options: Options, as_json: bool) -> None:
     names = [m["name"] for m in value["members"] if m["name"] != value["leader"]]
     # The leader restarts last. A single node cannot transfer leadership.
     leader = [value["leader"]] if value["leader"] else []
+    voters = [m for m in value["members"] if not m.get("replica")]
     steps = [
         {
             "member": name,
-            "transfer_first": name in leader and bool(names),
-            "steps": _steps(name, leads=name in leader and bool(names)),
+            "transfer_first": name in leader and len(voters) > 1,
+            "steps": _steps(name, leads=name in leader and len(voters) > 1),
         }
         for name in [*names, *leader]
     ]
     lines = [
         f"{n}. {step['member']}: " + "; ".join(step["steps"]) for n, step in enumerate(steps, 1)
     ]
-    unhealthy = [m["name"] for m in value["members"] if not m["reachable"]]
+    unhealthy = [m["name"] for m in voters if not m["reachable"]]
     if unhealthy:
         lines.insert(0, f"Do not restart yet: {', '.join(unhealthy)} cannot be reached.")
     show({"ready": not unhealthy, "plan": steps}, as_json, "\n".join(lines))
@@ -254,16 +305,27 @@ def _steps(name: str, *, leads: bool) -> list[str]:
     required=True,
     help="Confirm that the other members are permanently lost.",
 )
+@click.option(
+    "--allow-missing-objects", is_flag=True, help="Recover a read replica that lacks some objects."
+)
 @click.argument("names", nargs=-1, required=True, metavar="NAME...")
 @as_json
 @click.pass_obj
-def recover(options: Options, discard_others: bool, names: tuple[str, ...], as_json: bool) -> None:
+def recover(
+    options: Options,
+    discard_others: bool,
+    allow_missing_objects: bool,
+    names: tuple[str, ...],
+    as_json: bool,
+) -> None:
     """Recover from permanent quorum loss as a single-node cluster.
 
-    Stop this node first, and list every other member as NAME. Writes that were not replicated to
-    this node are lost.
+    Stop this node first, and list every other voter as NAME. Writes that were not replicated to
+    this node are lost. On a read replica, the objects are checked first.
+
+    Exit code 7: the replica lacks objects, and nothing was changed.
     """
-    from cluster import ClusterError, members_on_disk, recover as keep
+    from cluster import ClusterError, members_on_disk, recover as keep, replicas_on_disk
     from hexhub.backup import copied_tables
 
     directory, me = options.config.data_dir / "cluster", options.config.node_name
@@ -271,11 +333,18 @@ def recover(options: Options, discard_others: bool, names: tuple[str, ...], as_j
         raise Failed(f"{directory} does not exist: set DATA_DIR or NODE_NAME", 3)
     try:
         others = sorted(set(members_on_disk(directory)) - {me})
-        if sorted(set(names)) != others:
-            listed = " ".join(others) or "none"
+        replicas = set(replicas_on_disk(directory))
+        voters = [name for name in others if name not in replicas]
+        if sorted(set(names) - replicas) != voters:
+            listed = " ".join(voters) or "none"
             raise Failed(
                 f"specify exactly the other members recorded in this node's data: {listed}", 5
             )
+        missing = (
+            _store_replica_objects(options, allow_missing_objects, as_json)
+            if me in replicas
+            else []
+        )
         copied_tables.mark(directory)
         index, term = keep(directory, name=me)
     except ClusterError as error:
@@ -283,12 +352,45 @@ def recover(options: Options, discard_others: bool, names: tuple[str, ...], as_j
     finally:
         restore_ownership(options.config.data_dir)
     show(
-        {"index": index, "term": term, "discarded": others},
+        {"index": index, "term": term, "discarded": others, "missing_objects": missing},
         as_json,
         f"Recovered all data up to index {index}, term {term}. Writes that only "
         f"{', '.join(others)} acknowledged are lost. Start this node, then join new nodes to it. "
         "With a bucket or a shared STORAGE_PATH, then run `hexhub storage claim`.",
     )
+
+
+def _store_replica_objects(
+    options: Options, allow_missing: bool, as_json: bool
+) -> list[dict[str, str]]:
+    """Move a replica's objects into its storage, and list the missing ones. Raises Failed."""
+    from hexhub.errors import HubError
+    from hexhub.node.replica_recovery import store_objects
+
+    config = options.config
+    try:
+        missing = asyncio.run(store_objects(config, allow_missing=allow_missing))
+    except (HubError, OSError) as error:
+        advice = ". If the bucket is lost, set a new bucket or STORAGE_TYPE=local"
+        reason = f"{error}{'' if config.storage_type == 'local' else advice}"
+        raise Failed(f"not recovered, because the storage check failed: {reason}", 6) from None
+    finally:
+        if config.storage_path.exists():
+            restore_ownership(config.storage_path)
+    for each in missing[:MISSING_SHOWN_MAX]:
+        click.echo(f"missing  {each.object}  {each.used_by}", err=True)
+    if missing[MISSING_SHOWN_MAX:]:
+        click.echo(f"and {len(missing) - MISSING_SHOWN_MAX} more; --json lists all", err=True)
+    listed = [asdict(each) for each in missing]
+    if missing and not allow_missing:
+        if as_json:
+            show({"missing_objects": listed}, as_json, "")
+        raise Failed(
+            f"this replica lacks {len(missing)} of the hub's objects; nothing was changed. Use "
+            "another replica or a backup, or accept the loss with --allow-missing-objects",
+            7,
+        )
+    return listed
 
 
 COMMANDS = (cluster,)

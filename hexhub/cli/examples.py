@@ -24,7 +24,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "client create": (
         "portal --redirect-uri https://portal.example.com/callback --scope api:read",
     ),
-    "cluster join": ("hub1@10.0.0.1:5000",),
+    "cluster join": ("hub1@10.0.0.1:5000", "hub1@10.0.0.1:5000 --replica"),
     "cluster recover": ("--discard-others hub2 hub3",),
     "completion": ("bash >> ~/.bashrc",),
     "doctor client": ("> doctor.sh",),

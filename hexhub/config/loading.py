@@ -126,6 +126,11 @@ def _check(config: Config) -> None:
             f"CLUSTERING_ENABLED=true needs an address that other nodes can reach, not "
             f"{config.cluster_advertise}: set CLUSTER_ADVERTISE"
         )
+    if config.cluster_role == "replica" and not config.clustering_enabled:
+        raise CannotStart(
+            "CLUSTER_ROLE=replica needs CLUSTERING_ENABLED=true. To join manually, unset it and "
+            "run `hexhub cluster join TARGET --replica`"
+        )
     if config.cluster_port == config.port:
         raise CannotStart(f"CLUSTER_PORT and PORT are both {config.port}: they must differ")
     _check_workers(config)

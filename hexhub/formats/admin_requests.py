@@ -51,6 +51,8 @@ ROUTES = {
     "POST /cluster/undrain": Behavior(Scope.NODE, idempotent=True),
     "POST /cluster/snapshot": Behavior(Scope.NODE, "cluster snapshot"),
     "POST /cluster/members/{name}/remove": Behavior(job="cluster remove"),
+    "POST /cluster/members/{name}/promote": Behavior(job="cluster promote"),
+    "POST /cluster/members/{name}/demote": Behavior(job="cluster demote"),
     "POST /compact": Behavior(Scope.NODE, "compact"),
     "POST /config/reload": Behavior(Scope.NODE),
     "GET /health/{check}": Behavior(Scope.NODE_STATE),

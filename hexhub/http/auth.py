@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import base64
 import hmac
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from datetime import datetime
 
 from cluster import NoLeader, View
@@ -130,7 +130,7 @@ async def authenticate(call: Call) -> Actor:
         return NOBODY
     if value.startswith("Basic "):
         return await _basic(call, value.removeprefix("Basic "))
-    return _secret_actor(call, value)
+    return await _look_up(call, _secret_actor, value)
 
 
 async def repository_actor(call: Call) -> Actor:
@@ -142,8 +142,20 @@ async def repository_actor(call: Call) -> Actor:
     if value is None:
         return NOBODY
     if value.startswith("Basic "):
-        return key_actor(call, _credentials(value.removeprefix("Basic "))[1])
-    return _secret_actor(call, value)
+        return await _look_up(call, key_actor, _credentials(value.removeprefix("Basic "))[1])
+    return await _look_up(call, _secret_actor, value)
+
+
+async def _look_up(call: Call, resolve: Callable[[Call, str], Actor], secret: str) -> Actor:
+    """Resolve a credential. A replica catches up before it rejects one, which may be new."""
+    try:
+        return resolve(call, secret)
+    except Unauthenticated as error:
+        node = call.hub.node
+        if isinstance(error, RevokedKey) or not (node.replica and node.lease_valid()):
+            raise
+    await call.hub.store.barrier()
+    return resolve(call, secret)
 
 
 def _secret_actor(call: Call, value: str) -> Actor:

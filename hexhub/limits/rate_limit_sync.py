@@ -51,7 +51,11 @@ class LimitExchange:
         )
 
     async def _connect(self) -> None:
-        others = {member.name for member in self._members() if member.reachable} - {self._me}
+        members = self._members()
+        others = {member.name for member in members if member.reachable} - {self._me}
+        replicas = {member.name for member in members if member.replica}
+        if self._me in replicas:  # replicas connect only to voters
+            others -= replicas
         for name in self._senders.keys() - others:
             self._senders.pop(name).cancel()
         for name in others:
@@ -84,5 +88,5 @@ class LimitExchange:
                 if frame is None:
                     return
                 self._limits.update_peer_counts(peer.name, _counts.decode(frame))
-        except (TimeoutError, msgspec.DecodeError):
+        except (TimeoutError, msgspec.DecodeError, UnicodeDecodeError):
             return

@@ -23,12 +23,12 @@ from hexhub.backup.schedule import Schedule
 from hexhub.derived import table_scans
 from hexhub.metrics.tasks import task_metrics
 from hexhub.schema import PUBLIC, CachedFile, Mail, Release
-from hexhub.storage.hybrid import HybridStorage
+from hexhub.storage.backends import cache_usage
 
 if TYPE_CHECKING:
     from hexhub.hub import Hub
 
-ROLES = ("leader", "follower", "candidate", "joining")
+ROLES = ("leader", "follower", "candidate", "joining", "replica")
 SUMS_GOOD_FOR_S = 60.0
 SUMS_WAIT_S = 0.25
 """How long a scrape waits for table totals. Scanning large tables takes seconds."""
@@ -166,19 +166,19 @@ def _storage(hub: Hub) -> Iterator[Metric]:
     yield _gauge(
         "hexhub_storage_behind", "Objects awaiting replication to this node.", hub.storage.behind
     )
-    if isinstance(hub.storage, HybridStorage):
+    if cache := cache_usage(hub.storage):
         yield _gauge(
             "hexhub_storage_cache_bytes",
-            "Size of the local S3 cache.",
-            hub.storage.cached_bytes,
+            "Size of the local object cache.",
+            cache.cached_bytes,
         )
         reads = CounterMetricFamily(
             "hexhub_storage_cache_requests",
-            "Lookups in the local S3 cache.",
+            "Lookups in the local object cache.",
             labels=["result"],
         )
-        reads.add_metric(["hit"], hub.storage.hits)
-        reads.add_metric(["miss"], hub.storage.misses)
+        reads.add_metric(["hit"], cache.hits)
+        reads.add_metric(["miss"], cache.misses)
         yield reads
 
 
@@ -241,14 +241,23 @@ def _raft(hub: Hub) -> Iterator[Metric]:
     for each in ROLES:
         role.add_metric([each], state.role == each)
     yield role
-    yield _gauge("hexhub_raft_members", "Members of the cluster.", len(state.members))
-    reachable = sum(member.reachable for member in state.members)
-    yield _gauge("hexhub_raft_members_reachable", "Reachable members.", reachable)
+    voters = [member.reachable for member in state.members if not member.replica]
+    yield _gauge("hexhub_raft_members", "Voting members of the cluster.", len(voters))
+    yield _gauge("hexhub_raft_members_reachable", "Reachable voters.", sum(voters))
+    replicas = [member.reachable for member in state.members if member.replica]
+    yield _gauge("hexhub_raft_replicas", "Read replicas of the cluster.", len(replicas))
+    yield _gauge("hexhub_raft_replicas_reachable", "Reachable read replicas.", sum(replicas))
+    yield _gauge(
+        "hexhub_raft_stale_seconds",
+        "Time since this node was last in sync with a leader.",
+        float("inf") if state.staleness is None else state.staleness,
+    )
     lag = GaugeMetricFamily(
         "hexhub_raft_lag_entries", "Replication lag, in log entries.", labels=["member"]
     )
     for member in state.members:
-        lag.add_metric([member.name], member.lag)
+        if member.reachable or not member.replica:  # or scaling down would raise a lag alert
+            lag.add_metric([member.name], member.lag)
     yield lag
     yield _gauge("hexhub_disk_free_bytes", "Available space on the data disk.", state.disk_free)
 

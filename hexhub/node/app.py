@@ -53,13 +53,12 @@ from hexhub.metrics.page import Metrics
 from hexhub.node import branding, earlier_departure, keyring, storage_ownership
 from hexhub.node.components import (
     backup_schedule,
-    configure_sharing,
     create_backfill,
     create_image_proxy,
     open_issuers,
+    open_member_storage,
     open_mirror,
     open_provider,
-    open_storage,
 )
 from hexhub.node.peer_discovery import PeerDiscovery, advertised_address, bind_address
 from hexhub.node.reloading import SettingsReloader, access_settings_of
@@ -82,6 +81,7 @@ from hexhub.sites.shared import hub_config
 from hexhub.storage import Storage
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.peers import PeerStorage
+from hexhub.storage.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
 from hexhub.tasks.clock_skew import ClockSkew
@@ -247,6 +247,7 @@ async def open_hub(
             url=config.url,
             docs_host=config.docs_host,
             offline=config.offline,
+            replica_max_stale_s=config.replica_max_stale,
             webhook_hosts=frozenset(host.lower() for host in config.hook_hosts),
             access_settings=access_settings_of(config),
             branding=branding.read(config),
@@ -289,7 +290,7 @@ async def _open_tables(
 
 async def _open_files(stack: AsyncExitStack, config: Config, node: Node) -> _Files:
     spool = Spool(config.data_dir / "spool")
-    storage = configure_sharing(config, node, spool, await open_storage(config))
+    storage = await open_member_storage(config, node, spool)
     stack.push_async_callback(storage.close)
     unpacking = ThreadPoolExecutor(UNPACKING_THREADS, "unpacking")
     stack.callback(unpacking.shutdown)
@@ -330,7 +331,9 @@ async def _start_services(stack: AsyncExitStack, config: Config, hub: Hub) -> No
     stack.push_async_callback(_last_flush, hub)
     stack.push_async_callback(hub.jobs.close)
     tasks = [hub.search.docs.task()]
-    if isinstance(hub.storage, PeerStorage):
+    if isinstance(hub.storage, PeerStorage) or (
+        isinstance(hub.storage, ReplicaBucketStorage) and config.replica_objects == "all"
+    ):
         tasks.append(create_backfill(hub.storage, hub.store).task())
     await stack.enter_async_context(hub.tasks.running(tasks))
     if hub.node.former_member:
@@ -353,6 +356,8 @@ async def _open_node(config: Config, root: bytes, discovery: Discovery | None) -
         clustering=config.clustering_enabled,
         discovery=discovery,
         believe_seconds=config.stale_rights,
+        replica=config.cluster_role == "replica" and discovery is not None,
+        replica_expiry_seconds=config.replica_expiry,
     )
     try:
         return await Node.open(about, schema)

@@ -35,7 +35,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield Task("key_upgrade", partial(_upgrade_keys, hub), None)
     yield hub.counters.task()
     yield audit_chain.task(store)
-    yield Eraser(store, hub.storage).task()
+    yield Eraser(store, hub.storage, hub.files.unpacked).task()
     yield expired_rows.task(store, now)
     yield expiring_keys.task(store, now)
     yield retention.task(store, now)

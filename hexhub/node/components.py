@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
+from pathlib import Path
 
 import structlog
 
@@ -28,12 +30,14 @@ from hexhub.repositories.active_rules import ActiveRules
 from hexhub.repositories.image_proxy import ImageProxy
 from hexhub.repositories.mirror import Mirror
 from hexhub.repositories.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream, UpstreamSettings
-from hexhub.storage import Storage
+from hexhub.storage import Storage, replica_cache
 from hexhub.storage.backfill import Backfill
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.local import MARKERS, LocalStorage
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.peers import PeerStorage
+from hexhub.storage.replica_bucket import ReplicaBucketStorage
+from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.s3 import Bucket, S3Storage
 from hexhub.storage.spool import Spool
 
@@ -49,6 +53,20 @@ async def open_storage(config: Config) -> LocalStorage | S3Storage | HybridStora
     """Open the backend selected by STORAGE_TYPE. Raises CannotStart for a misconfigured bucket."""
     if config.storage_type == "local":
         return await _open_local(config)
+    bucket = await _open_bucket(config)
+    if config.storage_type == "s3":
+        return bucket
+    local = await _open_local(config)
+    hybrid = HybridStorage(bucket, local, _cache_spool(config), config.s3_cache_size)
+    await hybrid.load_cache()
+    return hybrid
+
+
+def _cache_spool(config: Config) -> Spool:
+    return Spool(config.data_dir / "spool-cache")
+
+
+async def _open_bucket(config: Config) -> S3Storage:
     bucket = await S3Storage.connect(bucket_of(config))
     bucket.redirects = config.s3_redirect
     try:
@@ -60,14 +78,7 @@ async def open_storage(config: Config) -> LocalStorage | S3Storage | HybridStora
     except BaseException:
         await bucket.close()
         raise
-    if config.storage_type == "s3":
-        return bucket
-    local = await _open_local(config)
-    hybrid = HybridStorage(
-        bucket, local, Spool(config.data_dir / "spool-cache"), config.s3_cache_size
-    )
-    await hybrid.load_cache()
-    return hybrid
+    return bucket
 
 
 async def _open_local(config: Config) -> LocalStorage:
@@ -134,27 +145,49 @@ def _bucket(config: Config, name: str, prefix: str) -> Bucket:
     )
 
 
-def configure_sharing(config: Config, node: Node, spool: Spool, storage: Storage) -> Storage:
-    """Add peer replication to local storage, or restrict a bucket's garbage collection."""
+async def open_member_storage(config: Config, node: Node, spool: Spool) -> Storage:
+    """Open the storage of a running node, with peer replication and the replica cache."""
+    cache_folder = config.data_dir / replica_cache.DIRECTORY
+    storage: Storage
+    if config.storage_type != "local" and node.replica:
+        bucket, cache = await _open_bucket(config), await _open_replica_cache(cache_folder)
+        storage = ReplicaBucketStorage(bucket, cache, _cache_spool(config), lambda: node.replica)
+    else:
+        storage = await open_storage(config)
+        if config.storage_type != "local":  # nothing would erase removed packages from it
+            await asyncio.to_thread(shutil.rmtree, cache_folder, ignore_errors=True)
     if isinstance(storage, S3Storage | HybridStorage):
         bucket = storage.bucket if isinstance(storage, HybridStorage) else storage
         bucket.may_sweep = partial(_may_sweep_bucket, node)
         return storage
     if not node.clustered or not isinstance(storage, LocalStorage):
         return storage
-    return PeerStorage(storage, spool, node.streams, config.node_name, node.members)
-
-
-def _may_sweep_bucket(node: Node, applied: int) -> bool:
-    """Only the leader collects garbage in the shared bucket, once every member has caught up."""
-    state = node.status()
-    return state.role == "leader" and all(
-        member.reachable and member.applied >= applied for member in state.members
+    return PeerStorage(
+        storage,
+        spool,
+        node.streams,
+        config.node_name,
+        node.members,
+        cache=await _open_replica_cache(cache_folder),
+        hold_all=config.replica_objects == "all",
     )
 
 
-def create_backfill(storage: PeerStorage, store: Store) -> Backfill:
-    """Create the backfill that fetches missing objects from peers."""
+async def _open_replica_cache(folder: Path) -> ReplicaCache:
+    cache = ReplicaCache(folder)
+    await cache.load()
+    return cache
+
+
+def _may_sweep_bucket(node: Node, applied: int) -> bool:
+    """Only the leader collects garbage in the shared bucket, once every voter has caught up."""
+    return node.leading and all(
+        member.reachable and member.applied >= applied for member in node.voters()
+    )
+
+
+def create_backfill(storage: PeerStorage | ReplicaBucketStorage, store: Store) -> Backfill:
+    """Create the backfill that fetches missing objects from peers or the bucket."""
     return Backfill(
         storage,
         store,

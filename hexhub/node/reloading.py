@@ -13,6 +13,7 @@ from hexhub.errors import CannotStart
 from hexhub.hub import AccessSettings, Hub, ReloadResult
 from hexhub.node import branding
 from hexhub.node.components import provider_settings
+from hexhub.storage.backends import replica_cache_of
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.s3 import S3Storage
 from hexhub.telemetry import logs
@@ -120,7 +121,7 @@ def apply(config: Config, hub: Hub) -> None:
     bucket = storage.bucket if isinstance(storage, HybridStorage) else storage
     if isinstance(bucket, S3Storage):
         bucket.redirects = config.s3_redirect
-    if isinstance(storage, HybridStorage):
+    if isinstance(storage, HybridStorage) and replica_cache_of(storage) is None:
         storage.size_max = config.s3_cache_size
     # Responses may have been cached under more permissive access settings.
     hub.topics.invalidate_all()

@@ -213,7 +213,7 @@ async def _serve_hub(frontend: Frontend, stop: asyncio.Event) -> None:
 
 def _warn_if_no_quorum(node: Node, log: structlog.typing.FilteringBoundLogger) -> None:
     state = node.status()
-    missing = [member.name for member in state.members if not member.reachable]
+    missing = [member.name for member in node.voters() if not member.reachable]
     if missing and not state.quorum:
         log.warning(
             "no quorum; writes are rejected until more members are reachable", missing=missing
@@ -355,7 +355,7 @@ async def _wait_for_tables(frontend: Frontend, stop: asyncio.Event, node: Node) 
 
 async def _transfer_leadership(node: Node) -> None:
     """Transfer leadership before this member stops, so that no write waits for an election."""
-    if not node.leading or len(node.members()) == 1:
+    if not node.leading or len(node.voters()) == 1:
         return
     with suppress(ClusterError, TimeoutError):
         async with asyncio.timeout(HAND_OVER_S):

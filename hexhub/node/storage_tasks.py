@@ -8,7 +8,7 @@ from functools import partial
 from hexhub.config import Config
 from hexhub.hub import Hub
 from hexhub.task_runner import Task
-from hexhub.tasks import garbage_collection, storage_integrity
+from hexhub.tasks import garbage_collection, replica_objects, storage_integrity
 
 PROBE_INTERVAL_S = 3.0
 OWNERSHIP_INTERVAL_S = 30.0
@@ -37,5 +37,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     )
     yield Task("storage_repair", integrity.repair_known, REPAIR_INTERVAL_S)
     yield Task("storage_probe", integrity.probe, PROBE_INTERVAL_S)
+    cache_size = config.replica_cache_size if config.replica_objects == "cache" else None
+    yield from replica_objects.tasks(hub.node, hub.storage, cache_size)
     if hub.mirror is not None:
         yield Task("upstream_probe", hub.mirror.upstream.probe, PROBE_INTERVAL_S)

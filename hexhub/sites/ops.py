@@ -10,7 +10,7 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.core.actors import Actor
 from hexhub.errors import Forbidden, HubError, Unauthenticated
 from hexhub.formats import ip_addresses
-from hexhub.http import auth, otp, responses
+from hexhub.http import auth, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.metrics.page import CONTENT_TYPE, Metrics
@@ -52,7 +52,8 @@ async def live(call: Call) -> StreamResponse:
 async def read(call: Call) -> StreamResponse:
     """Read health check: return 200 if this node serves reads, or else 503.
 
-    With `max_stale`, the node's data must be at most that many seconds old.
+    With `max_stale`, the node's data must be at most that many seconds old. On a read replica,
+    the default is HEXHUB_REPLICA_MAX_STALE.
     """
     return _json(*await health_checks.read(call))
 
@@ -82,7 +83,12 @@ async def join(call: Call) -> StreamResponse:
     """Join the cluster of `target`. `discard` names this node to confirm deleting its data."""
     await _require_administrator(call)
     return _json(
-        await cluster_members.join(call.hub, call.parameter("target"), call.parameter("discard"))
+        await cluster_members.join(
+            call.hub,
+            call.parameter("target"),
+            call.parameter("discard"),
+            replica=parameters.flag(call, "replica"),
+        )
     )
 
 

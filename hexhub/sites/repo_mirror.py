@@ -143,7 +143,10 @@ async def _serve(
 
 
 def has_permanent_files(call: Call) -> bool:
-    """Whether objects are local files that are never evicted."""
+    """Whether objects are local files that a cached response may refer to.
+
+    After a replica evicts such a file, the request is handled as a cache miss.
+    """
     return isinstance(call.hub.storage, LocalStorage | PeerStorage)
 
 

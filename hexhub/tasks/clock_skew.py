@@ -42,7 +42,12 @@ class ClockSkew:
 
     async def measure_offsets(self) -> dict[str, float | None]:
         """Return how many seconds each peer's clock is ahead; None if it does not respond."""
-        names = [member.name for member in self._members() if member.name != self._me]
+        members = self._members()
+        replicas = {member.name for member in members if member.replica}
+        skipped = (
+            replicas if self._me in replicas else {self._me}
+        )  # replicas connect only to voters
+        names = [member.name for member in members if member.name not in skipped]
         return dict(zip(names, await asyncio.gather(*map(self._ask, names)), strict=True))
 
     async def _ask(self, name: str) -> float | None:
@@ -54,7 +59,7 @@ class ClockSkew:
                 frame = await reader.read()
                 after = self._now().timestamp()
             return _moment.decode(frame or b"") - (before + after) / 2
-        except (OSError, TimeoutError, ClusterError, msgspec.DecodeError):
+        except (OSError, TimeoutError, ClusterError, msgspec.DecodeError, UnicodeDecodeError):
             return None
 
     async def _answer(self, peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:

@@ -15,18 +15,21 @@ from cluster import Change
 from hexhub.derived import table_scans
 from hexhub.errors import CannotStart
 from hexhub.schema import Removed
+from hexhub.storage.backends import replica_cache_of
 from hexhub.storage.ownership import DeletionRefused
 from hexhub.task_runner import Batch, Task
 
 if TYPE_CHECKING:
     from cluster import Store
     from hexhub.storage import Storage
+    from hexhub.storage.unpacked import PackCache
 
 LOOK_EVERY_S = 600.0
 
 
 class Eraser:
-    def __init__(self, store: Store, storage: Storage) -> None:
+    def __init__(self, store: Store, storage: Storage, unpacked: PackCache | None = None) -> None:
+        self._unpacked = unpacked
         self._store = store
         self._storage = storage
         self._done: set[bytes] = set()
@@ -48,6 +51,7 @@ class Eraser:
         if wanted:
             await self._store.barrier()  # stale tables lack the newest references
             wanted -= await table_scans.referenced_objects(self._store)
+        await self._erase_cached(wanted)
         refused = None
         with Batch() as batch:
             for checksum in wanted:
@@ -66,6 +70,13 @@ class Eraser:
         if refused is not None:
             raise refused
         return len(wanted)
+
+    async def _erase_cached(self, checksums: set[bytes]) -> None:
+        """Caches belong to this node, so they are erased even if the storage refuses."""
+        for cache in (self._unpacked, replica_cache_of(self._storage)):
+            if cache is not None:
+                for checksum in checksums:
+                    await cache.erase(checksum)
 
     def task(self) -> Task:
         """Return the task that erases removed objects at startup and after each removal."""

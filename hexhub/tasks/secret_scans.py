@@ -17,6 +17,7 @@ from hexhub.domain.publishing import secret_scans
 from hexhub.errors import HubError
 from hexhub.sandbox.secret_scan import Finding
 from hexhub.schema import Key, Release, SecretFinding, SecretScan
+from hexhub.storage.replica_cache import bulk_reads
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -117,7 +118,8 @@ def rescan_job(
         for release in wanted:
             name = f"{release.repository}/{release.package} {release.version}"
             try:
-                blob = await storage.open(release.outer_checksum)
+                with bulk_reads():
+                    blob = await storage.open(release.outer_checksum)
             except HubError as error:
                 undone += 1
                 progress.step(failed=True, note=f"{name}: {error}")

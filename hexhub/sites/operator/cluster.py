@@ -5,6 +5,7 @@ from __future__ import annotations
 from aiohttp.web import StreamResponse
 
 from hexhub.errors import Invalid
+from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import (
@@ -15,7 +16,7 @@ from hexhub.sites.operator.pipeline import (
     operator_pipeline,
 )
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared import cluster_members, task_status
+from hexhub.sites.shared import cluster_members, cluster_roles, task_status
 
 routes = Routes(operator_pipeline)
 
@@ -34,11 +35,16 @@ async def clocks(call: Call) -> StreamResponse:
 
 
 @routes.post("/cluster/join", allow=LOCAL)
-@Spec(body={"target": str, "discard": str | None})
+@Spec(body={"target": str, "discard": str | None, "replica": bool})
 async def join(call: Call) -> StreamResponse:
     """Join the cluster of `target`. `discard` must name this node to allow deleting its data."""
     return json_response(
-        await cluster_members.join(call.hub, call.body.get("target"), call.body.get("discard"))
+        await cluster_members.join(
+            call.hub,
+            call.body.get("target"),
+            call.body.get("discard"),
+            replica=parameters.flag(call, "replica"),
+        )
     )
 
 
@@ -80,6 +86,22 @@ async def tasks(call: Call) -> StreamResponse:
 async def remove(call: Call) -> StreamResponse:
     """Remove a permanently failed member."""
     return json_response(await cluster_members.remove(call.hub, call.path["name"]))
+
+
+@routes.post("/cluster/members/{name}/promote", allow=WRITE)
+@Spec(audit=True)
+async def promote(call: Call) -> StreamResponse:
+    """Make a read replica a voter. Repeat the request until `pending_objects` is 0."""
+    return json_response(
+        await cluster_roles.change_role(call.hub, call.path["name"], replica=False)
+    )
+
+
+@routes.post("/cluster/members/{name}/demote", allow=WRITE)
+@Spec(audit=True)
+async def demote(call: Call) -> StreamResponse:
+    """Make a voter a read replica. Repeat the request until `pending_objects` is 0."""
+    return json_response(await cluster_roles.change_role(call.hub, call.path["name"], replica=True))
 
 
 @routes.post("/cluster/transfer", allow=WRITE)

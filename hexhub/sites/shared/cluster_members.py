@@ -19,6 +19,8 @@ def state(node: Node, behind: int, *, insider: bool) -> dict[str, object]:
         "node": seen.node,
         "cluster": seen.cluster,
         "role": seen.role,
+        "replica": seen.replica,
+        "stale_seconds": None if seen.staleness is None else round(seen.staleness, 1),
         "leader": seen.leader,
         "term": seen.term,
         "quorum": seen.quorum,
@@ -50,6 +52,12 @@ def out_of_service(hub: Hub) -> str | None:
     return "drained" if hub.node.drained else None
 
 
+def is_stale_replica(hub: Hub) -> bool:
+    """Whether this node is a read replica that exceeds HEXHUB_REPLICA_MAX_STALE."""
+    limit = hub.replica_max_stale_s
+    return limit > 0 and hub.node.replica and not hub.node.in_sync_within(limit)
+
+
 def waiting_reason(seen: Status) -> str:
     """Describe what an unclustered node is waiting for, and how to start it standalone."""
     if not seen.lacks:
@@ -67,6 +75,7 @@ def _member(member: Member, *, insider: bool) -> dict[str, object]:
     value: dict[str, object] = {
         "name": member.name,
         "role": member.role,
+        "replica": member.replica,
         "reachable": member.reachable,
         "applied": member.applied,
         "lag": member.lag,
@@ -76,7 +85,9 @@ def _member(member: Member, *, insider: bool) -> dict[str, object]:
     return value
 
 
-async def join(hub: Hub, target: object, discard: object) -> dict[str, object]:
+async def join(
+    hub: Hub, target: object, discard: object, *, replica: bool = False
+) -> dict[str, object]:
     """Discard this node's state and join the cluster at `name@host[:port]`.
 
     Raises StateConflict if that would delete user data, unless `discard` is this node's name.
@@ -97,7 +108,7 @@ async def join(hub: Hub, target: object, discard: object) -> dict[str, object]:
     if peer.name == me:
         raise StateConflict(f"{me} is this node: node names must be unique within a cluster")
     try:
-        await hub.node.join(peer)
+        await hub.node.join(peer, replica=replica or None)
     except (OSError, TimeoutError) as error:
         raise Unavailable(f"{peer} is unreachable: {error or 'timed out'}") from error
     except ClusterError as error:
@@ -118,10 +129,16 @@ async def leave(hub: Hub) -> dict[str, object]:
     me = hub.node.settings.name
     if len(hub.node.status().members) == 1:
         raise StateConflict(f"{me} is the only member of its cluster: stop it, and delete its data")
+    _require_other_voter(hub, me)
     await hub.node.leave()
     structlog.get_logger().warning("left the cluster")
     hub.reopen.set()
     return {"left": me}
+
+
+def _require_other_voter(hub: Hub, name: str) -> None:
+    if [member.name for member in hub.node.voters()] == [name]:
+        raise StateConflict(f"{name} is the only voter: promote a replica first")
 
 
 def start_new_hub(hub: Hub) -> dict[str, object]:
@@ -149,10 +166,11 @@ async def set_drained(hub: Hub, *, drained: bool) -> dict[str, object]:
 
 async def remove(hub: Hub, name: str) -> dict[str, object]:
     """Remove another member. Raises NotFound, StateConflict."""
-    if name not in [member.name for member in hub.node.status().members]:
+    if name not in [*(member.name for member in hub.node.members()), *hub.node.expired_replicas()]:
         raise NotFound(f"no cluster member named {name}")
     if name == hub.node.settings.name:
         raise StateConflict(f"{name} is this node: use hexhub cluster leave to remove it")
+    _require_other_voter(hub, name)
     await hub.node.remove(name)
     structlog.get_logger().warning("removed a member", member=name)
     return {"removed": name}
@@ -162,5 +180,7 @@ async def transfer(hub: Hub, to: str | None) -> dict[str, object]:
     """Transfer leadership to another member. Raises NotFound."""
     if to is not None and to not in [member.name for member in hub.node.status().members]:
         raise NotFound(f"no cluster member named {to}")
+    if to is not None and to not in [member.name for member in hub.node.voters()]:
+        raise StateConflict(f"{to} is a read replica and cannot lead: promote it first")
     await hub.node.transfer(to)
     return {"leader": hub.node.status().leader}

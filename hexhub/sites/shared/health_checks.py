@@ -30,6 +30,8 @@ async def read(call: Call) -> Result:
             raise BadRequest("max_stale must be a whole number of seconds")
         if not call.hub.node.in_sync_within(int(max_stale)):
             reason = reason or "stale"
+    elif cluster_members.is_stale_replica(call.hub):
+        reason = reason or "stale"
     with call.hub.store.view() as view:
         applied = view.applied
     return ({"status": reason or "ok", "applied": applied}, 503 if reason else 200)

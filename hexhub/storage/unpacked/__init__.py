@@ -12,7 +12,7 @@ import os
 import shutil
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Literal, TypeAlias
+from typing import Literal, TypeAlias, get_args
 
 from cachetools import LRUCache
 
@@ -91,7 +91,7 @@ class PackCache:
 
     async def _open_or_unpack(self, kind: Kind, checksum: bytes) -> Pack:
         loop = asyncio.get_running_loop()
-        path = self._folder / kind / f"{checksum.hex()}.pack"
+        path = self._path(kind, checksum)
         try:
             return await loop.run_in_executor(self._threads, _reopen, path)
         except (OSError, Malformed):
@@ -126,6 +126,15 @@ class PackCache:
                 return
             path.unlink(missing_ok=True)
             excess -= size
+
+    async def erase(self, checksum: bytes) -> None:
+        """Delete the pack of an archive, if it exists."""
+        for kind in get_args(Kind):
+            self._open.pop((kind, checksum), None)
+            await asyncio.to_thread(self._path(kind, checksum).unlink, missing_ok=True)
+
+    def _path(self, kind: Kind, checksum: bytes) -> Path:
+        return self._folder / kind / f"{checksum.hex()}.pack"
 
     def close(self) -> None:
         """Close every pack."""

@@ -73,6 +73,8 @@ WRITE = (
     "POST /clients/{client}/remove",
     "POST /cluster/drain",
     "POST /cluster/leave",
+    "POST /cluster/members/{name}/demote",
+    "POST /cluster/members/{name}/promote",
     "POST /cluster/members/{name}/remove",
     "POST /cluster/snapshot",
     "POST /cluster/transfer",

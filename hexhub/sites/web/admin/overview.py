@@ -23,7 +23,7 @@ from hexhub.schema import Organization, Package, User
 from hexhub.sites.shared import cluster_members
 from hexhub.sites.web.admin import pipeline, sparklines, status_indicators, upstream, usage
 from hexhub.sites.web.common.formatting import ago, short, size
-from hexhub.storage.hybrid import HybridStorage
+from hexhub.storage.backends import cache_usage
 from hexhub.tasks import missing_administrators
 
 TICKS, TICK_S = 5, 2.0
@@ -115,9 +115,9 @@ def format_live_metrics(
         "behind": short(hub.storage.behind),
         "term": f"{status.term:,}",
     }
-    if isinstance(hub.storage, HybridStorage):
-        reads = hub.storage.hits + hub.storage.misses
-        found["copies"] = f"{hub.storage.hits / reads:.0%}" if reads else "–"
+    if cache := cache_usage(hub.storage):
+        reads = cache.hits + cache.misses
+        found["copies"] = f"{cache.hits / reads:.0%}" if reads else "–"
     for member in status.members:
         found |= _member(member)
     return (

@@ -35,13 +35,15 @@ def _tasks(hub: Hub) -> Indicator:
 def _cluster(hub: Hub) -> Indicator:
     status = hub.node.status()
     away = [member.name for member in status.members if not member.reachable]
+    if status.replica and not status.quorum:
+        return "replica disconnected: read-only", "badge bad"
     if not status.quorum:
         return "no quorum: read-only", "badge bad"
     if away:
         return f"{', '.join(away[:3])} unreachable", "badge warn"
     if hub.node.drained:
         return f"{status.node} is drained", "badge warn"
-    if len({member.version for member in status.members}) > 1:
+    if len({member.version for member in status.members if member.version}) > 1:
         return "members run different versions", "badge warn"
     count = len(status.members)
     return ("one node, running" if count < 2 else f"all {count} nodes reachable"), "badge good"

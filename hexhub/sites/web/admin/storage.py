@@ -10,6 +10,7 @@ from hexhub.http.routes import Routes
 from hexhub.hub import Hub
 from hexhub.sites.web.admin import jobs, pipeline, usage
 from hexhub.sites.web.common.formatting import pluralize, size
+from hexhub.storage.backends import cache_usage, fetches_on_demand
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.probe import Step, probe
@@ -51,7 +52,7 @@ def routes(used: usage.Usage) -> Routes:
 async def _page(call: Call, used: usage.Usage, steps: list[Step] | None = None) -> Response:
     hub = call.hub
     status, ownership = hub.node.status(), hub.files.collector.ownership.status
-    cached = hub.storage if isinstance(hub.storage, HybridStorage) else None
+    cached = cache_usage(hub.storage)
     return pipeline.page(
         "storage.html",
         kind=describe_backend(hub),
@@ -77,6 +78,12 @@ def describe_backend(hub: Hub) -> str:
         return f"in the bucket {storage.bucket_name}"
     if isinstance(storage, HybridStorage):
         return f"in the bucket {storage.bucket.bucket_name} and cached on this node's disk"
+    if fetches_on_demand(storage):
+        return "on the disk of every voter and cached on this read replica"
+    if isinstance(storage, PeerStorage) and any(each.replica for each in hub.node.members()):
+        return "on the disk of every voter" + (
+            " and of this read replica" if hub.node.replica else ""
+        )
     if isinstance(storage, PeerStorage) and len(hub.node.members()) > 1:
         return "on the disk of every cluster member"
     return "on the disk of this node"
@@ -106,7 +113,9 @@ def object_count_job(hub: Hub) -> Work:
             )
             said += f" {stray:,} of them are unused ({size(stray_size)})"
             said += " and will be deleted." if collects else "."
-        if keep:
+        if keep and fetches_on_demand(hub.storage):
+            said += f" This read replica fetches {pluralize(len(keep), 'object')} on demand."
+        elif keep:
             progress.step(0, failed=True, note=f"missing: {sorted(keep)[0].hex()}")
             said += f" {pluralize(len(keep), 'object')} missing from this node's storage."
         return said
