@@ -1,0 +1,152 @@
+"""The disaster recovery drill, with the commands of docs/operations/s3-backups.md.
+
+Three nodes and their storage server are deleted in the middle of a backup to a second MinIO.
+"""
+
+import re
+import select
+import shutil
+import socket
+import socketserver
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+
+import pytest
+
+from tests.end_to_end.minio import BUCKET, PASSWORD, USER, Minio
+from tests.end_to_end.mix import Mix, write_project
+from tests.end_to_end.traffic import package, sha256
+from tests.support import members
+from tests.support.members import PATIENCE_S, until
+from tests.support.node import ROOT
+
+pytestmark = [pytest.mark.release, pytest.mark.mix, pytest.mark.timeout(600)]
+
+
+class StallingProxy(socketserver.ThreadingTCPServer):
+    """Forwards connections to a local port, but withholds the request that contains `marker`."""
+
+    daemon_threads = True
+    request_queue_size = 64
+
+    def __init__(self, port, marker):
+        super().__init__(("127.0.0.1", 0), None)
+        self.port, self.marker, self.stalled = port, marker, threading.Event()
+
+    def finish_request(self, client, address):
+        with suppress(OSError), socket.create_connection(("127.0.0.1", self.port)) as server:
+            while True:
+                source = select.select([client, server], [], [])[0][0]
+                data = source.recv(1 << 16)
+                if source is client and self.marker in data:
+                    self.stalled.set()
+                    while data := client.recv(1 << 16):
+                        pass
+                if not data:
+                    return
+                (server if source is client else client).sendall(data)
+
+
+def manual(heading, folder):
+    """The lines of a section's code blocks, with the test's bucket and directory."""
+    page = (ROOT / "docs/operations/s3-backups.md").read_text("utf-8")
+    section = page.split(f"\n## {heading}\n")[1].partition("\n## ")[0]
+    code = "".join(re.findall(r"^```\w+\n(.*?)^```", section, flags=re.M | re.S))
+    return code.replace("hexhub-backups", BUCKET).replace("/etc/hexhub", str(folder)).splitlines()
+
+
+def follow(node, lines):
+    for line in lines:
+        if line == "systemctl start hexhub":
+            node.start()
+            until(lambda: node.healthy_among(1), "the restored node is ready")
+        else:
+            node.command(*line.removeprefix("hexhub ").split())
+
+
+def developer(home, node, key, pem):
+    mix = Mix(home, {"HEX_API_URL": f"{node.url}/api", "HEX_API_KEY": key})
+    trust = ("--public-key", str(pem))
+    mix.run(home, "hex.repo", "set", "hexpm", "--url", f"{node.url}/repo", *trust)
+    mix.run(home, "hex.organization", "auth", "acme", "--key", key)
+    return mix
+
+
+def test_a_lock_file_installs_after_the_loss_of_all_nodes_and_their_storage(tmp_path):
+    site, interrupted = tmp_path / "site", package("interrupted")
+    site.mkdir()
+    (tmp_path / "passphrase").write_text("correct horse battery\n")
+    with ExitStack() as stack:
+        storage, vault = Minio(site / "storage"), Minio(tmp_path / "vault")
+        for server in (storage, vault):
+            server.start()
+            stack.callback(server.stop)
+        proxy = stack.enter_context(StallingProxy(vault.port, sha256(interrupted).hex().encode()))
+        threading.Thread(target=proxy.serve_forever, daemon=True).start()
+        stack.callback(proxy.shutdown)
+        settings = dict(line.split("=") for line in manual("Configure backups", tmp_path)) | {
+            "HEXHUB_README_PICTURES": "false",
+            "HEXHUB_BACKUP_S3_ENDPOINT": f"http://127.0.0.1:{proxy.server_address[1]}",
+            "HEXHUB_BACKUP_S3_ACCESS_KEY_ID": USER,
+            "HEXHUB_BACKUP_S3_SECRET_ACCESS_KEY": PASSWORD,
+        }
+        cluster = members.start(site, 3, **settings, **storage.settings)
+        stack.callback(cluster.stop)
+        cluster.wait_until_healthy()
+        node = cluster.leader
+        others = cluster.others(node)
+        until(
+            lambda: (node.operator("GET", "/backups")["latest_result"] or {}).get("file"),
+            "the first scheduled backup",
+        )
+
+        node.create_user("mara")
+        node.create_organization("acme", "mara")
+        key, pem = node.create_key("mara", "api", "repositories"), tmp_path / "hub.pem"
+        pem.write_text(node.public_key())
+        mix = developer(tmp_path / "before", node, key, pem)
+        for name, *options in (["outer"], ["inner", "--organization", "acme"]):
+            mix.run(write_project(tmp_path, name, "1.0.0"), "hex.publish", "--yes", *options)
+        deps = '[{:outer, "~> 1.0"}, {:inner, "~> 1.0", organization: "acme"}]'
+        project = write_project(tmp_path, "app", "0.1.0", deps)
+        mix.run(project, "deps.get")
+        lock = (project / "mix.lock").read_bytes()
+        follow(others[0], manual("Create, list and verify backups", tmp_path))
+
+        node.must_publish(package("uploaded"), key)
+        node.must_publish(interrupted, key)
+        with ThreadPoolExecutor() as pool:
+            running = pool.submit(node.try_command, "backup", "run")
+            try:
+                assert proxy.stalled.wait(PATIENCE_S)
+                until(lambda: sha256(package("uploaded")) in vault.checksums(), "a partial upload")
+                assert f"running on {node.name}" in others[1].try_command("backup", "run").stderr
+            finally:
+                for each in cluster:
+                    each.kill()
+            assert running.result().code != 0
+        storage.stop()
+        shutil.rmtree(site)
+
+        for folder in ("storage", *(f"{each.name}/home" for each in cluster)):
+            (site / folder).mkdir(parents=True)
+        storage.start()
+        assert storage.checksums() == set()
+        for each in cluster:  # the root secret was lost with the machines
+            each.environment["SECRET_KEY_BASE"] = "n" * 64
+        follow(node, manual("Disaster recovery", tmp_path))
+        for each in others:
+            each.start()
+        cluster.wait_until_healthy()
+
+        shutil.rmtree(project / "deps")
+        mix = developer(tmp_path / "after", others[0], key, pem)
+        mix.run(project, "deps.get", "--check-locked")
+        assert (project / "mix.lock").read_bytes() == lock
+        assert {path.parent.name for path in project.glob("deps/*/mix.exs")} == {"inner", "outer"}
+        assert node.request("GET", "/api/packages/uploaded").status == 404
+        assert sha256(package("uploaded")) not in vault.checksums()
+        others[1].must_publish(package("afterwards"), key)
+        follow(others[1], manual("Create, list and verify backups", tmp_path))
+        assert sha256(package("afterwards")) in vault.checksums()

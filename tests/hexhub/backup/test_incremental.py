@@ -1,0 +1,327 @@
+"""Incremental backups in S3: cost, restores, damage, pruning, ownership and concurrency."""
+
+import asyncio
+import hashlib
+import json
+from datetime import timedelta
+
+import msgspec
+import pytest
+
+from hexhub.backup import reencryption
+from hexhub.backup.incremental import manifest
+from hexhub.backup.incremental.bucket import BackupBucket, connect
+from hexhub.backup.incremental.exclusion import NotOwner
+from hexhub.cli.checks_backups import check_backups
+from hexhub.domain.operations import backups
+from hexhub.errors import StateConflict, Unavailable
+from hexhub.schema import Release
+from hexhub.storage import ownership, s3, s3_client
+from tests.hexhub.browser import Browser
+from tests.hexhub.cli.commands import operated, run
+from tests.hexhub.storage import buckets
+from tests.hexhub.storage.conftest import s3_server as s3_server
+from tests.hexhub.storage.maintenance import doctor, metric, path_of, publish, run_task
+from tests.hexhub.storage.test_s3 import settings as storage_settings
+
+PASSPHRASE = "correct horse battery"
+
+
+def checksum(body):
+    return hashlib.sha256(body).digest()
+
+
+class Site:
+    """A hub with one release, its backup bucket, and a machine without a node."""
+
+    def __init__(self, node, bucket, faults, settings, folder):
+        self.node, self.bucket, self.faults = node, bucket, faults
+        self.settings, self.folder = settings, folder
+        self.hub, self.schedule = node.hub.hub, node.hub.hub.backups
+        self.passphrase = folder / "passphrase"
+        self.passphrase.write_text(PASSPHRASE)
+
+    async def back_up(self, **later):
+        self.node.hub.clock.ahead += timedelta(**later or {"minutes": 5})
+        self.faults.seen.clear()
+        return await self.schedule.run(self.hub.backup_source())
+
+    async def offline(self, command, *arguments, **environ):
+        if command != "list":
+            arguments += ("--passphrase-file", str(self.passphrase))
+        environ |= self.settings | {"DATA_DIR": str(self.folder / "new/data")}
+        words = ("backup", command, self.schedule.location, *arguments)
+        return await asyncio.to_thread(run, *words, environ=environ)
+
+    async def keys(self):
+        return {item["Key"] async for item in self.bucket._list("")}
+
+    async def names(self):
+        return [entry.name for entry in await self.bucket.entries()]
+
+    async def delete_releases(self):
+        await self.hub.store.transact(lambda tx: [tx.delete(row) for row in tx.scan(Release)])
+
+    async def take_lease(self, **later):
+        cluster, now = self.hub.node.status().cluster, self.hub.now() + timedelta(**later)
+        await self.hub.store.transact(backups.acquire_lease, "token", cluster, "hub2", now)
+
+
+@pytest.fixture
+async def site(s3_server, tmp_path, monkeypatch):
+    monkeypatch.setattr(s3_client, "TRIES", 1)
+    monkeypatch.setattr("hexhub.backup.secret.COST", 16)
+    monkeypatch.setattr("hexhub.cli.doctor.run_checks", check_backups)
+    direct = await buckets.make_bucket(s3_server, prefix="hub")
+    async with buckets.faulty(s3_server) as (endpoint, faults), connect(direct) as bucket:
+        settings = {
+            "HEXHUB_BACKUP_DIR": f"s3://{direct.name}/hub",
+            "HEXHUB_BACKUP_EVERY": "5m",
+            "HEXHUB_BACKUP_KEEP": "1",
+            "HEXHUB_BACKUP_PASSPHRASE": PASSPHRASE,
+            "HEXHUB_BACKUP_S3_ENDPOINT": endpoint,
+            "HEXHUB_BACKUP_S3_ACCESS_KEY_ID": direct.access_key_id,
+            "HEXHUB_BACKUP_S3_SECRET_ACCESS_KEY": direct.secret_access_key,
+        }
+        async with operated(tmp_path / "old", **settings) as node:
+            site = Site(node, bucket, faults, settings, tmp_path)
+            site.acorn = await publish(node.hub, "acorn")
+            yield site
+
+
+async def test_a_run_uploads_only_changes_and_the_manifest_last(site, monkeypatch):
+    monkeypatch.setattr(s3, "LIST_PAGE_SIZE", 5)
+    await site.back_up()
+    stamp = site.hub.topics.stamp(("hexpm", "acorn"))
+    await site.back_up()
+    assert site.hub.topics.is_current(stamp)
+    # The chunk with the backup's own record, and its page.
+    assert [method for method, path in site.faults.seen if "/blobs/" in path] == ["PUT", "PUT"]
+    assert "/manifests/" in site.faults.seen[-1][1]
+
+    site.faults.seen.clear()
+    await run_task(site.node.hub, "backup")
+    assert site.faults.seen == []
+    site.node.hub.clock.ahead += timedelta(minutes=5)
+    site.schedule._cache = None  # as on a new leader
+    await run_task(site.node.hub, "backup")
+    assert [method for method, _ in site.faults.seen].count("PUT") == 3
+
+
+async def test_restore_at_a_time_and_resume_backups_after_a_claim(site):
+    await site.back_up()
+    birch = await publish(site.node.hub, "birch")
+    await site.back_up()
+    await publish(site.node.hub, "cedar")
+    await site.back_up()
+    listed = json.loads((await site.offline("list", "--json")).out)["backups"]
+    assert listed == json.loads((await site.node("backup", "list", "--json")).out)["backups"]
+    assert (await site.offline("restore", "--at", "2001-01-01T00:00")).code == 3
+    assert (await site.offline("restore", "--at", "noon")).code == 2
+    assert (await site.offline("restore", "--dry-run")).code == 0
+    assert not (site.folder / "new").exists()
+    assert (await site.offline("restore", "--at", listed[1]["created_at"])).code == 0
+
+    async with operated(site.folder / "new", **site.settings) as copy:
+        assert (await copy.hub.nobody.get("/tarballs/birch-1.0.0.tar")).body == birch
+        assert (await copy.hub.nobody.get("/packages/cedar")).status == 404
+        before = await site.keys()
+        with pytest.raises(NotOwner):
+            await run_task(copy.hub, "backup")
+        assert (await copy("backup", "claim", "--dry-run")).code == 0
+        assert (await copy("backup", "run")).code == 5
+        assert "hexhub backup claim" in await doctor(copy)
+        assert await metric(copy.hub, "hexhub_backup_last_success_timestamp_seconds") == 0
+        assert await site.keys() == before
+
+        assert (await copy("backup", "claim")).code == 0
+        assert (await copy("backup", "run")).code == 0
+        assert (await doctor(copy)).startswith("ok")
+        assert copy.hub.undocumented() == []
+    with pytest.raises(NotOwner):
+        await site.back_up()
+
+
+async def test_a_former_member_claims_nothing(site):
+    site.hub.node.former_member = True
+    for command in ("run", "claim"):
+        assert (await site.node("backup", command)).code != 0
+    assert await site.keys() == set()
+
+
+async def test_each_backup_keeps_its_passphrase_and_a_stale_root_secret_is_refused(site):
+    first = await site.back_up()
+    site.schedule.passphrase = "another passphrase"
+    await site.back_up()
+    assert (await site.offline("verify")).code == 7
+    assert (await site.offline("verify", "--at", first.at.isoformat())).code == 0
+    await reencryption.rotate(site.hub.store, site.hub.keys.root, b"n" * 64)
+    with pytest.raises(Unavailable, match="root secret was rotated"):
+        await site.back_up()
+    site.schedule.passphrase = None
+    await site.back_up()
+    assert (await site.offline("restore")).code == 7
+    assert (await site.offline("restore", SECRET_KEY_BASE="n" * 64)).code == 0
+
+
+async def test_lost_blobs_fail_verification_and_are_uploaded_again(site):
+    name = (await site.back_up()).file
+    await site.bucket._write_key(site.bucket._key(checksum(site.acorn)), b"corrupt")
+    for command in ("verify", "restore"):
+        output = await site.offline(command)
+        assert (output.code, checksum(site.acorn).hex() in output.out) == (10, True)
+    page = await site.bucket.read_page((await site.bucket.read_manifest(name)).pages[0])
+    for lost in (checksum(site.acorn), page.chunks[:32]):
+        await site.bucket.delete_blob(lost)
+    assert (await site.offline("verify")).code == 7
+    await site.back_up(days=1)
+    assert (await site.offline("verify")).code == 0
+
+
+async def test_an_emptied_bucket_is_filled_by_the_next_run(site):
+    await site.back_up()
+    for key in await site.keys():
+        await site.bucket._delete_key(key)
+    await site.back_up()
+    assert (await site.offline("verify")).code == 0
+
+
+async def test_an_incomplete_backup_fails_and_displaces_nothing(site):
+    complete, last = (await site.back_up()).file, site.schedule.last
+    birch = await publish(site.node.hub, "birch")
+    path = path_of(site.folder / "old/data/storage", birch)
+    path.unlink()
+    site.node.hub.clock.ahead += timedelta(days=3)
+    for _ in range(2):
+        assert (await site.node("backup", "run")).code == 10
+    assert (site.schedule.failures, site.schedule.last) == (2, last)
+    assert (await doctor(site.node)).startswith("bad")
+    output = await site.offline("verify")
+    assert (output.code, complete in output.out, "skipped" in output.err) == (0, True, True)
+    assert (await site.offline("verify", "--include-incomplete")).code == 10
+    path.write_bytes(birch)
+    await site.back_up()
+    assert await site.bucket.missing([checksum(birch)]) == []
+
+
+async def test_an_outage_leaves_no_manifest_and_the_next_run_recovers(site):
+    await site.back_up()
+    await publish(site.node.hub, "birch")
+    await site.node.hub.user("root", password="a good password", admin=True)
+    site.node.hub.clock.ahead += timedelta(minutes=5)
+    with pytest.raises(Unavailable):
+        await site.schedule.run(
+            site.hub.backup_source(), lambda _: setattr(site.faults, "down", True)
+        )
+    assert len(await site.names()) == 1
+    assert (await site.offline("verify")).code == 6
+    assert (await doctor(site.node)).startswith("bad")
+    browser = Browser(site.node.hub)
+    await browser.sign_in("root", "a good password")
+    assert "Backups cannot run" in (await browser.get("/admin/backups")).text
+    site.faults.down = False
+    name = (await site.back_up()).file
+    assert (await site.schedule.verify(name, lambda _: None)).objects == 2
+    page = (await browser.get("/admin/backups")).text
+    assert (name in page, "every 5 minutes" in page, "/backups/download" in page) == (
+        True,
+        True,
+        False,
+    )
+
+
+async def test_pruning_deletes_only_expired_backups_and_their_blobs(site):
+    foreign = {
+        "hub/notes",
+        "hub/manifests/notes.json",
+        "hub/blobs/abc/x",
+        f"hub/b/blobs/aaa/{'a' * 64}",
+    }
+    for key in foreign:
+        await site.bucket._write_key(key, b"x")
+    first = await site.back_up()
+    with site.hub.store.view() as view:
+        (release,) = view.scan(Release)
+    await site.delete_releases()
+    await site.back_up(hours=23, minutes=30)
+    assert (await site.schedule.verify(first.file, lambda _: None)).objects == 1
+    newest = await site.back_up(days=2)
+    assert await site.names() == [newest.file]
+    assert await site.bucket.missing([checksum(site.acorn)]) != []
+    assert foreign < await site.keys()
+    await site.hub.store.transact(lambda tx: tx.put(release))
+    again = await site.back_up()
+    assert (await site.schedule.verify(again.file, lambda _: None)).objects == 1
+
+
+@pytest.mark.parametrize("fault", ["changed", "format", "schema"])
+async def test_pruning_stops_at_a_manifest_that_it_cannot_read(site, fault):
+    name = (await site.back_up()).file
+    backup = await site.bucket.read_manifest(name)
+    header = msgspec.structs.replace(backup.header, schema=999)
+    data = {
+        "changed": manifest.encode(backup).replace(b'"applied":', b'"applied":1'),
+        "format": manifest.encode(backup).replace(b'"format":1', b'"format":2', 1),
+        "schema": manifest.encode(msgspec.structs.replace(backup, header=header)),
+    }
+    await site.bucket.write_manifest(name, data[fault])
+    before = await site.keys()
+    assert name in (await site.back_up(days=3)).warning
+    assert before < await site.keys()
+    assert "bad: old backups were not pruned" in await doctor(site.node)
+    assert site.schedule.prune_failures == 1
+
+
+async def test_members_take_turns_and_notice_each_others_deletions(site):
+    await site.back_up()
+    await site.take_lease()
+    with pytest.raises(backups.BackupRunning, match="hub2"):
+        await site.back_up(seconds=1)
+    assert site.schedule.failures == 0
+    await site.bucket.delete_blob(checksum(site.acorn))
+    await site.back_up()  # the lease has expired
+    assert await site.bucket.missing([checksum(site.acorn)]) == []
+
+
+@pytest.mark.parametrize("rival", ["member", "cluster"])
+@pytest.mark.parametrize("during", ["upload", "read_page"])
+async def test_a_displaced_run_neither_commits_nor_deletes(site, monkeypatch, rival, during):
+    await site.back_up()
+    original = getattr(BackupBucket, during)
+
+    async def displace(*arguments):
+        monkeypatch.setattr(BackupBucket, during, original)
+        if rival == "member":
+            await site.take_lease(minutes=3)
+        else:
+            await ownership.take_over(site.bucket, ownership.Marker("other"))
+        return await original(*arguments)
+
+    monkeypatch.setattr(BackupBucket, during, displace)
+    if during == "upload":
+        with pytest.raises(StateConflict):
+            await site.back_up(days=3)
+        assert len(await site.names()) == 1
+    else:
+        assert (await site.back_up(days=3)).warning
+    assert "DELETE" not in dict(site.faults.seen)
+
+
+async def test_backups_and_storage_can_share_a_prefix(site, s3_server):
+    settings = site.settings | storage_settings(s3_server, site.bucket.bucket_name, "hybrid")
+    async with operated(site.folder / "shared", **settings) as node:
+        await publish(node.hub, "birch")
+        assert (await node("backup", "run")).code == 0
+        assert await node.hub.hub.storage.bucket.sweep([], older_than_s=-60) == 1
+    output = await site.offline("verify")
+    assert (output.code, " 1 objects" in output.out) == (0, True)
+
+
+async def test_the_commands_accept_a_directory(tmp_path):
+    folder = tmp_path / "backups"
+    async with operated(tmp_path, hexhub_backup_dir=str(folder)) as node:
+        name = json.loads((await node("backup", "run", "--json")).out)["name"]
+        (folder / "hexhub-20269999T000000Z.tar.gz").touch()
+        for words in (["list"], ["list", str(folder)], ["verify", str(folder)]):
+            assert name in (await node("backup", *words)).out
+        assert (await node("backup", "claim")).code == 5
