@@ -18,22 +18,30 @@ import re
 import socket
 import tempfile
 import time
+import zlib
 from bisect import bisect_left, insort
 from collections import Counter
-from collections.abc import Awaitable, Iterator
+from collections.abc import AsyncIterator, Awaitable, Iterator
+from contextlib import asynccontextmanager
 from itertools import islice
 from pathlib import Path
+from unittest.mock import AsyncMock, patch
 
 import msgspec
 from aiohttp import ClientSession, web
 
 from bench import load, tables
 from cluster import Record
+from cluster.export import write_snapshot
 from hexhub import config
+from hexhub.backup.incremental.bucket import connect
+from hexhub.backup.incremental.manifest import split_checksums
+from hexhub.backup.incremental.schedule import BucketSchedule
 from hexhub.domain.core import audit
 from hexhub.hub import Hub
 from hexhub.node import app
 from hexhub.schema import PUBLIC, Downloads, Package, Release
+from hexhub.task_runner import TaskRunner
 
 PUBLISHES, DOWNLOADED, BULK_PUBLISHES = 5, 200, 500
 
@@ -148,6 +156,24 @@ async def measure(work: Awaitable[object], endpoint: str, baseline_mb: int) -> l
     ]
 
 
+@asynccontextmanager
+async def open_hub(folder: Path, settings: dict[str, str]) -> AsyncIterator[Hub]:
+    """Open a hub without background tasks, whose CPU time would be counted."""
+    with patch.object(TaskRunner, "run", AsyncMock()):
+        async with app.open_hub(config.load(settings, checkout=folder)) as hub:
+            yield hub
+
+
+async def rebuild_tables(schedule: BucketSchedule, folder: Path) -> None:
+    began = time.process_time()
+    async with connect(schedule.bucket) as bucket:
+        backup = await bucket.read_manifest((await bucket.entries())[-1].name)
+        joined = b"".join([(await bucket.read_page(page)).chunks for page in backup.pages])
+        chunks = [await bucket.read_table_blob(each) for each in split_checksums(joined)]
+    write_snapshot(folder, backup.metadata, map(zlib.decompress, chunks))
+    print(f"Downloading and rebuilding the tables: {time.process_time() - began:.0f} s of CPU time")
+
+
 async def run(folder: Path, endpoint: str, packages: int) -> None:
     settings = {
         "DATA_DIR": str(folder),
@@ -159,9 +185,9 @@ async def run(folder: Path, endpoint: str, packages: int) -> None:
         "HEXHUB_BACKUP_S3_ACCESS_KEY_ID": "bench",
         "HEXHUB_BACKUP_S3_SECRET_ACCESS_KEY": "bench",
     }
-    async with app.open_hub(config.load(settings, checkout=folder)) as hub:
+    async with open_hub(folder, settings) as hub:
         schedule, results = hub.backups, []
-        assert schedule is not None
+        assert isinstance(schedule, BucketSchedule)
         baseline_mb = memory_mb()
 
         async def back_up(name: str, *, rescan: bool = False) -> None:
@@ -170,6 +196,7 @@ async def run(folder: Path, endpoint: str, packages: int) -> None:
             results.append([name, *await measure(work, endpoint, baseline_mb)])
 
         names = load.names(random.Random(load.SEED), packages)
+        await schedule.claim(hub.backup_source())
         await back_up("First, without the objects")
         await back_up("Idle")
         await add_activity(hub, names, PUBLISHES)
@@ -177,14 +204,22 @@ async def run(folder: Path, endpoint: str, packages: int) -> None:
         await back_up("Rescan and pruning", rescan=True)
         await add_activity(hub, names, BULK_PUBLISHES)
         await back_up(f"{BULK_PUBLISHES} publishes")
-    head = ("Run", "CPU time", "Requests", "Uploaded", "Peak added memory", "Longest loop delay")
+    head = (
+        "Run",
+        "CPU time",
+        "Requests",
+        "Uploaded",
+        "Peak added memory",
+        "Loop CPU per 20 ms poll, max",
+    )
     tables.show(head, results)
+    await rebuild_tables(schedule, folder / "rebuilt")
 
 
 def fill(folder: Path, packages: int, releases: int) -> None:
     async def write() -> None:
         settings = {"DATA_DIR": str(folder), "UPSTREAM_ENABLED": "false"}
-        async with app.open_hub(config.load(settings, checkout=folder)) as hub:
+        async with open_hub(folder, settings) as hub:
             registry = load.Registry(packages, releases, [(b"", 20_000)], hub.now().date())
             rows = with_distinct_objects(registry.rows())
             while batch := list(islice(rows, load.BATCH)):

@@ -150,3 +150,6 @@ def test_a_lock_file_installs_after_the_loss_of_all_nodes_and_their_storage(tmp_
         others[1].must_publish(package("afterwards"), key)
         follow(others[1], manual("Create, list and verify backups", tmp_path))
         assert sha256(package("afterwards")) in vault.checksums()
+        metrics = others[1].request("GET", "/metrics").body.decode()
+        assert re.search(r"^hexhub_backup_written_bytes_total [1-9]", metrics, flags=re.M)
+        assert "hexhub_backup_prune_failures_total 0.0" in metrics

@@ -106,11 +106,8 @@ class Lease:
 @asynccontextmanager
 async def hold(bucket: BackupBucket, source: Source) -> AsyncIterator[Lease]:
     """Hold the lease for the duration of the block. Raises NotOwner, BackupRunning."""
-    owner, store, token = (
-        await require_owner(bucket, source),
-        source.node.store,
-        secrets.token_hex(),
-    )
+    owner = await require_owner(bucket, source)
+    store, token = source.node.store, secrets.token_hex()
     previous = await store.transact(
         backups.acquire_lease, token, owner.cluster, source.node.settings.name, source.now()
     )

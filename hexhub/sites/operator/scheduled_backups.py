@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
+from hexhub.backup import copied_tables
 from hexhub.backup.incremental import exclusion
 from hexhub.backup.incremental.schedule import BucketSchedule
 from hexhub.backup.schedule import IncompleteBackup, require_schedule
@@ -13,6 +14,7 @@ from hexhub.errors import StateConflict, Unavailable
 from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
+from hexhub.schema import Release
 from hexhub.sites.operator.pipeline import (
     READ,
     WRITE,
@@ -87,6 +89,14 @@ async def claim_backups(call: Call) -> StreamResponse:
     markers = (before.owner, *before.other_writers)
     displaced = {each.cluster: each for each in markers if each and each.cluster != cluster}
     if not dry_run and before.state != "owned":
+        with hub.store.view() as view:
+            is_new = next(view.scan(Release), None) is None
+        # After a disaster, replacement nodes may have started before anyone ran a restore.
+        if is_new and not copied_tables.is_copy(hub.node) and await schedule.entries():
+            raise StateConflict(
+                f"this hub has no releases, and its backups would replace those in "
+                f"{schedule.location}: restore one of them first, or choose another prefix"
+            )
         # Recorded first: a claim allows deletion, so it must never take effect without a record.
         details = {"about": schedule.location, "displaced": ", ".join(sorted(displaced))}
         origin = operator_origin(call)

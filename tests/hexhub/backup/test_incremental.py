@@ -3,6 +3,7 @@
 import asyncio
 import hashlib
 import json
+import random
 from datetime import timedelta
 
 import msgspec
@@ -21,7 +22,7 @@ from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.conftest import s3_server as s3_server
-from tests.hexhub.storage.maintenance import doctor, metric, path_of, publish, run_task
+from tests.hexhub.storage.maintenance import doctor, path_of, plant, publish, run_task
 from tests.hexhub.storage.test_s3 import settings as storage_settings
 
 PASSPHRASE = "correct horse battery"
@@ -131,7 +132,7 @@ async def test_restore_at_a_time_and_resume_backups_after_a_claim(site):
         assert (await copy("backup", "claim", "--dry-run")).code == 0
         assert (await copy("backup", "run")).code == 5
         assert "hexhub backup claim" in await doctor(copy)
-        assert await metric(copy.hub, "hexhub_backup_last_success_timestamp_seconds") == 0
+        assert copy.hub.hub.backups.last is None
         assert await site.keys() == before
 
         assert (await copy("backup", "claim")).code == 0
@@ -140,6 +141,13 @@ async def test_restore_at_a_time_and_resume_backups_after_a_claim(site):
         assert copy.hub.undocumented() == []
     with pytest.raises(NotOwner):
         await site.back_up()
+
+
+async def test_an_empty_replacement_hub_cannot_claim_the_backups(site):
+    await site.back_up()
+    async with operated(site.folder / "empty", **site.settings) as empty:
+        assert "restore one of them first" in (await empty("backup", "claim", "--yes")).err
+    await site.back_up()
 
 
 async def test_a_former_member_claims_nothing(site):
@@ -317,10 +325,24 @@ async def test_backups_and_storage_can_share_a_prefix(site, s3_server):
     assert (output.code, " 1 objects" in output.out) == (0, True)
 
 
+async def test_a_large_object_is_uploaded_in_parts(site):
+    body = random.Random(0).randbytes(s3.PART + 1)
+    plant(site.folder / "old/data/storage", body)
+
+    def reference(tx):
+        tx.put(msgspec.structs.replace(next(tx.scan(Release)), outer_checksum=checksum(body)))
+
+    await site.hub.store.transact(reference)
+    await site.back_up()
+    assert "POST" in dict(site.faults.seen)
+    assert await site.bucket.verify(checksum(body)) == len(body)
+
+
 async def test_the_commands_accept_a_directory(tmp_path):
     folder = tmp_path / "backups"
     async with operated(tmp_path, hexhub_backup_dir=str(folder)) as node:
-        name = json.loads((await node("backup", "run", "--json")).out)["name"]
+        assert (await node("backup", "run")).code == 0
+        (name,) = (path.name for path in folder.iterdir())
         (folder / "hexhub-20269999T000000Z.tar.gz").touch()
         for words in (["list"], ["list", str(folder)], ["verify", str(folder)]):
             assert name in (await node("backup", *words)).out
