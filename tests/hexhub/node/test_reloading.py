@@ -43,6 +43,12 @@ LIVE: dict[str, Seen] = {
     "rate_limits": ("ip=7", lambda hub: hub.limits._limits.ip, 7),
     "registration": ("open", lambda hub: hub.registration_open, True),
     "anonymous_read": ("false", lambda hub: hub.anonymous_read, "false"),
+    "admin_api": ("false", lambda hub: hub.access_settings.admin_api, False),
+    "admin_networks": (
+        "10.0.0.0/8",
+        lambda hub: hub.access_settings.admin_networks,
+        (ip_network("10.0.0.0/8"),),
+    ),
     "basic_auth": ("false", lambda hub: hub.basic_auth, False),
     "require_two_factor": ("true", lambda hub: hub.require_two_factor, True),
     "metrics": ("loopback", lambda hub: hub.access_settings.metrics, "loopback"),
