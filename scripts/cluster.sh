@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Manage the nodes that run from this checkout: start, stop, join, leave and status.
+# Manage the nodes that run from this checkout: start, stop, join, change roles, leave and status.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname -- "${BASH_SOURCE[0]}")/lib.sh"
@@ -13,11 +13,15 @@ usage: ./scripts/cluster.sh COMMAND
                    its hexhub.pid and hexhub.log are in its data directory
   stop             stop the node called NODE_NAME
   stop --all       stop every node that runs from this checkout
-  join NAME@HOST[:CLUSTER_PORT] [--force --discard NODE_NAME]
+  join NAME@HOST[:CLUSTER_PORT] [--replica] [--force --discard NODE_NAME]
                    join the cluster of that node. Applies to the node selected by
                    NODE_NAME or PORT, or else to every node of this checkout that
                    is not yet a member. A node with user data is rejected unless
-                   --force --discard names it, which deletes that data
+                   --force --discard names it, which deletes that data.
+                   With --replica, the node joins as a read replica and never votes
+  promote [NAME]   make a read replica a voter
+  demote [NAME]    make a voter a read replica; for both commands, NAME defaults
+                   to the node selected by NODE_NAME or PORT
   leave            remove the node selected by NODE_NAME or PORT from its cluster
   status [--json]  show the nodes that run from this checkout;
                    exit code 0: all healthy, 1: some unhealthy, 3: none running
@@ -46,10 +50,11 @@ nodes() {
 command=${1:-help}
 [ $# -eq 0 ] || shift
 if [ "$command" = join ]; then
-  case "$#:${2:-}:${3:-}" in
-    1::) ;;
-    4:--force:--discard) ;;
-    *) wrong_usage "join takes NAME@HOST[:CLUSTER_PORT], and optionally --force --discard NODE_NAME" ;;
+  case "$#:${1:-}:${2:-}:${3:-}:${4:-}:${5:-}" in
+    ?:-*) wrong_usage "join takes NAME@HOST[:CLUSTER_PORT] before its options" ;;
+    1:* | 2:*:--replica::: | 4:*:--force:--discard:?*:) ;;
+    5:*:--replica:--force:--discard:* | 5:*:--force:--discard:*:--replica) ;;
+    *) wrong_usage "join takes NAME@HOST[:CLUSTER_PORT], and optionally --replica and --force --discard NODE_NAME" ;;
   esac
   nodes join "$@"
 fi
@@ -67,6 +72,8 @@ case "$command ${1:-}" in
     ;;
   "stop " | "stop --all") nodes stop ${1+"$1"} ;;
   "leave ") nodes leave ;;
+  "promote -"* | "demote -"*) wrong_usage "$command has no option $1" ;;
+  "promote "* | "demote "*) nodes "$command" ${1+"$1"} ;;
   "status " | "status --json") nodes status ${1+"$1"} ;;
   "help " | "--help " | "-h ") usage ;;
   "start "* | "stop "* | "leave "* | "status "* | "help "*) wrong_usage "$command has no option $1" ;;

@@ -1,4 +1,4 @@
-"""The Python part of cluster.sh: start --detach, stop, status, join and leave.
+"""The Python part of cluster.sh: start --detach, stop, status, join, promote, demote and leave.
 
 Exit codes: 0 success, 1 failed or unhealthy, 2 usage, 3 no node running (status), 130 interrupted.
 """
@@ -36,8 +36,9 @@ SHOWN_LINES = 40
 
 def main(arguments: list[str]) -> int:
     """Run one command; errors are one line on standard error."""
+    replica = "--replica" in arguments
     try:
-        match arguments:
+        match [each for each in arguments if each != "--replica"]:
             case ["start"]:
                 return start(load(os.environ, checkout=ROOT))
             case ["stop"]:
@@ -49,9 +50,13 @@ def main(arguments: list[str]) -> int:
             case ["status", "--json"]:
                 return status(as_json=True)
             case ["join", target]:
-                return join(load(os.environ, checkout=ROOT), target, discard=None)
+                return join(load(os.environ, checkout=ROOT), target, discard=None, replica=replica)
             case ["join", target, "--force", "--discard", name]:
-                return join(load(os.environ, checkout=ROOT), target, discard=name)
+                return join(load(os.environ, checkout=ROOT), target, discard=name, replica=replica)
+            case ["promote" | "demote" as verb]:
+                return change_role(load(os.environ, checkout=ROOT), verb, None)
+            case ["promote" | "demote" as verb, name]:
+                return change_role(load(os.environ, checkout=ROOT), verb, name)
             case ["leave"]:
                 return leave(load(os.environ, checkout=ROOT))
             case _:
@@ -302,10 +307,10 @@ def _http_status(node: RunningNode, path: str) -> int | None:
         connection.close()
 
 
-# join, leave
+# join, promote, demote, leave
 
 
-def join(config: Config, target: str, *, discard: str | None) -> int:
+def join(config: Config, target: str, *, discard: str | None, replica: bool) -> int:
     """Join nodes of this checkout to the cluster of `target`, one at a time.
 
     NODE_NAME or PORT selects a node. By default, every node that is not yet a member joins.
@@ -319,12 +324,17 @@ def join(config: Config, target: str, *, discard: str | None) -> int:
     worst = 0
     for node in chosen:
         if wanted in _members(node):
-            print(f"{node.name} is a member of the cluster of {wanted}")
+            if replica and told and _cluster(node).get("role") != "replica":
+                worst = _error(f"{node.name} is already a voter: use `cluster.sh demote`")
+            else:
+                print(f"{node.name} is a member of the cluster of {wanted}")
         else:
-            body = {"target": target, "discard": discard}
+            body: dict[str, Any] = {"target": target, "discard": discard}
+            if replica:
+                body["replica"] = True
             code = _post(node, "/cluster/join", body) or _wait_for_membership(node)
             if code == 0:
-                print(f"{node.name} joined {wanted}")
+                print(f"{node.name} joined {wanted}" + (" as a read replica" if replica else ""))
             worst = max(worst, code)
     return worst
 
@@ -338,6 +348,26 @@ def _wait_for_membership(node: RunningNode) -> int:
             return 0
         time.sleep(POLL_S)
     return _error(f"{node.name} copied the data, but has not become a member yet")
+
+
+def change_role(config: Config, verb: str, name: str | None) -> int:
+    """Promote or demote the member `name`, by default the node selected by NODE_NAME or PORT."""
+    chosen, told = _select_nodes(config)
+    # The nodes of a checkout may belong to different clusters, so never pick one arbitrarily.
+    chosen = [node for node in chosen if node.name == name] or chosen
+    if len(chosen) > 1:
+        return _error("several nodes are running: select one with NODE_NAME", code=2)
+    if not chosen:
+        return _error("no such node runs from this checkout" if told else NO_NODES)
+    (node,) = chosen
+    # The CLI waits and reports progress while objects are copied to the new quorum.
+    arguments = ("cluster", verb, name or node.name)
+    done = subprocess.run(
+        [ROOT / ".venv" / "bin" / "hexhub", "--data-dir", node.data_dir, *arguments],
+        cwd=ROOT,
+        check=False,
+    )
+    return 1 if done.returncode else 0
 
 
 def leave(config: Config) -> int:

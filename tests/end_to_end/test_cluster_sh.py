@@ -106,6 +106,25 @@ def members(checkout: Checkout) -> dict[str, int]:
     return {name: len(node.get("members", [])) for name, node in checkout.status().items()}
 
 
+def test_a_replica_joins_and_is_promoted_and_demoted(checkout: Checkout) -> None:
+    def wait_for_role(*roles: str) -> None:
+        until(lambda: checkout.status()["hex_hub2"].get("role") in roles, f"the role {roles}")
+        until(lambda: checkout.run("status").returncode == 0, "healthy nodes")
+
+    for name in NAMES[:2]:
+        checkout.start(name)
+    join = ("join", "hex_hub1@127.0.0.1", "--replica")
+    assert checkout.must(checkout.run(*join)) == "hex_hub2 joined hex_hub1 as a read replica\n"
+    wait_for_role("replica")
+    assert checkout.run("promote").returncode == 2
+    assert checkout.of("hex_hub1", "promote", "unknown").returncode == 1
+    assert checkout.must(checkout.run("promote", "hex_hub2")) == "hex_hub2 is a voter\n"
+    wait_for_role("follower", "leader")
+    assert "already a voter" in checkout.of("hex_hub2", *join).stderr
+    assert checkout.must(checkout.of("hex_hub2", "demote")) == "hex_hub2 is a read replica\n"
+    wait_for_role("replica")
+
+
 def test_three_terminals_become_a_cluster_and_part_again(checkout: Checkout) -> None:
     assert checkout.run("status").returncode == 3
     for name in NAMES:

@@ -284,6 +284,14 @@ def test_a_refused_join_says_why_and_force_names_what_is_discarded(bare: Checkou
     assert _asked(bare, "b")[1] == ("/cluster/join", {"target": "a@h", "discard": "b"})
 
 
+def test_replica_can_precede_or_follow_force(bare: Checkout) -> None:
+    _start(bare, "b", FAKE_REFUSES="1")
+    for options in ("--replica --force --discard b", "--force --discard b --replica"):
+        bare.run("cluster.sh", "join", "a@h:5000", *options.split())
+    body = {"target": "a@h:5000", "discard": "b", "replica": True}
+    assert _asked(bare, "b") == [("/cluster/join", body)] * 2
+
+
 def test_leave_asks_the_one_that_is_meant(bare: Checkout) -> None:
     assert bare.run("cluster.sh", "leave")[0] == 1
     _start(bare, "b")
@@ -313,6 +321,10 @@ def test_status_shows_each_nodes_part_in_its_cluster(bare: Checkout) -> None:
         ["join", "a@h", "--force"],
         ["join", "a@h", "--discard", "b", "--force"],
         ["join", "a@h", "b@h"],
+        ["join", "--replica"],
+        ["join", "a@h", "--replica", "--force"],
+        ["promote", "a", "b"],
+        ["demote", "--force"],
         ["leave", "now"],
     ],
 )
