@@ -8,7 +8,7 @@ import subprocess
 import sys
 import time
 import urllib.request
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -148,7 +148,9 @@ def free_port() -> int:
 
 
 @contextmanager
-def node(folder: Path, **settings: str) -> Iterator[BenchNode]:
+def node(
+    folder: Path, program: Sequence[str] = ("hexhub", "serve"), /, **settings: str
+) -> Iterator[BenchNode]:
     """Start a node on a data directory without waiting for readiness. Stop it after the block."""
     port = free_port()
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -164,7 +166,7 @@ def node(folder: Path, **settings: str) -> Iterator[BenchNode]:
         **settings,
     }
     quiet = None if "BENCH_SHOW" in os.environ else subprocess.DEVNULL
-    command = [sys.executable, "-m", "hexhub", "serve"]
+    command = [sys.executable, "-m", *program]
     started = subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL, stderr=quiet)
     with ended(started) as process:
         yield BenchNode.of(port, environment, process)
