@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import io
 import os
+import re
 import sys
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
@@ -16,6 +17,8 @@ from unittest.mock import patch
 from aiohttp.web import ServerRunner, UnixSite
 
 from hexhub import cli
+from hexhub.cli import targets
+from hexhub.cli.commands import COMMAND_MODULES
 from hexhub.http.dispatch import Dispatcher
 from hexhub.http.routes import Router
 from hexhub.http.server import HttpServer
@@ -24,6 +27,10 @@ from hexhub.metrics.page import Metrics
 from hexhub.sites import operator
 from tests.hexhub import hubs
 from tests.hexhub.hubs import TestHub, quiet_log
+
+TRANSPORT = "socket"
+"""How `operated` hubs are reached. The `transport` fixture sets it."""
+REMOTE_ADMIN = "remote_admin"
 
 
 @dataclass(frozen=True)
@@ -46,6 +53,37 @@ class Node:
         """Run `hexhub ARGUMENTS` with this environment and nothing else."""
         known = {"DATA_DIR": str(self.data_dir), "UPSTREAM_ENABLED": "false"} | environ
         return await asyncio.to_thread(run, *arguments, stdin=stdin, environ=known)
+
+
+class RemoteNode(Node):
+    """Runs commands with `--hub` and an administrator's key, without the data directory."""
+
+    def __init__(self, hub: TestHub, data_dir: Path, key: str) -> None:
+        super().__init__(hub, data_dir)
+        self.key = key
+
+    async def __call__(self, *arguments: str, stdin: str = "", **environ: str) -> Output:
+        """Return the output without the hub's URL, which makes it equal to the local output."""
+        if not _works_remotely(*arguments[:2]):
+            return await super().__call__(*arguments, stdin=stdin, **environ)
+        url = self.hub.url
+        # The unknown setting fails any command that loads the local settings.
+        known = {"HEXHUB_API_KEY": self.key, "HEXHUB_NOT_A_SETTING": "1"} | environ
+        output = await asyncio.to_thread(run, "--hub", url, *arguments, stdin=stdin, environ=known)
+        if "--json" not in arguments and "Usage:" not in output.out + output.err:
+            for words in re.findall(r"hexhub ([a-z-]+) ?([a-z-]*)", output.out + output.err):
+                assert not _works_remotely(*words), f"a suggested command lacks --hub: {output}"
+        assert "[y/N]" not in output.out + output.err or f"[{url}] " in output.err, output
+        out, err = (
+            text.replace(f"hexhub --hub {url} ", "hexhub ").replace(f"[{url}] ", "")
+            for text in (output.out, output.err)
+        )
+        return Output(output.code, out, err)
+
+
+def _works_remotely(command: str = "", subcommand: str = "") -> bool:
+    paths = (command, f"{command} {subcommand}")
+    return command in COMMAND_MODULES and all(map(targets.uses_operator_routes, paths))
 
 
 def run(*arguments: str, stdin: str = "", environ: dict[str, str]) -> Output:
@@ -79,7 +117,11 @@ async def operated(folder: Path, **settings: Any) -> AsyncIterator[Node]:
         with control_socket.short_path(data_dir, fresh=True) as path:
             await UnixSite(runner, path).start()
         try:
-            yield Node(hub, data_dir)
+            if TRANSPORT == "socket":
+                yield Node(hub, data_dir)
+            else:
+                admin = await hub.user(REMOTE_ADMIN, admin=True, permissions=("admin",))
+                yield RemoteNode(hub, data_dir, admin.authorization)
         finally:
             await runner.cleanup()
             control_socket.remove(data_dir)

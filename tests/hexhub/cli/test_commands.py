@@ -27,7 +27,7 @@ numbers = count()
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def node(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Node]:
+async def node(tmp_path_factory: pytest.TempPathFactory, transport: str) -> AsyncIterator[Node]:
     """A hub whose operator's socket is open."""
     async with operated(tmp_path_factory.mktemp("node")) as opened:
         yield opened

@@ -108,7 +108,7 @@ def test_the_script_of_each_shell_is_one_that_it_reads(shell: str) -> None:
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def node(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Node]:
+async def node(tmp_path_factory: pytest.TempPathFactory, transport: str) -> AsyncIterator[Node]:
     async with operated(tmp_path_factory.mktemp("node")) as opened:
         yield opened
 
