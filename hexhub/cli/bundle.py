@@ -136,7 +136,7 @@ def _import_file(options: Options, row: dict[str, Any], data: Upload | None) -> 
     try:
         found: dict[str, Any] = options.upload("/mirror/bring", query, data)
     except Failed as error:
-        if error.exit_code == 6:
+        if error.aborts_batch:
             raise
         return file_result(path, "failed", str(error))
     return found

@@ -12,6 +12,18 @@ class Failed(Exception):
         super().__init__(for_terminal(text, lines=True))
         self.exit_code = exit_code
 
+    @property
+    def aborts_batch(self) -> bool:
+        """Whether the remaining items of a bulk command would fail for the same reason."""
+        return self.exit_code == 6 or isinstance(self, AccessDenied)
+
+
+class AccessDenied(Failed):
+    """The hub refuses the caller, regardless of the request's content."""
+
+    def __init__(self, text: str) -> None:
+        super().__init__(text, 4)
+
 
 class ConnectionFailed(Failed):
     """No complete response arrived. The request may have been executed nevertheless."""

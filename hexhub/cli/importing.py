@@ -15,6 +15,7 @@ from typing import Any
 import click
 
 from hexhub.cli import progress
+from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.cli.transfers import Upload
@@ -55,7 +56,7 @@ class Importer:
             query = self._query | more
             said = self.options.upload(f"/import/{kind}", query, body)
         except Failed as error:
-            if error.exit_code == 6:
+            if error.aborts_batch:
                 raise
             self.report.skipped[name] = str(error)
             return False
@@ -73,7 +74,7 @@ class Importer:
         try:
             said = self.options.request("POST", f"/import/{kind}", query=query, body=body)
         except Failed as error:
-            if error.exit_code == 6:
+            if error.aborts_batch:
                 raise
             self.report.skipped[name] = str(error)
             return
@@ -82,7 +83,9 @@ class Importer:
     def finish(self, as_json: bool) -> None:
         """Print the results. Raises Failed with 10 when something was skipped."""
         lines = [f"{count} {what}" for what, count in sorted(self.report.counts.items())]
-        lines += [f"skipped {name}: {reason}" for name, reason in self.report.skipped.items()]
+        lines += [
+            f"skipped {name}: {with_hub(reason)}" for name, reason in self.report.skipped.items()
+        ]
         value = {"counts": dict(self.report.counts), "skipped": self.report.skipped}
         show(value, as_json, "\n".join(lines) or "nothing found")
         if self.report.skipped:
@@ -267,6 +270,8 @@ def _users(rows: list[dict[str, Any]], importer: Importer, options: Options) -> 
         try:
             options.request("POST", "/users", body={"name": name, "email": row.get("email")})
         except Failed as error:
+            if error.aborts_batch:
+                raise
             importer.report.skipped[f"user {name}"] = str(error)
             continue
         importer.report.counts["users imported"] += 1

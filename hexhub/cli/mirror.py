@@ -57,7 +57,7 @@ def mirror_add(options: Options, locks: tuple[str, ...], with_docs: bool, as_jso
                 "POST", "/mirror/fetch", body=body, timeout_s=120
             )
         except Failed as error:
-            if error.exit_code == 6:
+            if error.aborts_batch:
                 raise
             return [file_result(f"tarballs/{each.name}-{each.version}.tar", "failed", str(error))]
         return found

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
-from hexhub.cli.failures import Failed
+from hexhub.cli.failures import AccessDenied, Failed
 from hexhub.cli.remote.hub_client import HubClient
 from hexhub.cli.transport import Request, Response
 
@@ -27,7 +27,14 @@ class AdminTransport:
             request = replace(request, query={"per_page": str(PAGE_SIZE), **(request.query or {})})
         with self.client.open(replace(request, path=PREFIX + request.path)) as response:
             require_admin_api(self.client.url, response)
+            if response.status == 403 and request.method != "GET" and not self._may_write():
+                raise AccessDenied(str(response.failure()))
             yield response
+
+    def _may_write(self) -> bool:
+        """Distinguish a caller without access from a rule that forbids one request."""
+        with self.client.open(Request("GET", f"{PREFIX}/whoami")) as response:
+            return response.status == 200 and response.json()["permission"] == "admin"
 
 
 def require_admin_api(url: str, response: Response) -> None:

@@ -12,7 +12,7 @@ from itertools import count
 
 import click
 
-from hexhub.cli.failures import Failed
+from hexhub.cli.failures import AccessDenied, Failed
 from hexhub.cli.remote import oauth
 from hexhub.cli.remote.connection import Connection, is_replayable
 from hexhub.cli.remote.credentials import CredentialFile
@@ -64,11 +64,11 @@ class HubClient:
             may_retry = attempt < ATTEMPTS_MAX and is_replayable(request)
             if "totp" in response.headers.get("www-authenticate", ""):
                 if not (may_retry and sys.stdin.isatty()):
-                    raise Failed(f"{reason}; use a terminal, or set HEXHUB_API_KEY", 4)
+                    raise AccessDenied(f"{reason}; use a terminal, or set HEXHUB_API_KEY")
                 code = click.prompt("Two-factor authentication code", type=int, err=True)
                 self._otp_header = {"x-hex-otp": f"{code:06}"}
             elif self.api_key:
-                raise Failed(f"{self.url} rejected HEXHUB_API_KEY: {reason}", 4)
+                raise AccessDenied(f"{self.url} rejected HEXHUB_API_KEY: {reason}")
             elif may_retry:
                 rejected = secret
             else:
@@ -90,11 +90,12 @@ class HubClient:
                         raise self._login_failure(str(error)) from None
                     self.credentials.write(login)
         if login is None:
-            raise Failed(
-                f"not logged in to {self.url}: run `hexhub login {self.url}`, or set HEXHUB_API_KEY",
-                4,
+            raise AccessDenied(
+                f"not logged in to {self.url}: run `hexhub login {self.url}`, or set HEXHUB_API_KEY"
             )
         return login.access_token
 
     def _login_failure(self, reason: str) -> Failed:
-        return Failed(f"the login is no longer valid ({reason}): run `hexhub login {self.url}`", 4)
+        return AccessDenied(
+            f"the login is no longer valid ({reason}): run `hexhub login {self.url}`"
+        )

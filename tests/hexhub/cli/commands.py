@@ -45,6 +45,8 @@ class Output:
 class Node:
     """A hub that listens to its operator."""
 
+    audit_actor = "operator"
+
     def __init__(self, hub: TestHub, data_dir: Path) -> None:
         self.hub = hub
         self.data_dir = data_dir
@@ -58,25 +60,30 @@ class Node:
 class RemoteNode(Node):
     """Runs commands with `--hub` and an administrator's key, without the data directory."""
 
+    audit_actor = f"user:{REMOTE_ADMIN}"
+
     def __init__(self, hub: TestHub, data_dir: Path, key: str) -> None:
         super().__init__(hub, data_dir)
-        self.key = key
+        self._api_key = key
 
     async def __call__(self, *arguments: str, stdin: str = "", **environ: str) -> Output:
-        """Return the output without the hub's URL, which makes it equal to the local output."""
+        """Return the output without the hub's URL and node name, as the socket would give it."""
         if not _works_remotely(*arguments[:2]):
             return await super().__call__(*arguments, stdin=stdin, **environ)
         url = self.hub.url
         # The unknown setting fails any command that loads the local settings.
-        known = {"HEXHUB_API_KEY": self.key, "HEXHUB_NOT_A_SETTING": "1"} | environ
+        known = {"HEXHUB_API_KEY": self._api_key, "HEXHUB_NOT_A_SETTING": "1"} | environ
+        name = self.hub.hub.node.settings.name
         output = await asyncio.to_thread(run, "--hub", url, *arguments, stdin=stdin, environ=known)
         if "--json" not in arguments and "Usage:" not in output.out + output.err:
             for words in re.findall(r"hexhub ([a-z-]+) ?([a-z-]*)", output.out + output.err):
                 assert not _works_remotely(*words), f"a suggested command lacks --hub: {output}"
         assert "[y/N]" not in output.out + output.err or f"[{url}] " in output.err, output
         out, err = (
-            text.replace(f"hexhub --hub {url} ", "hexhub ").replace(f"[{url}] ", "")
-            for text in (output.out, output.err)
+            re.sub(f"hexhub --hub {url} (--node {name} )?", "hexhub ", text).replace(
+                f"[{url}] ", ""
+            )
+            for text in (output.out, output.err.replace(f"hexhub: node {name}\n", ""))
         )
         return Output(output.code, out, err)
 

@@ -149,6 +149,7 @@ async def test_a_password_is_set_or_linked(node: Node, name: str) -> None:
     assert "/password/new?" in linked.out
 
 
+@pytest.mark.socket_only("demotes every other administrator, including the caller")
 async def test_the_last_administrator_stays(node: Node, name: str) -> None:
     await _user(node, name, "--admin")
     others = [
@@ -337,6 +338,7 @@ async def test_the_version_is_told(node: Node) -> None:
     assert json.loads((await node("version", "--json")).out) == {"version": __version__}
 
 
+@pytest.mark.socket_only("tests the local settings")
 async def test_a_wrong_setting_is_an_error_that_names_it(node: Node) -> None:
     wrong = await node("user", "list", PORT="many")
     assert wrong.code == FAILED
@@ -369,5 +371,5 @@ async def test_every_change_by_the_operator_is_written_down(node: Node, name: st
     await _user(node, name)
     await node("key", "create", "k", "--user", name)
     with node.hub.hub.store.view() as view:
-        actions = {row.action for row in view.scan(AuditRecord) if row.by == "operator"}
+        actions = {row.action for row in view.scan(AuditRecord) if row.by == node.audit_actor}
     assert {"user.create", "key.generate"} <= actions

@@ -4,9 +4,12 @@ from __future__ import annotations
 
 import asyncio
 
+import pytest
+
 from tests.hexhub.cli.commands import operated, run
 
 
+@pytest.mark.socket_only("tests --data-dir and --config")
 async def test_global_options_are_accepted_before_between_and_after_subcommands(tmp_path):
     async with operated(tmp_path) as node:
         await node.hub.user("mara")

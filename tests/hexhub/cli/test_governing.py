@@ -188,7 +188,7 @@ async def test_the_audit_log_is_exported_and_verified(
     lines = [json.loads(line) for line in exported.out.splitlines()]
     assert [line["place"] for line in lines] == list(range(1, len(lines) + 1))
     assert all(two["previous"] == one["hash"] for one, two in pairwise(lines))
-    assert (lines[-1]["action"], lines[-1]["by"]) == ("notice.set", "operator")
+    assert (lines[-1]["action"], lines[-1]["by"]) == ("notice.set", node.audit_actor)
     file = tmp_path / "log"
     file.write_text(exported.out)
     assert (

@@ -180,6 +180,7 @@ async def test_paths_are_taken_from_where_they_are_typed(
     assert "4321" in json.dumps(values)
 
 
+@pytest.mark.socket_only("tests the discovery of a local node")
 async def test_the_health_of_a_node_is_asked_where_it_listens(node: Node) -> None:
     """`serve --port` in one terminal, `health` in another."""
     there = RunningNode("hex_hub1", 1, "127.0.0.1", 9, "http://localhost:9", str(node.data_dir))

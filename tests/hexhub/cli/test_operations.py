@@ -1,5 +1,7 @@
 """Commands that operators use in scripts: draining, cluster status, the configuration check."""
 
+import pytest
+
 from tests.hexhub.cli.commands import operated, run
 
 
@@ -17,6 +19,7 @@ async def test_a_drained_node_fails_its_health_checks_but_serves(tmp_path):
         assert await statuses(node) == [200] * 4
 
 
+@pytest.mark.socket_only("a former member cannot authenticate callers")
 async def test_a_former_member_serves_only_monitoring_and_commands(tmp_path):
     async with operated(tmp_path) as node:
         node.hub.hub.node.former_member = True

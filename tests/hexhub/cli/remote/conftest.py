@@ -32,7 +32,7 @@ class Handler(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(data)
 
-    do_GET = do_POST = do_PUT = do_DELETE = do_CONNECT = respond  # noqa: N815
+    do_GET = do_POST = do_PUT = do_DELETE = do_CONNECT = respond
 
     def log_message(self, *_):
         pass
@@ -83,6 +83,7 @@ def delays(monkeypatch):
 
     def sleep(seconds):
         recorded.append(seconds)
+        assert len(recorded) < 1000, "the login was never approved"
         time.sleep(0.02)
 
     for module in (connection, oauth):

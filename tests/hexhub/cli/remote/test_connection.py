@@ -75,7 +75,7 @@ def test_redirect_is_not_followed(mock, start_mock, status):
 
 def test_pages_are_requested_from_the_selected_url_and_prefix(mock, start_mock):
     other = start_mock().reply(200, [])
-    first, second = ({"network": each, "kind": "block", "reason": ""} for each in "ab")
+    first, second = ({"network": each, "rule": "block", "reason": ""} for each in "ab")
     mock.reply(200, [first], {"Link": f'<{other.url}/x?page=2>; rel="next"'}).reply(200, [second])
     output = mock.run(*READ, "--hub", f"{mock.url}/hex/")
     assert json.loads(output.out) == [first, second]

@@ -2,24 +2,71 @@
 
 import json
 import re
+import shlex
+import tarfile
 from pathlib import Path
 
 import click
 import pytest
 
 from hexhub import cli
-from hexhub.cli import node, targets
+from hexhub.cli import bundle, node, targets
+from hexhub.cli.examples import EXAMPLE_ARGUMENTS
 from hexhub.cli.follow_ups import with_hub
 from tests.hexhub.cli.test_every_command import ALL
 
 PAGE = Path(__file__).resolve().parents[4] / "docs/operations/remote-administration.md"
-ARGUMENTS = {}
-"""Arguments for the commands whose required parameters are not enough to reach a request."""
+ARGUMENTS = {
+    "advisory import": "advisory.json",
+    "audit verify": "input.json",
+    "backup create": "hub.tar.gz --without-secrets",
+    "import phoenix": "export.tar --user mara",
+    "import static": ". --user mara",
+    "mirror add": "--lock mix.lock",
+    "mirror import": "export.tar",
+    "rules test": "--lock mix.lock",
+}
+"""Arguments for the commands that validate a file before their first request."""
+USE_EXAMPLE = {
+    "key create",
+    "key grant",
+    "key list",
+    "key revoke",
+    "mirror evict",
+    "org delete",
+    "package remove",
+    "package scan",
+    "publisher add",
+    "quota set",
+    "sso map",
+}
+"""Commands that need more than their required parameters."""
+# `import hub` reads its source first. test_import_hub.py runs it over HTTP without settings.
+REMOTE = sorted(set(filter(targets.uses_operator_routes, ALL)) - {"import hub"})
+
+
+def write_inputs():
+    Path("input.json").write_text("{}")
+    affected = [{"package": {"ecosystem": "Hex", "name": "plug"}, "versions": ["1.0.0"]}]
+    advisory = {"id": "GHSA-1", "modified": "2026-01-01T00:00:00Z", "affected": affected}
+    Path("advisory.json").write_text(json.dumps(advisory))
+    checksum = "a" * 64
+    entry = f':hex, :plug, "1.0.0", "{checksum}", [:mix], [], "hexpm", "{checksum}"'
+    Path("mix.lock").write_text('%{"plug": {' + entry + "}}")
+    Path("tarballs").mkdir()
+    Path("tarballs/plug-1.0.0.tar").write_text("tarball")
+    files = [{"path": "names", "fetched_at": "2026-01-01T00:00:00Z"}]
+    Path("manifest.json").write_text(json.dumps({"format": 1, "files": files}))
+    with tarfile.open("export.tar", "w") as archive:
+        for name in {"manifest.json", bundle.MANIFEST, bundle.FILES + "names"}:
+            archive.add("manifest.json", name)
 
 
 def arguments_for(path, url):
     if path in ARGUMENTS:
-        return ARGUMENTS[path].replace("URL", url).split()
+        return ARGUMENTS[path].split()
+    if path in USE_EXAMPLE:
+        return shlex.split(EXAMPLE_ARGUMENTS[path][0])
     words = []
     for parameter in ALL[path].params:
         if "--yes" in parameter.opts:
@@ -39,7 +86,7 @@ def arguments_for(path, url):
 def isolated(mock, tmp_path, monkeypatch):
     """Fail the test if a command loads settings, looks for a node or creates its directories."""
     monkeypatch.chdir(tmp_path)
-    Path("input.json").write_text("{}")
+    write_inputs()
     monkeypatch.setattr(node, "load", lambda *_, **__: pytest.fail("loaded the local settings"))
     monkeypatch.setattr(node.nodes, "nodes", lambda *_: pytest.fail("looked for a local node"))
     mock.environ |= {"DATA_DIR": str(tmp_path / "data"), "XDG_CACHE_HOME": str(tmp_path / "cache")}
@@ -48,7 +95,7 @@ def isolated(mock, tmp_path, monkeypatch):
     assert not Path("home").exists()
 
 
-@pytest.mark.parametrize("path", sorted(filter(targets.uses_operator_routes, ALL)))
+@pytest.mark.parametrize("path", REMOTE)
 def test_remote_command_uses_the_hub_and_reports_its_refusal(isolated, path):
     output = isolated.run(*path.split(), *arguments_for(path, isolated.url))
     assert isolated.requests, f"list the command in cli/targets.py or in ARGUMENTS: {output}"
@@ -74,6 +121,12 @@ def test_standalone_command_ignores_the_hub(isolated, path):
     assert not isolated.requests
 
 
+@pytest.mark.parametrize(("permission", "code"), [("admin", 10), ("admin:read", 4)])
+def test_import_skips_a_forbidden_file_but_stops_without_access(isolated, permission, code):
+    isolated.reply(200, {"permission": permission})
+    assert isolated.run("import", "static", ".", "--user", "mara").code == code
+
+
 def test_manual_lists_the_commands_that_do_not_use_the_hub():
     section = PAGE.read_text().partition("## Command availability")[2].partition("\n## ")[0]
     assert {*targets.LOCAL_ONLY, *targets.STANDALONE} <= set(re.findall("`(.+?)`", section))
@@ -97,8 +150,8 @@ def test_data_directory_and_hub_conflict(mock, tmp_path):
 
 
 def test_prompt_names_the_hub(mock):
-    output = mock.run("user", "delete", "mara", stdin="n\n")
-    assert (output.code, mock.requests) == (1, [])
+    output = mock.reply(200, []).run("user", "delete", "mara", stdin="n\n")
+    assert (output.code, [each.method for each in mock.requests]) == (1, ["GET"])
     assert f"[{mock.url}] Delete " in output.err
 
 
