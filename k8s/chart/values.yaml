@@ -60,6 +60,17 @@ s3:
   host: ""
   port: ""
 
+# Incremental backups to S3. Put HEXHUB_BACKUP_PASSPHRASE in `secrets.settings`.
+backup:
+  # s3://BUCKET/PREFIX; empty: disabled.
+  destination: ""
+  every: 5m
+  # Daily backups to retain, in addition to all backups of the last 24 hours.
+  keep: 7
+  # The server's URL and region, if they differ from `s3`.
+  endpoint: ""
+  region: ""
+
 ingress:
   enabled: false
   class: ""

@@ -36,6 +36,13 @@ SETS: dict[str, dict[str, Any]] = {
         "settings": {"AWS_S3_SCHEME": "http", "AWS_S3_PATH_STYLE": True},
         "secrets": {"settings": {"AWS_ACCESS_KEY_ID": "hub", "AWS_SECRET_ACCESS_KEY": "s: #3cret"}},
     },
+    "backups": {
+        "backup": {
+            "destination": "s3://copies/hub",
+            "endpoint": "http://vault:9901",
+            "region": "eu",
+        }
+    },
     "behind an ingress": {
         "url": "https://hex.acme.example",
         "ingress": {
@@ -141,6 +148,14 @@ def test_what_kubernetes_lets_nobody_change_is_as_released() -> None:
     assert made["Service", "hexhub-peers"]["spec"]["clusterIP"] == "None"
     assert made["Secret", "hexhub"]["type"] == "Opaque"
     assert {name for _, name in made} == {"hexhub", "hexhub-peers"}
+
+
+def test_backup_values_become_settings_and_open_the_port():
+    made = objects(SETS["backups"])
+    data = made["ConfigMap", "hexhub"]["data"]
+    values = [data[f"HEXHUB_BACKUP_{name}"] for name in ("DIR", "EVERY", "KEEP", "S3_REGION")]
+    assert values == ["s3://copies/hub", "5m", "7", "eu"]
+    assert 9901 in egress(made)
 
 
 def test_a_secret_is_made_and_kept() -> None:

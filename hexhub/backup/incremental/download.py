@@ -13,6 +13,7 @@ from hexhub.backup.incremental.bucket import BackupBucket
 from hexhub.backup.incremental.checksums import ChecksumSet, for_each
 from hexhub.backup.incremental.manifest import Manifest, split_checksums
 from hexhub.backup.read import Summary
+from hexhub.derived import time_slices
 from hexhub.errors import NotFound
 from hexhub.storage import Storage
 from hexhub.storage.damage import Damaged
@@ -69,7 +70,7 @@ class BucketBackup:
         for checksum in self._manifest.pages:
             page = await self._bucket.read_page(checksum)
             chunks += split_checksums(page.chunks)
-            objects.update(split_checksums(page.objects))
+            await time_slices.gather(map(objects.add, split_checksums(page.objects)))
 
         def count(size: int) -> None:
             nonlocal total

@@ -13,6 +13,7 @@ from hexhub.backup.incremental.bucket import BackupBucket
 from hexhub.backup.incremental.checksums import ChecksumSet, for_each
 from hexhub.backup.incremental.exclusion import Lease
 from hexhub.backup.incremental.manifest import split_checksums
+from hexhub.derived import time_slices
 from hexhub.storage.s3 import DELETE_BATCH_SIZE
 
 T = TypeVar("T")
@@ -52,7 +53,8 @@ async def prune(
 
     async def mark_page(checksum: bytes) -> None:
         page = await bucket.read_page(checksum)
-        needed.update(split_checksums(checksum + page.chunks + page.objects))
+        referenced = split_checksums(checksum + page.chunks + page.objects)
+        await time_slices.gather(map(needed.add, referenced))
 
     async def delete_blob(checksum: bytes) -> None:
         stored.discard(checksum)  # first, because a failed request may still take effect

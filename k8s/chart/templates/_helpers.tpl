@@ -48,6 +48,12 @@ matchLabels: {app.kubernetes.io/name: {{ .Values.name }}}
 {{/* Settings beyond those that every installation has. */}}
 {{- define "hexhub.settings" -}}
 {{- $found := dict "LOG_FORMAT" "json" -}}
+{{- if (.Values.backup).destination -}}
+{{- $names := dict "destination" "DIR" "every" "EVERY" "keep" "KEEP" "endpoint" "S3_ENDPOINT" "region" "S3_REGION" -}}
+{{- range $key, $value := .Values.backup -}}
+{{- if $value }}{{ $_ := set $found (print "HEXHUB_BACKUP_" (get $names $key)) (toString $value) }}{{ end -}}
+{{- end -}}
+{{- end -}}
 {{- with .Values.s3 -}}
 {{- if .bucket -}}
 {{- $_ := merge $found (dict "STORAGE_TYPE" "s3" "S3_BUCKET" .bucket) -}}
@@ -67,7 +73,7 @@ matchLabels: {app.kubernetes.io/name: {{ .Values.name }}}
 {{- $open := list 443 80 3128 8080 25 465 587 9000 4318 4000 -}}
 {{- $found := .Values.networkPolicy.ports -}}
 {{- if .Values.s3.port }}{{ $found = append $found (int .Values.s3.port) }}{{ end -}}
-{{- $texts := toJson (list .Values.settings .Values.secrets.settings .Values.hub (.Values.readReplicas).settings) -}}
+{{- $texts := toJson (list .Values.settings .Values.secrets.settings .Values.backup .Values.hub (.Values.readReplicas).settings) -}}
 {{- range regexFindAll `://[^/?#" ]+` $texts -1 -}}
 {{- $port := regexFind ":[0-9]+$" . | trimPrefix ":" | atoi -}}
 {{- if and (gt $port 0) (lt $port 65536) }}{{ $found = append $found $port }}{{ end -}}
