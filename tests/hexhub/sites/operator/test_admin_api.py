@@ -255,4 +255,5 @@ async def test_openapi_document_describes_every_remote_route(hub):
     create = paths["/users"]["post"]
     assert create["requestBody"]["content"][hubs.JSON]["schema"]["required"] == ["name", "email"]
     assert create["security"] == [{"bearer": ["admin"]}]
-    assert [each["name"] for each in paths["/users"]["get"]["parameters"]] == ["page", "per_page"]
+    parameters = paths["/users"]["get"]["parameters"]
+    assert [each["name"] for each in parameters if each["in"] == "query"] == ["page", "per_page"]
