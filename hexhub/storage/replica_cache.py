@@ -5,6 +5,7 @@ It has its own directory in DATA_DIR, so eviction cannot reach STORAGE_PATH or a
 
 from __future__ import annotations
 
+import shutil
 import time
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable, Iterator
@@ -21,6 +22,8 @@ DIRECTORY = "replica-cache"
 IN_USE_S = 10.0
 """A response opens its file after the lookup, so a recently used object is not evicted."""
 EVICTION_BATCH = 2000
+FREE_BYTES_MIN = 512 << 20
+"""The cache shares its disk with the Raft log, and a node exits if that disk fills."""
 
 FindMissing: TypeAlias = Callable[[list[bytes]], Awaitable[Iterable[bytes]]]
 
@@ -91,10 +94,14 @@ class ReplicaCache(LocalStorage):
         return deleted
 
     async def evict(self, size_max: int, missing_at_origin: FindMissing) -> None:
-        """Delete the least recently used objects above `size_max` bytes.
+        """Delete the least recently used objects above `size_max` bytes, or on a nearly full disk.
 
         An object that its origin lacks is retained, because this may be the last copy.
         """
+        if not self._entries:
+            return
+        free = (await self._run(shutil.disk_usage, self._folder)).free
+        size_max = min(size_max, self.size + free - FREE_BYTES_MIN)
         retained: set[bytes] = set()
         while candidates := self._eviction_candidates(size_max, retained):
             retained.update(await missing_at_origin(list(candidates)))

@@ -11,13 +11,17 @@ import pytest
 
 from tests.end_to_end.minio import Minio
 from tests.end_to_end.mix import Mix, write_project
+from tests.hexhub import packages
 from tests.hexhub.grants import MIX
-from tests.hexhub.packages import package
 from tests.support.members import MemberNode, start, until
 
 pytestmark = pytest.mark.release
 
 RECOVER = ("cluster", "recover", "--discard-others")
+
+
+def package(name, text=""):
+    return packages.package(name, text=text, build_tools=["make"])  # or mix would download rebar3
 
 
 class Cluster:
@@ -237,3 +241,28 @@ def test_evicted_tarballs_are_fetched_again(stack, tmp_path, storage):
         for name in [*tarballs] * 3:  # repeated, to enter the response cache
             assert cluster.fetch(replica, name).body == tarballs[name]
         until(lambda: len(list(cache.glob("??/*"))) == 1, "the cache is within its limit")
+
+
+@pytest.mark.long
+def test_a_replica_mirrors_with_and_without_its_voter(stack, tmp_path):
+    (tmp_path / "upstream").mkdir()
+    upstream = Cluster(stack, tmp_path / "upstream", 1, {})
+    for name in ("before", "during"):
+        upstream.voter.must_publish(package(name), upstream.key)
+    pem = tmp_path / "upstream.pem"
+    pem.write_text(upstream.voter.public_key())
+    settings = {
+        "UPSTREAM_ENABLED": "true",
+        "UPSTREAM_URL": upstream.voter.url,
+        "UPSTREAM_PUBLIC_KEY_FILE": str(pem),
+        "HEXHUB_ADVISORIES_URL": f"{upstream.voter.url}/none",
+    }
+    cluster = Cluster(stack, tmp_path, 1, settings)
+    voter, replica = cluster.voter, cluster.start_replica()
+    assert replica.request("GET", "/tarballs/before-1.0.0.tar").body == package("before")
+    assert copies(voter, "before") == {"storage"}
+    voter.kill()
+    assert replica.request("GET", "/tarballs/during-1.0.0.tar").body == package("during")
+    upstream.voter.kill()
+    voter.start()
+    until(lambda: copies(voter, "during"), "the replica has sent its copy to the voter")

@@ -1,15 +1,17 @@
 """Object storage with a read replica: quorums, the cache, and role changes."""
 
 import hashlib
-from unittest.mock import Mock
+from unittest.mock import DEFAULT, Mock, patch
 
 import pytest
 
 from cluster import NoQuorum
 from hexhub.errors import NotFound, Unavailable
+from hexhub.http import auth
 from hexhub.sites.shared.cluster_roles import copy_to_quorum
 from hexhub.storage import open_referenced, peers, replica_cache
 from hexhub.tasks import replica_objects
+from tests.hexhub.packages import package
 from tests.hexhub.storage.several import several
 
 A, B, C = (letter * 1000 for letter in (b"a", b"b", b"c"))
@@ -174,3 +176,34 @@ async def test_a_role_change_waits_for_the_new_quorum(nodes, replica, after):
         node.stop_answering()
     with pytest.raises(Unavailable, match="cannot reach n3"):
         await copy_to_quorum(*arguments)
+
+
+async def test_the_cache_shrinks_on_a_nearly_full_disk(voters, replica):
+    await store(voters, A, B)
+    for content in (A, B):
+        await replica.read(name(content))
+    with patch("shutil.disk_usage", return_value=Mock(free=replica_cache.FREE_BYTES_MIN - 1)):
+        assert await evict(replica, 5000) == {B}
+
+
+async def test_publishing_does_not_wait_for_replica_leases(hub, mara):
+    store = hub.hub.store
+    await hub.organization("acme", mara)
+    with patch.object(store, "_confirm_revocation", wraps=store._confirm_revocation) as waited:
+        for version in ("1.0.0", "1.1.0"):
+            assert (await mara.publish(package("acorn", version))).status == 201
+            assert (await mara.publish(package("inner", version), repository="acme")).status == 201
+        waited.assert_not_called()
+        await mara.delete("/api/keys")
+        waited.assert_called()
+
+
+async def test_a_replica_catches_up_before_it_rejects_a_key(hub, mara):
+    node = hub.hub.node
+    with (
+        patch.object(type(node), "replica", True),
+        patch.object(node.store, "barrier") as barrier,
+        patch.object(auth, "_key_rows", wraps=auth._key_rows, side_effect=[[], DEFAULT]),
+    ):
+        assert (await mara.get("/api/users/me")).status == 200
+    barrier.assert_awaited_once()
