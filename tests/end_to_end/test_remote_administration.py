@@ -8,6 +8,7 @@ import pytest
 
 from tests.end_to_end import balancers
 from tests.hexhub.packages import package
+from tests.ports import free_ports
 from tests.support import members
 from tests.support.members import until
 from tests.support.node import ROOT, run
@@ -63,6 +64,27 @@ def test_jobs_and_downloads_pass_through_the_proxy(hexhub):
     assert "0 damaged" in hexhub("storage verify --deep --repair --node hub2")
     saved = json.loads(hexhub("backup create hub.tar.gz --without-secrets --node hub3 --json"))
     assert (saved["node"], saved["objects"]) == ("hub3", 1)
+
+
+@pytest.mark.parametrize("program", ["haproxy"])
+def test_a_read_replica_receives_and_forwards_commands(hexhub, cluster, tmp_path):
+    settings = {
+        "CLUSTERING_ENABLED": "true",
+        "CLUSTER_ROLE": "replica",
+        "CLUSTER_NODES": cluster.nodes[0].environment["CLUSTER_NODES"],
+        "CLUSTER_PORT": str(free_ports(1)[0]),
+    }
+    replica = members.MemberNode(tmp_path / "edge", "edge", settings)
+    try:
+        until(lambda: replica.request("GET", "/health/ready").status == 200, "the replica is ready")
+        assert "bytes on disk" in hexhub("compact --node edge")
+        state = json.loads(hexhub("cluster status --node edge --json"))
+        assert (state["node"], state["role"]) == ("edge", "replica")
+        direct = f"--hub http://127.0.0.1:{replica.port}"
+        assert hexhub(f"{direct} cluster status --node hub2").startswith("hub2 is")
+        hexhub("cluster leave --node edge")
+    finally:
+        replica.stop()
 
 
 @pytest.mark.parametrize("program", ["haproxy"])
