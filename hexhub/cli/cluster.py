@@ -200,7 +200,7 @@ def show_removal(value: dict[str, Any], as_json: bool, name: str) -> None:
 @click.pass_obj
 def promote(options: Options, name: str, as_json: bool) -> None:
     """Make a read replica a voter."""
-    show(_change_role(options, name, "promote"), as_json, f"{name} is a voter")
+    show_role(_change_role(options, name, "promote"), as_json, name, "voter")
 
 
 @cluster.command("demote")
@@ -209,7 +209,14 @@ def promote(options: Options, name: str, as_json: bool) -> None:
 @click.pass_obj
 def demote(options: Options, name: str, as_json: bool) -> None:
     """Make a voter a read replica."""
-    show(_change_role(options, name, "demote"), as_json, f"{name} is a read replica")
+    show_role(_change_role(options, name, "demote"), as_json, name, "read replica")
+
+
+def show_role(value: Any, as_json: bool, name: str, role: str) -> None:
+    """Print the result of `cluster promote` or `demote`. Raises Failed if the role is unchanged."""
+    if pending := value["pending_objects"]:
+        raise Failed(f"the role is unchanged, with {pending} objects to copy: run it again", 6)
+    show(value, as_json, f"{name} is a {role}")
 
 
 def _change_role(options: Options, name: str, action: str) -> object:

@@ -90,6 +90,10 @@ def _printers(
     return {
         "apply": lambda: hub_config.show_changes(value, as_json),
         "backup run": lambda: backup.show_run(value, as_json),
+        "cluster demote": lambda: cluster.show_role(
+            value, as_json, arguments["name"], "read replica"
+        ),
+        "cluster promote": lambda: cluster.show_role(value, as_json, arguments["name"], "voter"),
         "cluster remove": lambda: cluster.show_removal(value, as_json, arguments["name"]),
         "cluster snapshot": lambda: cluster.show_snapshot(value, as_json),
         "compact": lambda: compact.show_compaction(value, as_json),

@@ -222,6 +222,7 @@ async def test_concurrent_retries_through_different_nodes_start_one_job(pair):
         ("cluster snapshot", 0),
         ("cluster remove nobody", 3),
         ("retention set acme --keep 2 --dry-run", 0),
+        ("cluster promote b", 0),
         ("backup run", 0),
         ("secret repair", 0),
         ("package scan --all", 0),
