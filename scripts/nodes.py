@@ -365,6 +365,7 @@ def change_role(config: Config, verb: str, name: str | None) -> int:
     done = subprocess.run(
         [ROOT / ".venv" / "bin" / "hexhub", "--data-dir", node.data_dir, *arguments],
         cwd=ROOT,
+        env=os.environ | {"HEXHUB_HUB": ""},  # this script never acts on a remote hub
         check=False,
     )
     return 1 if done.returncode else 0

@@ -118,7 +118,9 @@ def test_a_replica_joins_and_is_promoted_and_demoted(checkout: Checkout) -> None
     wait_for_role("replica")
     assert checkout.run("promote").returncode == 2
     assert checkout.of("hex_hub1", "promote", "unknown").returncode == 1
-    assert checkout.must(checkout.run("promote", "hex_hub2")) == "hex_hub2 is a voter\n"
+    remote = f"http://127.0.0.1:{checkout.ports['hex_hub3']}"  # not running, and ignored
+    promoted = checkout.run("promote", "hex_hub2", HEXHUB_HUB=remote)
+    assert checkout.must(promoted) == "hex_hub2 is a voter\n"
     wait_for_role("follower", "leader")
     assert "already a voter" in checkout.of("hex_hub2", *join).stderr
     assert checkout.must(checkout.of("hex_hub2", "demote")) == "hex_hub2 is a read replica\n"
