@@ -161,7 +161,8 @@ def test_partition_catch_up_and_loss_of_the_voters(stack, tmp_path, storage):
     replica.kill()
     if minio:
         minio.stop()
-        assert "If the bucket is lost" in replica.try_command(*RECOVER, "hub1").stderr
+        if storage == "hybrid":  # only in the long tier, because it waits for the S3 retries
+            assert "If the bucket is lost" in replica.try_command(*RECOVER, "hub1").stderr
         replica.environment |= start_minio(stack, tmp_path / "new-minio").settings
     replica.command(*RECOVER, "hub1")
     replica.start()
@@ -255,7 +256,6 @@ def test_a_replica_mirrors_with_and_without_its_voter(stack, tmp_path):
         "UPSTREAM_ENABLED": "true",
         "UPSTREAM_URL": upstream.voter.url,
         "UPSTREAM_PUBLIC_KEY_FILE": str(pem),
-        "HEXHUB_ADVISORIES_URL": f"{upstream.voter.url}/none",
     }
     cluster = Cluster(stack, tmp_path, 1, settings)
     voter, replica = cluster.voter, cluster.start_replica()

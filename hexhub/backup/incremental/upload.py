@@ -25,6 +25,7 @@ from hexhub.errors import NotFound, TooLarge
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.damage import Damaged
 from hexhub.storage.hybrid import HybridStorage
+from hexhub.storage.replica_cache import bulk_reads
 from hexhub.storage.spool import Spool
 
 CHUNKS_PER_PAGE = 8
@@ -162,7 +163,8 @@ async def _copy_object(
 ) -> int | None:
     """Copy an object and return its size; None if it is missing or corrupt. An outage raises."""
     try:
-        blob = await storage.open(checksum)
+        with bulk_reads():
+            blob = await storage.open(checksum)
         async with spool.take(blob.chunks(0, blob.size), blob.size, in_memory=IN_MEMORY) as spooled:
             if spooled.checksum != checksum:
                 return None

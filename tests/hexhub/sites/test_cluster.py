@@ -16,6 +16,8 @@ KEYS = {
     "node",
     "cluster",
     "role",
+    "replica",
+    "stale_seconds",
     "leader",
     "term",
     "quorum",
@@ -36,7 +38,7 @@ async def test_anybody_sees_the_state_without_versions_addresses_and_disks(hub: 
     assert answer.status == 200
     assert set(answer.value) == KEYS
     (member,) = answer.value["members"]
-    assert set(member) == {"name", "role", "reachable", "applied", "lag"}
+    assert set(member) == {"name", "role", "replica", "reachable", "applied", "lag"}
     assert (answer.value["role"], answer.value["leader"]) == ("leader", "hex_hub1")
 
 

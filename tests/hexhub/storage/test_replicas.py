@@ -189,7 +189,7 @@ async def test_the_cache_shrinks_on_a_nearly_full_disk(voters, replica):
 async def test_publishing_does_not_wait_for_replica_leases(hub, mara):
     store = hub.hub.store
     await hub.organization("acme", mara)
-    with patch.object(store, "_confirm_revocation", wraps=store._confirm_revocation) as waited:
+    with patch.object(store, "wait_for_revocation") as waited:
         for version in ("1.0.0", "1.1.0"):
             assert (await mara.publish(package("acorn", version))).status == 201
             assert (await mara.publish(package("inner", version), repository="acme")).status == 201
@@ -207,3 +207,12 @@ async def test_a_replica_catches_up_before_it_rejects_a_key(hub, mara):
     ):
         assert (await mara.get("/api/users/me")).status == 200
     barrier.assert_awaited_once()
+
+
+async def test_the_sweep_retains_referenced_objects(hub, mara, replica, monkeypatch):
+    monkeypatch.setattr(replica_objects, "GRACE_S", -1)
+    await mara.publish(package("acorn"))
+    for content in (A, package("acorn")):
+        await replica.cache.put(replica.spooled(content))
+    await replica_objects.sweep(hub.hub.node, replica.cache)
+    assert await evict(replica, None) == {package("acorn")}

@@ -36,7 +36,7 @@ def _cluster(hub: Hub) -> Indicator:
     status = hub.node.status()
     away = [member.name for member in status.members if not member.reachable]
     if status.replica and not status.quorum:
-        return "replica disconnected: read-only", "badge bad"
+        return "disconnected", "badge bad"
     if not status.quorum:
         return "no quorum: read-only", "badge bad"
     if away:
