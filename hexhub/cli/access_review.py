@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.node import format_table
 
 SECTIONS = {
@@ -26,11 +27,12 @@ def format_report(report: dict[str, Any]) -> str:
             "Roles and personal keys give no access. Organization-owned grants still work."
         )
     for section, (title, fields) in SECTIONS.items():
-        rows = [tuple(_cell(row[field]) for field in fields) for row in report[section]]
+        rows = [tuple(_cell(field, row[field]) for field in fields) for row in report[section]]
         headings = tuple(HEADINGS.get(field, field.upper()) for field in fields)
         parts.append(f"{title}\n{format_table(rows, headings)}" if rows else f"{title}: none")
     return "\n\n".join(parts)
 
 
-def _cell(value: str | list[str] | None) -> str:
-    return (", ".join(value) if isinstance(value, list) else value) or "-"
+def _cell(field: str, value: str | list[str] | None) -> str:
+    text = (", ".join(value) if isinstance(value, list) else value) or "-"
+    return with_hub(text) if field == "command" else text

@@ -37,6 +37,8 @@ def render_man_page(root: click.Command) -> str:
         "hexhub \\- a private Hex package repository",
         ".SH DESCRIPTION",
         _escape_roff(" ".join(help_paragraphs(root))),
+        ".SH GLOBAL OPTIONS",
+        *_options(root),
         ".SH COMMANDS",
     ]
     for name, command in _commands(root, "hexhub"):
@@ -53,7 +55,15 @@ def _command(name: str, command: click.Command) -> list[str]:
     lines = [
         ".SS " + _escape_roff(f"{name} {usage}"),
         _escape_roff(" ".join((command.help or "").split())),
+        *_options(command),
     ]
+    if examples := examples_for(name.partition(" ")[2]):
+        lines += [".PP", "Examples:", ".nf", *map(_escape_roff, examples), ".fi"]
+    return lines
+
+
+def _options(command: click.Command) -> list[str]:
+    lines = []
     for parameter in command.params:
         if isinstance(parameter, click.Option) and not parameter.hidden:
             words = ", ".join(parameter.opts)
@@ -62,8 +72,6 @@ def _command(name: str, command: click.Command) -> list[str]:
                 f"\\fB{_escape_roff(words)}\\fR",
                 _escape_roff(parameter.help or "See above."),
             ]
-    if examples := examples_for(name.partition(" ")[2]):
-        lines += [".PP", "Examples:", ".nf", *map(_escape_roff, examples), ".fi"]
     return lines
 
 

@@ -51,7 +51,7 @@ class Two:
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def two(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Two]:
+async def two(tmp_path_factory: pytest.TempPathFactory, transport: str) -> AsyncIterator[Two]:
     tmp_path = tmp_path_factory.mktemp("two")
     async with AsyncExitStack() as stack:
         source = await stack.enter_async_context(hubs.running(tmp_path / "source"))

@@ -26,9 +26,11 @@ LINES = sorted(
 @pytest.mark.parametrize("line", LINES)
 def test_a_line_of_the_docs_is_a_command(line: str) -> None:
     words = shlex.split(line, comments=True)[1:]
+    if words[0] == "--hub":
+        words = words[2:]
     command: click.Command = hexhub
     while isinstance(command, click.Group) and words:
-        found = command.commands.get(words[0])
+        found = command.get_command(click.Context(command), words[0])
         if found is None:
             break
         command, words = found, words[1:]
