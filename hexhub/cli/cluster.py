@@ -279,7 +279,7 @@ def restart_plan(options: Options, as_json: bool) -> None:
         {
             "member": name,
             "transfer_first": name in leader and len(voters) > 1,
-            "steps": _steps(name, leads=name in leader and len(voters) > 1),
+            "steps": _steps(options, name, leads=name in leader and len(voters) > 1),
         }
         for name in [*names, *leader]
     ]
@@ -294,14 +294,15 @@ def restart_plan(options: Options, as_json: bool) -> None:
         raise click.exceptions.Exit(6)
 
 
-def _steps(name: str, *, leads: bool) -> list[str]:
-    moved = ["hexhub cluster transfer, on that node"] if leads else []
+def _steps(options: Options, name: str, *, leads: bool) -> list[str]:
+    where = f" --node {name}" if options.is_remote else ", on that node"
+    moved = [with_hub(f"hexhub cluster transfer{where}")] if leads else []
     return [
         *moved,
         "remove it from the load balancer, or let its health checks do so",
         "stop it gracefully with SIGTERM",
         "start it",
-        f"wait until hexhub cluster status shows {name} reachable with lag 0",
+        with_hub(f"wait until hexhub cluster status shows {name} reachable with lag 0"),
     ]
 
 
