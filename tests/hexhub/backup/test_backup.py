@@ -16,7 +16,7 @@ from click.testing import CliRunner
 from hypothesis import HealthCheck, given, settings as hypothesis_settings, strategies as st
 
 from hexhub import config
-from hexhub.backup import InvalidBackup, read, restore, secret, write
+from hexhub.backup import InvalidBackup, read, reencryption, restore, secret, write
 from hexhub.backup.directory import DirectorySchedule
 from hexhub.cli.backup import verify
 from hexhub.domain.operations import backups
@@ -350,3 +350,31 @@ async def test_the_verify_command_lists_missing_objects(filled, tmp_path):
     assert result.exception.exit_code == 10
     assert f"{path}: incomplete," in output
     assert f"missing  {lost.name}" in output
+
+
+async def test_a_rotation_during_the_snapshot_leaves_a_restorable_backup(
+    filled, tmp_path, monkeypatch
+):
+    hub, snapshot, new = filled.hub, filled.hub.node.snapshot, NEW_SECRET.encode()
+
+    async def snapshot_then_rotate():
+        monkeypatch.setattr(hub.node, "snapshot", snapshot)
+        folder = await snapshot()
+        await reencryption.rotate(hub.store, hub.keys.root, new)
+        return folder
+
+    monkeypatch.setattr(hub.node, "snapshot", snapshot_then_rotate)
+    path = await backup(filled, tmp_path / "b", passphrase=None, tables_only=True)
+    target = restore.Target(data_dir=tmp_path / "new", node="n", storage=hub.storage, root=new)
+    restored = await restore.restore(restore.FileBackup(path), new, target, lambda size: None)
+    assert restored.header.fingerprint == hub.keys.fingerprint
+
+
+async def test_a_file_dated_in_the_future_does_not_stop_the_schedule(filled, tmp_path):
+    (tmp_path / "hexhub-29990101T000000Z.tar.gz").touch()
+    schedule = DirectorySchedule(
+        folder=tmp_path, every=timedelta(hours=1), keep=1, passphrase=None, tables_only=True
+    )
+    assert schedule.due(filled.clock())
+    assert (await schedule.create_backup(filled.hub.backup_source())).exists()
+    assert not schedule.due(filled.clock())
