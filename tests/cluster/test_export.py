@@ -91,7 +91,7 @@ async def test_a_change_that_is_announced_late_is_exported(node, monkeypatch, sn
     await exports.checked()
     with monkeypatch.context() as patch:
         patch.setattr(node.store, "_publish_change", late.append)
-        await node.store.transact(put, Book(name="late"))
+        await node.store.transact(put, Book(name="0 late"))  # far from the counter's chunk
 
     async def commit():
         if late and snapshot_installed:
