@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import argparse
 import asyncio
+import gc
 import hashlib
 import multiprocessing
 import random
@@ -234,6 +235,8 @@ def main() -> None:
     parser.add_argument("--packages", type=int, default=20_000)
     parser.add_argument("--releases", type=int, default=250_000)
     given = parser.parse_args()
+    gc.set_threshold(10_000)  # as `hexhub serve` does
+    gc.freeze()
     with (
         tempfile.TemporaryDirectory(prefix="hexhub-bench-") as name,
         socket.create_server(("127.0.0.1", 0)) as listener,

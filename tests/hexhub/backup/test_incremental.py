@@ -150,6 +150,21 @@ async def test_an_empty_replacement_hub_cannot_claim_the_backups(site):
     await site.back_up()
 
 
+async def test_a_remote_administrator_can_use_only_the_configured_destination(site):
+    root = await site.node.hub.user("root", admin=True, permissions=("admin",))
+
+    async def remote(*words):
+        environ = {"HEXHUB_API_KEY": root.authorization}
+        words = ("--hub", site.node.hub.url, "backup", *words)
+        return await asyncio.to_thread(run, *words, environ=environ)
+
+    for command in ("claim", "run"):
+        assert (await remote(command)).code == 0
+    (name,) = await site.names()
+    assert name in (await remote("list")).out
+    assert (await remote("list", str(site.folder))).code == 2
+
+
 async def test_a_former_member_claims_nothing(site):
     site.hub.node.former_member = True
     for command in ("run", "claim"):

@@ -60,7 +60,9 @@ async def search(query: str) -> list[Hit]:
     """Return the best matching sections. The `ref` of each hit is its URL."""
     hits = await _run(lambda: _index().find(query, ["manual"], None, RESULTS_MAX, 0))
     # The index favors short sections, which would list `sso list` before the page about SSO.
-    return sorted(hits, key=lambda hit: "#" in hit.ref or query.lower() not in hit.title.lower())
+    pages = [hit for hit in hits if "#" not in hit.ref and query.lower() in hit.title.lower()]
+    pages.sort(key=lambda hit: not hit.title.lower().startswith(query.lower()))
+    return pages + [hit for hit in hits if hit not in pages]
 
 
 async def _run(work: Callable[[], T]) -> T:
