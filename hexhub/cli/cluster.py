@@ -295,8 +295,9 @@ def restart_plan(options: Options, as_json: bool) -> None:
 
 
 def _steps(options: Options, name: str, *, leads: bool) -> list[str]:
-    where = f" --node {name}" if options.is_remote else ", on that node"
-    moved = [with_hub(f"hexhub cluster transfer{where}")] if leads else []
+    transfer = "hexhub cluster transfer"
+    transfer += f" --node {name}" if options.is_remote else ", on that node"
+    moved = [with_hub(transfer)] if leads else []
     return [
         *moved,
         "remove it from the load balancer, or let its health checks do so",
