@@ -29,6 +29,7 @@ from hexhub.oidc.openid import Issuers
 from hexhub.oidc.sso import Provider
 from hexhub.passwords import Passwords
 from hexhub.repositories.filtered import FilteredRepositories
+from hexhub.repositories.git_remotes import GitRemotes
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.image_proxy import ImageProxy
 from hexhub.repositories.lock_check import LockCheck
@@ -199,6 +200,7 @@ class FileServices:
     spool: Spool
     small_blobs: SmallBlobs
     unpacked: PackCache
+    git: GitRemotes
     unpacking: ThreadPoolExecutor
     """Thread pool for archive processing. Small, to bound memory and CPU use."""
     collector: GarbageCollector

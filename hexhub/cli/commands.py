@@ -46,6 +46,7 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
     "package": ("package", "publishing", "removals"),
     "policy": ("policy",),
     "public-key": ("public_key",),
+    "publish": ("publish",),
     "publisher": ("trusted_publishing",),
     "quota": ("quota",),
     "retention": ("retention",),
@@ -67,7 +68,7 @@ SECTIONS: Mapping[str, tuple[str, ...]] = {
     "Server": ("serve", "config", "gen-config", "health", "doctor", "cluster"),
     "Remote administration": ("login", "logout", "whoami"),
     "Users and access": ("user", "org", "key", "sso", "client", "network"),
-    "Packages": ("package", "mirror", "import", "retention", "quota", "public-key"),
+    "Packages": ("package", "publish", "mirror", "import", "retention", "quota", "public-key"),
     "Supply chain security": (
         "check",
         "verify",

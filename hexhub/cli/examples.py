@@ -108,6 +108,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "storage verify": ("--deep --repair",),
     "user create": ("mara --email mara@example.com --admin",),
     "user password": ("mara --password-stdin < password.txt",),
+    "publish": ("build/core-1.2.0.tar --hub https://hub.example.com --organization acme",),
     "verify": ("core-1.2.0.tar --hub https://hub.example.com --organization acme",),
 }
 

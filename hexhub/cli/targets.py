@@ -51,7 +51,7 @@ STANDALONE = frozenset(
 )
 """Commands that need neither a node nor a hub, and ignore `--hub`."""
 
-URL_ONLY = frozenset({"check", "login", "logout", "mcp", "verify"})
+URL_ONLY = frozenset({"check", "login", "logout", "mcp", "publish", "verify"})
 """Commands that always connect to a hub's URL."""
 
 

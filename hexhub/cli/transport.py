@@ -75,7 +75,9 @@ class Response:
     def print_warning(self) -> None:
         """Print the hub's warning, if it sent one."""
         if warning := self.headers.get("x-hex-message"):
-            click.echo(for_terminal(warning.partition(";")[0].strip('"'), lines=True), err=True)
+            click.echo(
+                for_terminal(warning.rsplit(";level=", 1)[0].strip('"'), lines=True), err=True
+            )
 
     def failure(self) -> Failed:
         """Convert an error response to an exception."""

@@ -45,6 +45,8 @@ class LockedRelease:
     requires: tuple[str, ...] | None = None
     line: int = field(default=1, compare=False)
     direct: bool | None = field(default=None, compare=False)
+    commit: str | None = field(default=None, compare=False)
+    """Set if the release is locked as a Git dependency on the hub."""
 
     @property
     def organization(self) -> str:
@@ -63,6 +65,7 @@ class ExternalDependency:
     version: str | None = None
     requires: tuple[str, ...] | None = None
     direct: bool | None = None
+    line: int = field(default=1, compare=False)
 
     def __str__(self) -> str:
         return f"{self.name} ({self.source})"
@@ -187,7 +190,9 @@ def _mix(text: str) -> Iterator[LockedRelease | ExternalDependency]:
                     line=_line(app if isinstance(app, LocatedString) else version),
                 )
             case (str(app), ("git", url, commit, *_)):
-                yield ExternalDependency(str(app), "git", _string(url), _string(commit))
+                yield ExternalDependency(
+                    str(app), "git", _string(url), _string(commit), line=_line(app)
+                )
             case (str(app), (str(source), *_)) if source != "hex":
                 yield ExternalDependency(str(app), str(source))
             case _:
@@ -233,7 +238,12 @@ def _rebar(text: str) -> Iterator[LockedRelease | ExternalDependency]:
                 )
             case (str(app), ("git" | "git_subdir" as source, url, ("ref", commit), *_), level):
                 yield ExternalDependency(
-                    str(app), str(source), _string(url), _string(commit), direct=level == "0"
+                    str(app),
+                    str(source),
+                    _string(url),
+                    _string(commit),
+                    direct=level == "0",
+                    line=_line(app),
                 )
             case (str(app), (str(source), *_), level) if source.strip("'") != "pkg":
                 yield ExternalDependency(str(app), str(source), direct=level == "0")
@@ -267,4 +277,6 @@ def _gleam(text: str) -> Iterator[LockedRelease | ExternalDependency]:
             )
         else:
             url, commit = _string(package.get("repo")), _string(package.get("commit"))
-            yield ExternalDependency(name, source, url, commit, version, requires, direct)
+            yield ExternalDependency(
+                name, source, url, commit, version, requires, direct, lines.get(name, 1)
+            )

@@ -30,6 +30,7 @@ __all__ = [
     "Tarball",
     "read",
     "read_description",
+    "read_files",
     "read_metadata",
     "read_small",
 ]
@@ -99,6 +100,13 @@ def read_small(data: Buffer) -> Tarball:
 def read_metadata(data: Buffer) -> Tarball:
     """Parse a tarball without its contents, to authorize by package name. Raises Malformed."""
     return _read(data, contents=False)
+
+
+def read_files(data: bytes) -> Iterator[tuple[ArchiveEntry, bytes]]:
+    """Yield each entry with its content. Raises Malformed, possibly after the last entry."""
+    archive = _outer_files(memoryview(data))["contents.tar.gz"]
+    for entry, chunks in _contents(archive, FileTree(), quick=False):
+        yield entry, b"".join(chunks)
 
 
 def read_description(head: bytes) -> str | None:

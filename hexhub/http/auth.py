@@ -54,7 +54,7 @@ async def sync_permissions(call: Call) -> None:
     permissions for the duration of HEXHUB_STALE_RIGHTS. Raises NoLeader.
     """
     node = call.hub.node
-    if call.route.method == "GET":
+    if call.route.method == "GET" or stale_permissions.is_git_fetch(call):
         if node.lease_valid():
             return
         if node.allows_stale_reads() and stale_permissions.may_read(call.route.pattern):

@@ -145,6 +145,11 @@ def _takes_archives(request: BaseRequest) -> bool:
 async def _decoded(decode: Callable[[bytes], T], data: bytes) -> T:
     if len(data) <= INLINE_SIZE_MAX:
         return decode(data)
+    return await decode_in_thread(decode, data)
+
+
+async def decode_in_thread(decode: Callable[[bytes], T], data: bytes) -> T:
+    """Decode a body off the event loop, one at a time. Raises Unavailable."""
     with held.body() as grown:  # queued bodies count toward the memory limit
         grown(len(data))
         return await asyncio.wrap_future(_decoder.submit(decode, data))

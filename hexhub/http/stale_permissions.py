@@ -15,7 +15,7 @@ READ = frozenset(
     {
         *("packages", "repos", "repo", "names", "versions", "tarballs", "docs", "policies"),
         *("diff", "search", "search.json", "recent.json", "badges", "feeds", "sitemap.xml"),
-        *("users", "setup", "", "{name}", "{path*}"),
+        *("users", "setup", "git", "", "{name}", "{path*}"),
     }
 )
 """First segments of the routes that only read packages and pages, with or without `/api`."""
@@ -45,6 +45,11 @@ def is_key_exchange(call: Call) -> bool:
         call.route.pattern == "/api/oauth/token"
         and call.parameter("grant_type") == oauth_clients.KEY
     )
+
+
+def is_git_fetch(call: Call) -> bool:
+    """Whether this request is a Git fetch, which is a POST but only reads."""
+    return call.route.pattern.endswith("/git-upload-pack")
 
 
 def reset() -> None:

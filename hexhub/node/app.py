@@ -66,6 +66,7 @@ from hexhub.passwords import Passwords
 from hexhub.repositories.active_rules import ActiveRules
 from hexhub.repositories.fetch_coordinator import FetchCoordinator
 from hexhub.repositories.filtered import FilteredRepositories
+from hexhub.repositories.git_remotes import GitRemotes
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.merged import MergedRepository
 from hexhub.repositories.mirror import Mirror
@@ -76,7 +77,7 @@ from hexhub.sandbox.rendering import Renderer
 from hexhub.sandbox.secret_scan import SecretScanner
 from hexhub.schema import schema
 from hexhub.search import Catalogue, DocsSearch
-from hexhub.sites import api, hexdocs, mcp, operator, ops, repo, scim, web
+from hexhub.sites import api, git, hexdocs, mcp, operator, ops, repo, scim, web
 from hexhub.sites.shared import hub_config
 from hexhub.storage import Storage
 from hexhub.storage.memory import SmallBlobs
@@ -109,6 +110,7 @@ def router(metrics: Metrics, docs_host: str | None = None) -> Router:
             *api.routes(),
             *operator.remote_routes(),
             *repo.all_routes(),
+            *git.routes.under(""),
             *scim.routes.under(""),
         ]
     )
@@ -212,6 +214,7 @@ async def open_hub(
                 spool=files.spool,
                 small_blobs=files.small_blobs,
                 unpacked=files.unpacked,
+                git=GitRemotes(files.unpacked),
                 unpacking=files.unpacking,
                 collector=GarbageCollector(node, files.storage, ownership),
                 integrity=StorageIntegrity(

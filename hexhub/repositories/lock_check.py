@@ -130,6 +130,7 @@ class LockCheck:
             found = _stored_advisories(view, locked)
             if blocked_by == "deny":
                 found.append(lock_findings.of_verdict(verdict))
+        found += lock_findings.of_commit(locked)
         if (absent := self._absence(view, locked, facts)) is not None:
             found.append(absent)
         found.sort(key=lambda each: -lock_findings.rank(each.severity))

@@ -46,6 +46,8 @@ CATALOG = {
     "rebar3-publish": Snippet(commands.rebar3_publish),
     "gleam-dependency": Snippet(config_files.gleam_dependency, "gleam.toml"),
     "gleam-publish": Snippet(commands.gleam_publish),
+    "gleam-publish-curl": Snippet(commands.gleam_publish_curl),
+    "gleam-key": Snippet(config_files.netrc, "~/.netrc"),
     "gleam-trusted": Snippet(ci_workflows.gleam_trusted),
     "docker": Snippet(config_files.dockerfile, "Dockerfile"),
     "github-fetch": Snippet(ci_workflows.github_fetch, ".github/workflows/ci.yml"),

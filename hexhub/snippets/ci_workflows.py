@@ -83,7 +83,7 @@ def gitlab_trusted(target: Target) -> str:
 
 def gleam_trusted(target: Target) -> str:
     """The CI commands that publish a Gleam package with trusted publishing."""
-    return f"{token_exchange(target)}\n{commands.gleam_publish(target, '$HEX_API_KEY')}"
+    return f"{token_exchange(target)}\n{commands.gleam_publish_curl(target, '$HEX_API_KEY')}"
 
 
 def _fetch(target: Target, key_variable: str) -> list[str]:

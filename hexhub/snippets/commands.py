@@ -101,8 +101,18 @@ def rebar3_publish(target: Target) -> str:
     return _with_api(target, f"rebar3 hex publish --repo {target.repository} --yes")
 
 
-def gleam_publish(target: Target, key: str = KEY_PLACEHOLDER) -> str:
-    """The commands that publish with curl, because `gleam publish` always connects to hex.pm."""
+def gleam_publish(target: Target) -> str:
+    """The commands that publish a Gleam package. `gleam publish` always connects to hex.pm."""
+    return (
+        "gleam export hex-tarball && gleam docs build && \\\n"
+        f"HEXHUB_API_KEY={KEY_PLACEHOLDER} hexhub publish build/{target.package}-{target.version}.tar \\\n"
+        f"  --hub {target.url} --organization {quote_argument(target.repository)}"
+        f" --docs build/dev/docs/{target.package}"
+    )
+
+
+def gleam_publish_curl(target: Target, key: str = KEY_PLACEHOLDER) -> str:
+    """The commands that publish a Gleam package where `hexhub` is not installed."""
     prefix = f"/repos/{target.repository}" if target.private else ""
     return (
         "gleam export hex-tarball && \\\n"

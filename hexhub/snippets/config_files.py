@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Sequence
 from dataclasses import replace
+from urllib.parse import urlsplit
 
 from hexhub.domain.catalog import snippets as dependencies
+from hexhub.formats import git_names
+from hexhub.schema import Release
 from hexhub.snippets import commands
 from hexhub.snippets.target import Target
 
@@ -16,8 +20,28 @@ def mix_dependency(target: Target) -> str:
 
 
 def gleam_dependency(target: Target) -> str:
-    """The gleam.toml path dependency for the target package."""
-    return dependencies.gleam_path(target.package)
+    """The gleam.toml Git dependency for the target package."""
+    url = git_names.remote_url(target.url, target.repository, target.package)
+    return f'{target.package} = {{ git = "{url}", ref = "{git_names.tag(target.version)}" }}'
+
+
+def gleam_dependencies(url: str, release: Release, pinned: Sequence[Release] | None) -> str:
+    """The gleam.toml entries for a release. `pinned` is the result of `pins.select`."""
+    lines = [
+        gleam_dependency(Target(url, each.repository, package=each.package, version=each.version))
+        for each in pinned or [release]
+    ]
+    if pinned is None:
+        lines.append(
+            "# Incomplete: no compatible Gleam releases of its dependencies were found"
+            " among those you can fetch."
+        )
+    return "\n".join(lines)
+
+
+def netrc(target: Target) -> str:
+    """The credentials that Git sends to the hub. The login name is ignored."""
+    return f"machine {urlsplit(target.url).hostname} login hexhub password {target.read_key}"
 
 
 def rebar3_dependency(target: Target) -> str:

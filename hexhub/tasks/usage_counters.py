@@ -49,7 +49,7 @@ class UsageCounters:
     def downloads(
         self, repository: str, package: str, version: str, now: datetime, times: int
     ) -> None:
-        """Count several downloads of a tarball."""
+        """Count several downloads of a tarball. Zero only marks the release as in use."""
         row = (repository, package, version, now.date().isoformat())
         if row in self._downloads or len(self._downloads) < WAITING_MAX:
             self._downloads[row] += times
@@ -101,7 +101,9 @@ class UsageCounters:
                 batch = dict(list(self._downloads.items())[:BATCH_MAX])
                 await self._store.transact(downloads.add, batch)
                 self._downloads.subtract(batch)
-                self._downloads = +self._downloads
+                for row in batch:  # other zero counts are yet to be written
+                    if not self._downloads[row]:
+                        del self._downloads[row]
             while self._uses:
                 uses = list(self._uses.values())[:BATCH_MAX]
                 await self._store.transact(keys.record_uses, uses)

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import html
+import os
 import re
+import sys
+from pathlib import Path
 
 import pytest
 import yaml
@@ -183,7 +186,10 @@ def test_gleam_publishes_a_private_package(admin, machine, private_release, tmp_
     page = admin.get("/setup")
     library = write_files(tmp_path / "my_package", files)
 
-    machine(library).run(with_key(copy(page, "Gleam: Publish to acme"), create_key(admin, "gleam")))
+    key = create_key(admin, "gleam")
+    publisher = machine(library, PATH=f"{Path(sys.executable).parent}:{os.environ['PATH']}")
+    publisher.run(with_key(copy(page, "Gleam: Publish to acme"), key))
+    (publisher.home / ".netrc").write_text(with_key(copy(page, "Gleam: Store the API key"), key))
 
     assert private_release("my_package")["meta"]["build_tools"] == ["gleam"]
     dependency = copy(admin.get("/packages/acme/my_package"), "gleam.toml")

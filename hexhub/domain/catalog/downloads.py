@@ -37,7 +37,7 @@ def totals_by_period(rows: Iterable[Downloads], today: date) -> dict[str, int]:
     sums: dict[str, int] = {}
     for row in rows:
         age = (today - date.fromisoformat(row.day)).days
-        if age < 1:
+        if age < 1 or not row.count:
             continue
         for name, days in WINDOWS.items():
             if age <= days:
@@ -66,6 +66,6 @@ def series(
     last = min(before, today - timedelta(days=1)) if before else today - timedelta(days=1)
     for row in view.scan(Downloads, release.repository, release.package, release.version):
         day = date.fromisoformat(row.day)
-        if (after is None or day >= after) and day <= last:
+        if row.count and (after is None or day >= after) and day <= last:
             sums[row.day[:length]] = sums.get(row.day[:length], 0) + row.count
     return sorted(sums.items())

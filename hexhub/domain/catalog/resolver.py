@@ -72,6 +72,10 @@ class Resolver:
         """
         return self._select([Requirement.parse(text) for text in requirements], among)
 
+    def served(self) -> set[str]:
+        """Return the versions that no rule blocks."""
+        return {candidate.version for _, _, candidate in self._entries if is_served(candidate)}
+
     def needed(self, *requirements: str) -> set[str]:
         """Return every version that a dependent with these requirements relies on.
 

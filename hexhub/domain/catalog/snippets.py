@@ -20,7 +20,9 @@ def configs(repository: str, name: str, app: str, version: str) -> dict[str, obj
     }
 
 
-def dependency_snippets(release: Release, *, local: bool) -> list[tuple[str, str]]:
+def dependency_snippets(
+    release: Release, *, local: bool, gleam_git: str | None = None
+) -> list[tuple[str, str]]:
     """The dependency line for each build tool; the package's own tools come first."""
     name, app, version = release.package, release.app, release.version
     lines = [
@@ -30,8 +32,8 @@ def dependency_snippets(release: Release, *, local: bool) -> list[tuple[str, str
     # Gleam accepts only hex.pm's signature, and the erlang.mk line cannot name an organization.
     if not local:
         lines.append(("gleam.toml", gleam(name, version)))
-    elif "gleam" in release.build_tools:
-        lines.append(("gleam.toml", gleam_path(name)))
+    elif gleam_git is not None:
+        lines.append(("gleam.toml", gleam_git))
     if release.repository == PUBLIC:
         lines.append(("erlang.mk", erlang_mk(name, version)))
     first = {"rebar3": "rebar.config", "gleam": "gleam.toml", "make": "erlang.mk"}
@@ -70,11 +72,6 @@ def gleam(name: str, version: str) -> str:
     plain = version.partition("+")[0]
     above = f"{parsed.major + 1}.0.0" if parsed.major else f"0.{parsed.minor + 1}.0"
     return f'{name} = ">= {plain} and < {above}"'
-
-
-def gleam_path(name: str) -> str:
-    """A path dependency in gleam.toml, for a package that hex.pm did not sign."""
-    return f'{name} = {{ path = "../{name}" }}'
 
 
 def _mix_atom(name: str) -> str:

@@ -30,6 +30,11 @@ UNRATED = "high"
 HELD_BY_MAX = 20
 PREFERRED_IDS = ("EEF-", "GHSA-", "CVE-", "")
 """Which of several aliased advisories names the finding."""
+UNVERIFIED_COMMIT = b"unverified Git commit".ljust(32).hex()
+"""The checksum of a Git dependency on this hub until its commit is matched to a release.
+
+No tarball has it, so an older member that reads a stored lock file reports a mismatch too.
+"""
 
 # Why a release was not checked. The first two make the check incomplete.
 OUTAGE = "upstream_unavailable"
@@ -92,12 +97,20 @@ def of_release(
     if any(index >= len(listed) for index in release.advisory_indexes):
         text = "the registry marks this release as affected without naming the advisory"
         found.append(Finding("advisory", UNRATED, f"unnamed-{locked.name}", text))
-    if checksum_differs(locked, release):
+    if checksum_differs(locked, release) and locked.checksum != UNVERIFIED_COMMIT:
         text = "the locked checksum differs from the registry's"
         found.append(Finding("checksum", "high", "mismatch", text))
     if release.retired is not None:
         found.append(_retired(release.retired.reason, release.retired.message))
     return found
+
+
+def of_commit(locked: LockedRelease) -> list[Finding]:
+    """Return the finding for an unverified commit. Unknown code must fail every threshold."""
+    if locked.checksum != UNVERIFIED_COMMIT:
+        return []
+    text = "the locked Git commit could not be matched to a release"
+    return [Finding("checksum", "critical", "commit", text)]
 
 
 def checksum_differs(locked: LockedRelease, release: RegistryRelease) -> bool:

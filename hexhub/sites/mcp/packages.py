@@ -7,7 +7,6 @@ from collections.abc import Mapping
 
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import advisories, owners, packages
-from hexhub.domain.catalog.snippets import dependency_snippets
 from hexhub.domain.rules.release_rules import Verdict
 from hexhub.errors import BadRequest, NotFound, TooLarge
 from hexhub.http.call import Call
@@ -17,6 +16,7 @@ from hexhub.sites.shared import (
     changelogs,
     docs_markdown,
     file_diff,
+    git_releases,
     lock_reports,
     projects_locks,
     rule_verdicts,
@@ -108,11 +108,11 @@ async def describe(call: Call, given: Mapping[str, str]) -> str:
     lines = [f"# {_name(repository, name)}", ""]
     lines += [" ".join((shown.package.meta.description or "").split())]
     if best is not None:
-        (file, line), *others = dependency_snippets(best, local=shown.ours)
+        (file, line), *others = await git_releases.install_snippets(call, best, local=shown.ours)
         lines += ["", f"Use {best.version}: {line} in {file}"]
         lines += [f"In {file}: {line}" for file, line in others]
         if shown.ours and "gleam" in best.build_tools:
-            lines.append("Gleam fetches only from hex.pm. Unpack this release at the path shown.")
+            lines.append("Gleam needs every entry shown. Git reads the API key from ~/.netrc.")
     else:
         lines += ["", "No version may be used here."]
     lines += [

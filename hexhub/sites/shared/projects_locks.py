@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
 from functools import cache
+from operator import attrgetter
 from pathlib import PurePath
 
 from aiohttp.web import Response
@@ -32,6 +33,7 @@ from hexhub.http import bodies
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.schema import PUBLIC, Organization, ProjectLock, ProjectRelease
+from hexhub.sites.shared import projects_git
 from hexhub.sites.shared.lock_reports import Report
 
 WHOLE_HUB = "hub"
@@ -105,12 +107,19 @@ async def check(
     try:
         # The name only improves the error for TOML; a file without entries must not pass by name.
         lock = await _parse(PurePath(path).name if path.endswith(".toml") else "", data)
+        from_git, external = await projects_git.split(call.hub, lock)
+        if from_git:
+            await asyncio.to_thread(projects.validate, Lock(lock.kind, tuple(from_git)))
     except Malformed as error:
         raise BadRequest(str(error)) from None
     releases = await _with_repositories(call, lock, organization)
-    checked = await call.hub.lock_check.check(releases, visibility(call), organization, project)
+    may_see = visibility(call)
+    for each in from_git:
+        releases.append(await projects_git.verify(call.hub, each, may_see))
+        await asyncio.sleep(0)
+    checked = await call.hub.lock_check.check(releases, may_see, organization, project)
     checked = await _mark_inaccessible(call, lock.kind, checked, third_party)
-    return Report(lock.kind, checked, lock.external)
+    return Report(lock.kind, checked, external)
 
 
 async def _mark_inaccessible(
@@ -127,6 +136,8 @@ async def _mark_inaccessible(
 
     def may_be_private(each: CheckedRelease) -> bool:
         repository = each.release.repository
+        if each.release.commit is not None:  # its URL names this hub
+            return each.not_checked == OTHER_REPOSITORY
         if third_party and repository in third_party:
             return False
         if each.not_checked == OTHER_REPOSITORY:
@@ -188,6 +199,7 @@ async def upload(
     """Check a lock file and store it for a branch, whatever the outcome."""
     report = await check(call, data, path, organization, project, third_party)
     releases = [each.release for each in report.releases]
+    data = await asyncio.to_thread(projects_git.strip_credentials, data)
     hub, checksum = call.hub, hashlib.sha256(data).digest()
     with hub.store.view() as view:
         before = view.get(ProjectLock, organization, project, ref)
@@ -205,8 +217,9 @@ async def upload(
         each.release.organization for each in report.releases if each.not_checked == NO_ACCESS
     }
     unreadable = tuple(sorted(denied)[:200])
-    # The same rebar.lock can resolve to other repositories than it did before.
-    moved = [each.organization for each in known or ()] != [each.organization for each in releases]
+    # The same file can resolve to other repositories (rebar.lock) or releases (Git) than before.
+    identity = attrgetter("organization", "checksum")
+    moved = list(map(identity, known or ())) != list(map(identity, releases))
     if (
         before is not None
         and before.checksum == checksum
@@ -272,6 +285,15 @@ async def load(hub: Hub, lock: ProjectLock) -> Lock:
         return Lock(
             lock.file, tuple(releases), tuple(ExternalDependency(a, b) for a, _, b in names)
         )
+    # Git dependencies on this hub are stored after the Hex packages.
+    releases, from_git = releases[: len(parsed.releases)], releases[len(parsed.releases) :]
+    entries, external = await projects_git.split(hub, parsed)
+    if len(entries) == len(from_git):  # unless the hub had another URL or release at upload
+        parsed = replace(parsed, external=external)
+        from_git = await time_slices.gather(
+            replace(row, line=each.line, direct=each.direct, commit=each.commit)
+            for row, each in zip(from_git, entries, strict=True)
+        )
     repositories = {(each.name, each.version): each.repository for each in releases}
     if len(releases) == len(parsed.releases):
         stored = [each.repository for each in releases]
@@ -279,7 +301,7 @@ async def load(hub: Hub, lock: ProjectLock) -> Lock:
         stored = [repositories.get((e.name, e.version), e.repository) for e in parsed.releases]
     pairs = zip(parsed.releases, stored, strict=True)
     merged = await time_slices.gather(replace(each, repository=name) for each, name in pairs)
-    return replace(parsed, releases=tuple(merged))
+    return replace(parsed, releases=(*merged, *from_git))
 
 
 def _require_current(view: View, lock: ProjectLock) -> None:

@@ -16,7 +16,7 @@ from hexhub.derived import time_slices
 from hexhub.domain.core import provenance
 from hexhub.domain.projects import lock_findings
 from hexhub.errors import HubError, Invalid
-from hexhub.formats import sbom
+from hexhub.formats import git_names, sbom
 from hexhub.formats.lockfile import ExternalDependency, LockedRelease
 from hexhub.formats.sbom import CYCLONEDX_VERSIONS, Bill, Component
 from hexhub.http.call import Call
@@ -92,6 +92,11 @@ async def _bill(call: Call, lock: ProjectLock) -> Bill:
 def _component(hub: Hub, view: View, each: LockedRelease, facts: RegistryFacts) -> Component:
     """Describe a release. Registry facts are used only if the locked checksum agrees with them."""
     repository, release = each.organization, facts.release
+    if each.checksum == lock_findings.UNVERIFIED_COMMIT:
+        url = git_names.remote_url(hub.url, repository, each.name)
+        return _external_component(
+            ExternalDependency(each.name, "git", url, each.commit, None, each.requires, each.direct)
+        )
     component = Component(
         repository,
         each.name,

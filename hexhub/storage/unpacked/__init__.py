@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import hashlib
 import os
 import shutil
 from concurrent.futures import ThreadPoolExecutor
@@ -22,7 +23,7 @@ from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.unpacked import archives
 from hexhub.storage.unpacked.pack import File, Pack, PackedFile
 
-Kind: TypeAlias = Literal["docs", "package"]
+Kind: TypeAlias = Literal["docs", "package", "git"]
 
 SIZE_MAX = 2 * 1000**3
 """Disk space for packs; the least recently opened are deleted first."""
@@ -33,11 +34,17 @@ REFUSED_MAX = 1_000
 MANY_FILES = 1_000
 """Archives with more files are unpacked at publish time, so that the first request is fast."""
 
+_READERS = {
+    "docs": archives.docs_files,
+    "package": archives.package_files,
+    "git": archives.git_files,
+}
+
 __all__ = ["MANY_FILES", "MAX_WAIT_S", "File", "Kind", "Pack", "PackCache", "PackedFile"]
 
 
 class PackCache:
-    """Caches docs archives and package contents as packs, built on first use."""
+    """Caches docs archives, package contents and Git objects as packs, built on first use."""
 
     def __init__(
         self,
@@ -53,6 +60,8 @@ class PackCache:
         self._folder = folder
         self._threads = threads
         self._size_max = size_max
+        self._written = size_max
+        """Bytes written since the last eviction. The first write triggers one."""
         self._open: LRUCache[tuple[Kind, bytes], Pack] = LRUCache(OPEN_MAX)
         self._unpacking: dict[tuple[Kind, bytes], asyncio.Task[Pack]] = {}
         self._refused: LRUCache[tuple[Kind, bytes], str] = LRUCache(REFUSED_MAX)
@@ -108,9 +117,15 @@ class PackCache:
 
     def _unpack(self, kind: Kind, archive: bytes, path: Path) -> Pack:
         path.parent.mkdir(parents=True, exist_ok=True)
-        files = archives.docs_files(archive) if kind == "docs" else archives.package_files(archive)
-        pack = Pack.write(path, files)
-        self._evict()
+        # A damaged read must not be cached as an invalid release, or as another commit.
+        if kind == "git" and hashlib.sha256(archive).hexdigest() != path.stem:
+            raise Unavailable("a tarball is damaged in the storage of this node")
+        pack = Pack.write(path, _READERS[kind](archive))
+        # Eviction lists the whole cache, and one Git fetch can write hundreds of small packs.
+        self._written += pack.disk_size
+        if self._written >= self._size_max // 1000:
+            self._written = 0
+            self._evict()
         return pack
 
     def _evict(self) -> None:

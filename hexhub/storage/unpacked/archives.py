@@ -19,6 +19,7 @@ FILES_MAX = 100_000
 """Higher than the publishing limit (formats/file_tree.py), since older releases can exceed that."""
 PATH_MAX = 1024
 READ_SIZE = 65_536
+GIT_HEAD = "HEAD"
 
 
 def docs_files(archive: bytes) -> Iterator[File]:
@@ -40,6 +41,15 @@ def package_files(archive: bytes) -> Iterator[File]:
     except (tarfile.TarError, EOFError, OSError, ValueError) as error:
         raise Malformed("not a tarball") from error
     yield from _files(inner)
+
+
+def git_files(archive: bytes) -> Iterator[File]:
+    """Yield a tarball's Git objects by ID, and the commit ID as GIT_HEAD. Raises Malformed."""
+    from hexhub.formats import git_objects  # deferred for startup time: it imports dulwich
+
+    for id, entry in git_objects.pack_entries(archive):
+        yield File(id, entry, raw=True)
+    yield File(GIT_HEAD, id.encode())
 
 
 def _files(archive: bytes) -> Iterator[File]:

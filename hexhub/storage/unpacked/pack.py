@@ -10,7 +10,7 @@ import hashlib
 import os
 import zlib
 from bisect import bisect_left
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from itertools import accumulate
 from pathlib import Path
 from posixpath import dirname, normpath
@@ -36,6 +36,8 @@ class File(NamedTuple):
     content: bytes
     mode: int = 0o644
     link: bool = False
+    raw: bool = False
+    """Whether to store the content without compressing it."""
 
 
 class PackedFile(msgspec.Struct, array_like=True, frozen=True):
@@ -66,6 +68,7 @@ class Pack:
 
     def __init__(self, descriptor: int, entries: list[PackedFile]) -> None:
         self._descriptor = descriptor
+        self.disk_size = os.fstat(descriptor).st_size
         self.entries = {entry.path: entry for entry in entries}
         self.top = [entry.path for entry in entries if "/" not in entry.path]
         self._ordered = entries
@@ -98,8 +101,8 @@ class Pack:
                 file.write(MAGIC)
                 rows = []
                 start = len(MAGIC)
-                for name, content, mode, link in files:
-                    stored, gzipped = _compress(name, content)
+                for name, content, mode, link, raw in files:
+                    stored, gzipped = (content, False) if raw else _compress(name, content)
                     digest = hashlib.sha256(content).hexdigest()[:32]
                     size = len(content)
                     rows.append(
@@ -140,6 +143,11 @@ class Pack:
     def read_raw(self, entry: PackedFile) -> bytes:
         """The bytes as they are stored: a gzip stream when `entry.gzipped`."""
         return os.pread(self._descriptor, entry.stored, entry.offset)
+
+    def raw_chunks(self, entry: PackedFile, size: int) -> Iterator[bytes]:
+        """Like `read_raw`, in chunks of at most `size` bytes."""
+        for start in range(0, entry.stored, size):
+            yield os.pread(self._descriptor, min(size, entry.stored - start), entry.offset + start)
 
 
 def _compress(name: str, content: bytes) -> tuple[bytes, bool]:

@@ -421,6 +421,9 @@ REPOSITORY = (
     | _below("/repos/{repository}", _repository(fetches, "sec"))
     | {
         "GET /repos/{repository}/policies/{policy}": ask(fetches),
+        "GET /git/{repository}/{name}/info/refs": ask(fetches, query="?service=git-upload-pack"),
+        "POST /git/{repository}/{name}/git-upload-pack": ask(fetches, data=b"0000"),
+        "POST /git/{repository}/{name}/git-receive-pack": ask(no_one),
         "GET /public_key": ask(everybody),
         "GET /repos/{repository}/public_key": ask(everybody),
         "GET /installs/{file*}": ask(everybody, path={"file": "hex-1.x.csv"}, found=False),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import netrc
 import re
 import subprocess
 import sys
@@ -69,6 +70,7 @@ VALIDATORS = {
     r"\.config$": erlang,
     r"mix\.exs": elixir,
     r"gleam\.toml": lambda files: [tomllib.loads(file.read_text()) for file in files],
+    r"\.netrc": lambda files: [netrc.netrc(file) for file in files],
     r"mcp\.json": lambda files: [json.loads(file.read_text()) for file in files],
     r"github/workflows": lambda files: check("actionlint", *files),
     r"forgejo/workflows": forgejo,

@@ -47,8 +47,11 @@ def gate(url: str, repository: str, *, closed: bool = False) -> Step:
     )
 
 
-def tools(target: Target) -> dict[str, list[Step]]:
-    """Return the setup instructions and snippets for a repository, by tool (such as `mix`)."""
+def tools(target: Target, gleam_entries: str | None = None) -> dict[str, list[Step]]:
+    """Return the setup instructions and snippets for a repository, by tool (such as `mix`).
+
+    `gleam_entries` replaces the example dependency with those of a real package.
+    """
 
     def step(name: str, action: str, note: str = "") -> Step:
         file = snippets.CATALOG[name].file
@@ -72,6 +75,13 @@ def tools(target: Target) -> dict[str, list[Step]]:
         "If the file exists, add the entry to its map. "
         "Never put a key in rebar.config: rebar3 publishes that file with the package.",
     )
+    gleam_key = step("gleam-key", "Store the API key", "Restrict the file with chmod 600 ~/.netrc.")
+    gleam_dependency = step(
+        "gleam-dependency",
+        "Add a dependency",
+        "Versions are pinned, not resolved. List every package from this hub under [dependencies], "
+        "including transitive ones. Each package's page shows its complete list.",
+    )
     return {
         "mix": [
             step("mix-repository", "Add the repository"),
@@ -92,16 +102,12 @@ def tools(target: Target) -> dict[str, list[Step]]:
             ),
         ],
         "Gleam": [
-            step(
-                "gleam-dependency",
-                "Add a dependency",
-                "Gleam fetches only packages signed by hex.pm. "
-                "Use a path or Git dependency for packages published to this hub.",
-            ),
+            *([gleam_key] if target.needs_key else []),
+            replace(gleam_dependency, text=gleam_entries or gleam_dependency.text),
             step(
                 "gleam-publish",
                 publish,
-                f"{publish_note} Adjust the file name. Do not use gleam publish, which connects to hex.pm.",
+                f"{publish_note} Adjust the package name and version. Do not use gleam publish, which connects to hex.pm.",
             ),
             step(
                 "gleam-trusted",

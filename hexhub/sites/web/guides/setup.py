@@ -12,8 +12,8 @@ from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.schema import PUBLIC, Membership
-from hexhub.sites.shared import visibility
+from hexhub.schema import PUBLIC, Membership, Release
+from hexhub.sites.shared import git_releases, visibility
 from hexhub.sites.web.common import api_key_forms, pages, setup_snippets
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
@@ -34,7 +34,8 @@ CHOICES_MAX = 30
 @routes.get("/setup", allow=pages.READER)
 async def show(call: Call) -> StreamResponse:
     """Show the snippets with a placeholder for the API key."""
-    return _page(call, _repository(call), KEY_PLACEHOLDER)
+    repository = _repository(call)
+    return await _page(call, repository, await _gleam_release(call, repository), KEY_PLACEHOLDER)
 
 
 @routes.get("/setup/key", allow=RECENTLY_AUTHENTICATED)
@@ -47,9 +48,10 @@ async def return_to_setup(call: Call) -> StreamResponse:
 async def generate_key(call: Call) -> StreamResponse:
     """Generate an API key and show it once, embedded in the snippets."""
     hub, repository = call.hub, _repository(call)
+    release = await _gleam_release(call, repository)
     secret, key = api_key_forms.idempotent_secret(call)
     if key is not None:
-        return _page(call, repository, secret, made=key.name)
+        return await _page(call, repository, release, secret, made=key.name)
     user, _ = require_session(call)
     name = f"setup {call.now:%Y-%m-%d %H:%M:%S}"
     permission = (
@@ -67,7 +69,7 @@ async def generate_key(call: Call) -> StreamResponse:
         hub.secret_hash(secret),
         call.now,
     )
-    return _page(call, repository, secret, made=name)
+    return await _page(call, repository, release, secret, made=name)
 
 
 def default_organization(call: Call) -> str | None:
@@ -94,7 +96,18 @@ def _repository(call: Call) -> str:
     return selected_repository(call) or PUBLIC
 
 
-def _page(call: Call, repository: str, secret: str, made: str | None = None) -> StreamResponse:
+async def _gleam_release(call: Call, repository: str) -> Release | None:
+    """The hosted Gleam release that `package` and `version` select, if any. Raises NotFound."""
+    if not (name := call.query.get("package")):
+        return None
+    found = await visibility.find(call, repository, name)
+    release = found.release(call.query.get("version") or None)
+    return release if found.ours and "gleam" in release.build_tools else None
+
+
+async def _page(
+    call: Call, repository: str, release: Release | None, secret: str, made: str | None = None
+) -> StreamResponse:
     hub = call.hub
     with hub.store.view() as view:
         members = view.find(Membership, "user", call.actor.name) if call.actor.name else ()
@@ -102,12 +115,16 @@ def _page(call: Call, repository: str, secret: str, made: str | None = None) -> 
     choices = found[:CHOICES_MAX]
     if repository not in (PUBLIC, *choices):
         choices.append(repository)
+    entries = await git_releases.gleam_dependencies(call, release) if release else None
     return pages.page(
         "guides/setup.html",
         repository=repository,
         repositories=choices,
         more=len(found) > CHOICES_MAX,
-        tools=setup_snippets.tools(setup_snippets.target_of(hub, repository, secret)).items(),
+        tools=setup_snippets.tools(
+            setup_snippets.target_of(hub, repository, secret), entries
+        ).items(),
+        release=release,
         closed=is_closed(hub),
         upstream=hub.mirror is not None,
         transparent=setup_snippets.snippet("mirror", hub) if is_mirror_open(hub) else "",

@@ -9,12 +9,11 @@ from aiohttp.web import StreamResponse
 
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import packages
-from hexhub.domain.catalog.snippets import dependency_snippets
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.shared import attestations, visibility
+from hexhub.sites.shared import attestations, git_releases, visibility
 from hexhub.sites.web.common import pages, pending_approvals
 from hexhub.sites.web.packages import files, hexpm_redirects, package_advisories, package_dependents
 from hexhub.sites.web.packages.package_tabs import TABS
@@ -106,6 +105,7 @@ async def render_page(
     tab = tab if tab in TABS else "readme"
     with call.hub.store.view() as view:
         values = _shared_context(view, call, found, release)
+    values["install"] = await git_releases.install_snippets(call, release, local=found.ours)
     values["dependants"] = await package_dependents.count(call, repository, name)
     values["pending"] = await pending_approvals.visible(call, repository, name)
     values |= {"tab": tab, "by_version": version is not None, "folder": folder}
@@ -140,7 +140,6 @@ def _shared_context(
         "ours": found.ours,
         "may_manage": found.ours
         and permissions.is_owner(view, call.actor, repository, name, "maintainer"),
-        "install": dependency_snippets(release, local=found.ours),
         "public": PUBLIC,
         "url": call.hub.url,
     }

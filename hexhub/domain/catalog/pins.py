@@ -1,0 +1,69 @@
+"""Selects compatible versions of transitive dependencies, for clients that can only pin them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+
+from hexhub.domain.catalog import resolver
+from hexhub.errors import Malformed
+from hexhub.formats import version
+from hexhub.schema import Release, Requirement
+
+STEPS_MAX = 20_000
+"""Version selection is NP-complete, so the search stops after this many comparisons."""
+PACKAGES_MAX = 200
+
+Candidates = Callable[[str, str], Sequence[Release] | None]
+"""Returns a package's releases by preference, or None if the client resolves that package."""
+
+
+class _LimitReached(Exception):
+    pass
+
+
+def by_preference(newest_first: Iterable[Release]) -> list[Release]:
+    """Order releases so that pre-releases and retired releases are a last resort."""
+    return sorted(
+        newest_first, key=lambda one: (not version.is_stable(one.version), bool(one.retirement))
+    )
+
+
+def select(root: Release, candidates: Candidates) -> list[Release] | None:
+    """Return `root` and one release of each dependency, or None if no combination is found."""
+    steps = 0
+
+    def satisfies(release: Release, needs: Iterable[Requirement]) -> bool:
+        nonlocal steps
+        for need in needs:
+            if (steps := steps + 1) > STEPS_MAX:
+                raise _LimitReached
+            if need.repository != release.repository:
+                return False
+            if not resolver.satisfies(need.requirement, release.version):
+                return False
+        return True
+
+    def extend(
+        chosen: dict[str, Release], pending: dict[str, list[Requirement]], release: Release
+    ) -> list[Release] | None:
+        chosen, pending = chosen | {release.package: release}, dict(pending)
+        for need in release.requirements:
+            if need.package in chosen:
+                if not satisfies(chosen[need.package], [need]):
+                    return None
+            elif not need.optional and candidates(need.repository, need.package) is not None:
+                pending[need.package] = [*pending.get(need.package, ()), need]
+        if not pending:
+            return list(chosen.values())
+        if len(chosen) + len(pending) > PACKAGES_MAX:
+            raise _LimitReached
+        needs = pending.pop(next(iter(pending)))
+        for each in candidates(needs[0].repository, needs[0].package) or ():
+            if satisfies(each, needs) and (found := extend(chosen, pending, each)):
+                return found
+        return None
+
+    try:
+        return extend({}, {}, root)
+    except (_LimitReached, Malformed):
+        return None

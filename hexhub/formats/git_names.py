@@ -1,0 +1,52 @@
+"""The URLs and ref names of Git remotes. Projects commit both, so neither may change."""
+
+from __future__ import annotations
+
+import hashlib
+import posixpath
+import re
+from urllib.parse import unquote, urlsplit
+
+REF_LENGTH_MAX = 100
+_USERINFO = re.compile(r'(https?://)[^/\s"]*@', re.IGNORECASE)
+
+
+def tag(version: str) -> str:
+    """Return a release's tag: a valid file name that is unique even where case is ignored.
+
+    A version never contains an underscore, which makes it a safe escape character.
+    """
+    name = re.sub("[A-Z]", lambda letter: f"_{letter[0].lower()}", version)
+    if len(name) > REF_LENGTH_MAX:
+        name = f"_{hashlib.sha256(version.encode()).hexdigest()}"
+    return f"v{name}_" if name.endswith(".lock") else f"v{name}"
+
+
+def remote_url(hub_url: str, repository: str, package: str) -> str:
+    """Return the URL of a package's Git remote."""
+    return f"{hub_url}/git/{repository}/{package}.git"
+
+
+def parse_remote(hub_url: str, url: str) -> tuple[str, str] | None:
+    """Return the repository and package of a remote on this hub, or None for any other URL."""
+    try:
+        (hub, prefix), (host, path) = _split(hub_url), _split(url)
+    except ValueError:
+        return None
+    if host != hub or path[:-2] != [*prefix, "git"]:
+        return None
+    return path[-2].removeprefix("hexpm:"), path[-1].removesuffix(".git")
+
+
+def _split(url: str) -> tuple[tuple[str, int | None], list[str]]:
+    """Return the host and the path segments. HTTP equals HTTPS, to which it usually redirects."""
+    parts = urlsplit(url)
+    if parts.scheme not in ("http", "https"):
+        raise ValueError("not an HTTP URL")
+    host = (parts.hostname or "").removesuffix("."), None if parts.port in (80, 443) else parts.port
+    return host, [unquote(each) for each in posixpath.normpath(f"/{parts.path}").split("/") if each]
+
+
+def strip_credentials(text: str) -> str:
+    """Remove the username and password from every HTTP URL in a text."""
+    return _USERINFO.sub(r"\1", text)

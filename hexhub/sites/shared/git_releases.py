@@ -1,0 +1,52 @@
+"""Selects the releases that Git remotes serve, and those that a gleam.toml should pin."""
+
+from __future__ import annotations
+
+import asyncio
+from functools import cache
+
+from hexhub.domain.accounts import permissions
+from hexhub.domain.catalog import pins, registry, resolver
+from hexhub.domain.catalog.snippets import dependency_snippets
+from hexhub.http.call import Call
+from hexhub.hub import Hub
+from hexhub.schema import PUBLIC, Package, Release
+from hexhub.snippets import config_files
+
+
+def permitted(hub: Hub, repository: str, name: str) -> list[Release] | None:
+    """Return the releases that no rule blocks, newest first. Call it on a thread.
+
+    Returns None unless this hub serves its own package of that name.
+    """
+    if repository == PUBLIC and hub.mirror is not None and name in hub.mirror.preferred:
+        return None
+    with hub.store.view() as view:
+        if view.get(Package, repository, name) is None:
+            return None
+        served = resolver.for_package(view, repository, name, hub.now()).served()
+        releases = registry.sorted_releases(view, repository, name)
+    return [each for each in reversed(releases) if each.version in served]
+
+
+async def gleam_dependencies(call: Call, release: Release) -> str:
+    """Return the gleam.toml entries for a release and its transitive dependencies on this hub."""
+
+    @cache
+    def candidates(repository: str, name: str) -> list[Release] | None:
+        with call.hub.store.view() as view:
+            visible = permissions.may_see(view, call.actor, repository)
+        releases = permitted(call.hub, repository, name) if visible else None
+        if releases is None and repository == PUBLIC:
+            return None
+        return pins.by_preference(each for each in releases or () if "gleam" in each.build_tools)
+
+    selected = await asyncio.to_thread(pins.select, release, candidates)
+    return config_files.gleam_dependencies(call.hub.url, release, selected)
+
+
+async def install_snippets(call: Call, release: Release, *, local: bool) -> list[tuple[str, str]]:
+    """Return a release's dependency declaration for each build tool."""
+    uses_git = local and "gleam" in release.build_tools
+    entries = await gleam_dependencies(call, release) if uses_git else None
+    return dependency_snippets(release, local=local, gleam_git=entries)
