@@ -29,6 +29,7 @@ SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("Read throughput", 1200, "deployed --seconds 1 --rounds 5"),
     ("Publishing", 240, "publish --nodes 1 3 --seconds 4"),
     ("Read replicas", 600, "replicas"),
+    ("Git remotes", 300, "git"),
     ("Startup and memory", 360, f"size {HUB}"),
 )
 """Heading in docs/performance.md, seconds after which something is wrong, and the bench."""

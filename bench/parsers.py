@@ -24,7 +24,7 @@ from pathlib import Path
 
 from bench import hub_config, nodes, tables
 from hexhub.errors import Malformed
-from hexhub.formats import erlang_text, html_text, license_terms, lockfile, osv
+from hexhub.formats import erlang_text, git_protocol, html_text, license_terms, lockfile, osv
 from hexhub.http import bodies
 from hexhub.search.sources import PAGE_MAX
 from hexhub.sites.api import hub_config as api_hub_config
@@ -86,6 +86,9 @@ def cases() -> Iterator[Case]:
     ):
         yield Case(name, limit, generate, "POST /api/keys", f"application/{media}")
     yield Case("Package metadata, strings", erlang_text.SIZE_MAX, _package, "POST /api/publish")
+    haves = repeated("", f"0032have {'0' * 34}@@@@@@\n")
+    route = "POST /git/hexpm/pine.git/git-upload-pack"
+    yield Case("Git request, commits", git_protocol.REQUEST_SIZE_MAX, haves, route)
     advisory = {
         "id": "BENCH-@@@@@@",
         "modified": "2026-01-01T00:00:00Z",
