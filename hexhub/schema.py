@@ -52,6 +52,8 @@ class User(Record, kw_only=True):
     """The sources that suspend the account; read it with `suspension_state.sources`."""
     muted: tuple[str, ...] = ()
     """The email templates that the user unsubscribed from."""
+    token_generation: int = 0
+    """Incremented to revoke the tokens that have no row (domain/auth/offline_tokens.py)."""
     created_at: datetime
     updated_at: datetime
 

@@ -144,6 +144,8 @@ def terminate_all(tx: Transaction, owner: str, now: datetime, *, but: str | None
     for token in list(tx.find(Token, "owner", owner)):
         if token.revoked_at is None and (but is None or token.session != but):
             tx.put(msgspec.structs.replace(token, revoked_at=now))
+    if user := tx.get(User, owner.removeprefix("user:")):
+        tx.put(msgspec.structs.replace(user, token_generation=user.token_generation + 1))
     for code in list(tx.find(DeviceCode, "owner", owner)):
         tx.delete(code)
     for grant in list(tx.find(AuthorizationCode, "owner", owner)):

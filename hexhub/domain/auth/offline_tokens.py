@@ -2,7 +2,10 @@
 
 Hex 2.4 and later exchange an API key for a token before they fetch a private package. A node
 without a leader cannot store the token's row, so the signed token ID names the key instead. The
-token only reads repositories, and its key is checked on every request.
+token only reads repositories.
+
+A revocation cannot update a row that does not exist. Every request therefore checks the key's
+current permissions, and the owner's token generation, which "sign out everywhere" increments.
 """
 
 from __future__ import annotations
@@ -10,8 +13,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from datetime import timedelta
 
+from cluster import View
+from hexhub.domain.accounts import permissions
+from hexhub.domain.core.actors import Actor
 from hexhub.formats.access_token import Claims
-from hexhub.schema import Token
+from hexhub.schema import Key, Token, User
 
 PREFIX = "offline"
 
@@ -21,23 +27,42 @@ def allows(scopes: Iterable[str]) -> bool:
     return all(scope == "repositories" or scope.startswith("repository:") for scope in scopes)
 
 
-def token_id(row: Token) -> str:
+def token_id(view: View, row: Token) -> str:
     """Return an ID from which `row_of` rebuilds this row."""
-    return f"{PREFIX}:{row.jti}:{row.key}:{row.client}"
+    return f"{PREFIX}:{row.jti}:{_generation(view, row.owner)}:{row.key}:{row.client}"
 
 
-def row_of(claims: Claims, lifetime: timedelta) -> Token | None:
-    """Rebuild the row of an offline token from its verified claims; None for any other token."""
-    match claims.jti.split(":", 3):
-        case [prefix, _, key, client] if prefix == PREFIX and allows(claims.scopes):
+def row_of(view: View, claims: Claims, lifetime: timedelta) -> Token | None:
+    """Rebuild the row of an offline token from its verified claims.
+
+    Returns None for any other token, and for one of an earlier generation.
+    """
+    match claims.jti.split(":", 4):
+        case [prefix, _, generation, lookup, client] if prefix == PREFIX and allows(claims.scopes):
+            key = view.get(Key, lookup)
+            if key is None or generation != str(_generation(view, claims.subject)):
+                return None
+            scopes = tuple(scope for scope in claims.scopes if _is_permitted(key, scope))
             return Token(
                 jti=claims.jti,
                 owner=claims.subject,
                 client=client,
-                granted=claims.scopes,
-                scopes=claims.scopes,
-                key=key,
+                granted=scopes,
+                scopes=scopes,
+                key=lookup,
                 created_at=claims.expires_at - lifetime,
                 expires_at=claims.expires_at,
             )
     return None
+
+
+def _generation(view: View, owner: str) -> int:
+    kind, _, name = owner.partition(":")
+    user = view.get(User, name) if kind == "user" else None
+    return user.token_generation if user else 0
+
+
+def _is_permitted(key: Key, scope: str) -> bool:
+    if key.provenance is not None:  # a CI job's grants are checked with its principal
+        return True
+    return permissions.allows(Actor(key=key), "repository", scope.partition(":")[2])

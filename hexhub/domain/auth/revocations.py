@@ -21,6 +21,7 @@ def _user(old: User, new: User) -> bool:
         (new.disabled and not old.disabled)
         or (old.admin and not new.admin)
         or old.password_hash not in (None, new.password_hash)
+        or new.token_generation != old.token_generation
     )
 
 

@@ -125,7 +125,7 @@ def exchange_offline(
     if not offline_tokens.allows(row.scopes) or (row.scopes and not scope_claim(row.scopes)):
         return None
     return _sign_access_token(
-        mint, msgspec.structs.replace(row, jti=offline_tokens.token_id(row)), now
+        mint, msgspec.structs.replace(row, jti=offline_tokens.token_id(view, row)), now
     )
 
 
@@ -161,7 +161,7 @@ def _row_for_key(
 
 def _row_of(view: View, claims: Claims) -> Token | None:
     """The row of an access token. An offline token has a stored row only once it is revoked."""
-    return view.get(Token, claims.jti) or offline_tokens.row_of(claims, ACCESS_LIFETIME)
+    return view.get(Token, claims.jti) or offline_tokens.row_of(view, claims, ACCESS_LIFETIME)
 
 
 def actor(view: View, claims: Claims, now: datetime) -> Actor | None:

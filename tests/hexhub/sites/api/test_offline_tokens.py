@@ -1,12 +1,16 @@
 """API keys are exchanged for repository tokens on a node that has no leader."""
 
 from contextlib import contextmanager
+from datetime import timedelta
 from unittest.mock import patch
 
 import pytest
 
 from cluster import NoLeader
+from hexhub.domain.accounts import organizations, sessions, suspension, users
+from hexhub.domain.auth import keys
 from hexhub.domain.core import cluster_version
+from hexhub.domain.core.audit import OPERATOR
 from tests.hexhub.grants import MIX
 from tests.hexhub.hubs import Person
 from tests.hexhub.packages import package
@@ -70,3 +74,54 @@ async def test_other_exchanges_are_refused(hub, mara, secret):
     await mara.delete("/api/keys/ci")
     with disconnected(hub):
         assert (await exchange(hub, secret)).status == 401
+
+
+ACME = {"domain": "repository", "resource": "acme"}
+SUSPEND, REMOVE = (suspension.suspend, "bob"), (organizations.remove_member, "acme", "bob")
+REVOCATIONS = {
+    "permission removed": [(keys.withdraw, "user:bob", "ci", ACME)],
+    "signed out": [(sessions.sign_out, "bob")],
+    "password changed": [(users.set_password, "bob", "new hash")],
+    "suspended": [SUSPEND],
+    "suspended and resumed": [SUSPEND, (suspension.resume, "bob")],
+    "member removed": [REMOVE],
+    "member added again": [REMOVE, (organizations.add_member, "acme", "bob", "read")],
+}
+
+
+async def offline_client(hub, secret, scope="repositories"):
+    with disconnected(hub):
+        token = (await exchange(hub, secret, scope)).value["access_token"]
+    return Person(hub, None, f"Bearer {token}")
+
+
+@pytest.mark.parametrize("steps", REVOCATIONS.values(), ids=REVOCATIONS)
+async def test_token_loses_access_like_a_stored_one(hub, secret, steps):
+    bob, store = await hub.user("bob"), hub.hub.store
+    await store.transact(organizations.add_member, OPERATOR, "acme", "bob", "read", hub.hub.now())
+    key = await bob.post("/api/keys", {"name": "ci", "permissions": [{"domain": "api"}, ACME]})
+    client = await offline_client(hub, key.value["secret"])
+    for _ in range(3):  # enters the response cache
+        assert (await client.get(TARBALL)).status == 200
+    with patch.object(store, "wait_for_revocation") as waited:
+        for work, *arguments in steps:
+            await store.transact(work, OPERATOR, *arguments, hub.hub.now())
+    assert (await client.get(TARBALL)).status == 404
+    waited.assert_called()
+
+
+async def test_token_is_limited_to_its_scope_and_lifetime(hub, mara, secret):
+    await hub.organization("other", mara)
+    await hub.hub.store.transact(sessions.sign_out, OPERATOR, "mara", hub.hub.now())
+    client = await offline_client(hub, secret, "repository:acme")
+    assert (await client.get(TARBALL)).status == 200
+    assert (await client.get("/repos/other/names")).status == 404
+    assert (await client.post("/api/keys", {"name": "derived"})).status == 401
+    hub.clock.ahead = timedelta(minutes=31)
+    assert (await client.get(TARBALL)).status == 404
+
+
+async def test_an_organization_key_is_exchanged(hub, mara, secret):
+    key = await mara.post("/api/orgs/acme/keys", {"name": "ci", "permissions": [ACME]})
+    client = await offline_client(hub, key.value["secret"])
+    assert (await client.get(TARBALL)).status == 200
