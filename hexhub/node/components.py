@@ -170,6 +170,7 @@ async def open_member_storage(config: Config, node: Node, spool: Spool) -> Stora
         node.members,
         cache=await _open_replica_cache(cache_folder),
         hold_all=config.replica_objects == "all",
+        is_cut_off=lambda: node.cut_off,
     )
 
 

@@ -90,7 +90,9 @@ class PeerStorage:
         *,
         cache: ReplicaCache | None = None,
         hold_all: bool = False,
+        is_cut_off: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._is_cut_off = is_cut_off
         self.cache = cache
         self._hold_all = hold_all
         self._local = local
@@ -237,7 +239,7 @@ class PeerStorage:
         try:
             blob = await self._open_here(checksum)
         except (NotFound, Damaged) as error:
-            if not self._sources():
+            if not (self._others() or self._is_replica):
                 raise
             if self.cache is not None:
                 self.cache.misses += 1
@@ -478,8 +480,14 @@ class PeerStorage:
         ]
 
     def _sources(self) -> list[str]:
-        """The voters to fetch from, in random order. A disconnected replica tries all of them."""
-        names = self._others() or (self._voters() if self._is_replica else [])
+        """The voters to fetch from, in random order.
+
+        A replica that is only reconnecting tries all of them. A partitioned one tries none, because
+        each attempt could take until its timeout.
+        """
+        names = self._others()
+        if not names and self._is_replica and not self._is_cut_off():
+            names = self._voters()
         random.shuffle(names)
         return names
 

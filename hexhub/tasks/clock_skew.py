@@ -44,9 +44,8 @@ class ClockSkew:
         """Return how many seconds each peer's clock is ahead; None if it does not respond."""
         members = self._members()
         replicas = {member.name for member in members if member.replica}
-        skipped = (
-            replicas if self._me in replicas else {self._me}
-        )  # replicas connect only to voters
+        # Replicas connect only to voters.
+        skipped = replicas if self._me in replicas else {self._me}
         names = [member.name for member in members if member.name not in skipped]
         return dict(zip(names, await asyncio.gather(*map(self._ask, names)), strict=True))
 

@@ -29,6 +29,7 @@ class One:
         self.nodes = nodes
         self.address: Address | None = None
         self.reachable = True
+        self.cut_off = False
         self.role = "follower"
         self.applied = 0
         self.streams = Streams(
@@ -41,7 +42,13 @@ class One:
         self.local = LocalStorage(folder / "storage", journals=folder / "arriving")
         self.cache = ReplicaCache(folder / "cache")
         self.storage = PeerStorage(
-            self.local, Spool(folder / "spool"), self.streams, name, self.members, cache=self.cache
+            self.local,
+            Spool(folder / "spool"),
+            self.streams,
+            name,
+            self.members,
+            cache=self.cache,
+            is_cut_off=lambda: self.cut_off,
         )
 
     def _hello(self) -> Hello:

@@ -128,6 +128,18 @@ async def test_a_disconnected_replica_evicts_nothing_and_records_no_damage(voter
     assert replica.storage.damaged == 0
 
 
+async def test_a_partitioned_replica_dials_no_unreachable_voter(voters, replica):
+    await store(voters, A, B)
+    for voter in voters:
+        voter.reachable = False
+    assert await replica.read(name(A)) == A  # it may only be reconnecting
+    replica.cut_off = True
+    with pytest.raises(Unavailable, match="cannot reach a voter"):
+        await replica.read(name(B))
+    voters[0].reachable = True
+    assert await replica.read(name(B)) == B
+
+
 async def test_a_corrupt_cached_copy_is_replaced(voters, replica):
     await store(voters, A)
     await replica.cache.put(replica.spooled(A))
