@@ -10,7 +10,7 @@ from typing import Any
 
 import click
 
-from hexhub.cli.cluster_state import REJOIN, read_state
+from hexhub.cli.cluster_state import REJOIN, read_any_state, read_state
 from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
@@ -37,7 +37,7 @@ def status(options: Options, as_json: bool) -> None:
 
     Exit code 6: this node does not accept writes.
     """
-    value = read_state(options)
+    value = read_any_state(options)
     rows = [
         (
             member["name"],

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Any
 
+import click
+
 from hexhub.cli.node import Failed, Options
+from hexhub.cli.transport import Request
 
 REJOIN = "run `hexhub cluster join`, or `hexhub cluster init` to start a new hub"
 
@@ -17,4 +21,26 @@ def read_state(options: Options) -> dict[str, Any]:
         if options.is_remote and response.status >= 400:
             raise response.failure()
         raise Failed("the node did not report its state", 6)
+    return value
+
+
+def read_any_state(options: Options) -> dict[str, Any]:
+    """Return the cluster state, or its public part if a hub without a quorum cannot authenticate.
+
+    Renewing a login is a write, so most logins are unusable during a quorum loss.
+    """
+    try:
+        return read_state(options)
+    except Failed as error:
+        if not options.is_remote or error.exit_code != 6:
+            raise
+        value = None
+        request = Request("GET", "/api/cluster/status")
+        with suppress(Failed), options.hub_client.connection.open(request) as response:
+            value = response.json()
+        if not isinstance(value, dict) or value.get("quorum") is not False:
+            raise
+        if options.node not in (None, value["node"]):
+            raise
+    click.echo("hexhub: cannot authenticate without a quorum; showing the public status", err=True)
     return value

@@ -11,9 +11,10 @@ from urllib.parse import quote
 
 import click
 
-from hexhub.cli.failures import Failed
+from hexhub.cli.failures import AccessDenied, Failed
+from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.progress import Progress
-from hexhub.cli.transport import Request, Response, Transport
+from hexhub.cli.transport import Request, Response, SocketTransport, Transport
 from hexhub.formats.control_characters import for_terminal
 
 POLL_INTERVAL_S = 0.2
@@ -23,16 +24,21 @@ RECONNECT_TIMEOUT_S = 120.0
 NOT_FOUND, UNAVAILABLE, INTERRUPTED = 3, 6, 130
 
 
-def wait(transport: Transport, id: str, unit: str = "items") -> dict[str, Any]:
+def wait(
+    transport: Transport, id: str, unit: str = "items", *, lost_code: int = UNAVAILABLE
+) -> dict[str, Any]:
     """Return the job once it has ended. Raises Failed if it is lost or stays unreachable."""
-    bar, advice = Progress(unit), f"run `hexhub job attach {id}`"
+    bar, advice = Progress(unit), with_hub(f"run `hexhub job attach {id}`")
     failing_since = None
     try:
         while True:
             try:
                 job = _poll(transport, id)
+            except AccessDenied as error:
+                raise AccessDenied(f"{error}. Job {id} was not stopped") from None
             except Failed as error:
-                if error.exit_code != UNAVAILABLE:
+                # A control socket fails only with its node, and there is no other node to ask.
+                if error.exit_code != UNAVAILABLE or isinstance(transport, SocketTransport):
                     raise
                 if failing_since is None:
                     failing_since = time.monotonic()
@@ -57,7 +63,7 @@ def wait(transport: Transport, id: str, unit: str = "items") -> dict[str, Any]:
         raise Failed(
             f"job {id} was lost: node {job['node']} stopped or became unreachable while running "
             "it. It may be partly complete: run the command again",
-            UNAVAILABLE,
+            lost_code,
         )
     return job
 

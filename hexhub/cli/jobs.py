@@ -62,8 +62,11 @@ def attach(options: Options, id: str, exit_code: bool, as_json: bool) -> None:
 
     Exit code 6: the job was stopped or lost, or its result is no longer available.
     """
-    node = options.request("GET", f"/jobs/{quote_segment(id)}")["node"]
-    click.echo(for_terminal(f"hexhub: node {node}"), err=True)
+    found = options.request("GET", f"/jobs/{quote_segment(id)}")
+    click.echo(for_terminal(f"hexhub: node {found['node']}"), err=True)
+    if found["kind"] == "release.scan":
+        publishing.follow_scan(options, id, as_json)
+        return
     ended = job_polling.wait(options.transport, id)
     if ended["command"]:
         response = job_polling.response_of(ended)
@@ -74,8 +77,6 @@ def attach(options: Options, id: str, exit_code: bool, as_json: bool) -> None:
         _show_result(ended["kind"], response.json(), arguments, as_json)
         if exit_code and "plan" in arguments and response.json():
             raise SystemExit(11)
-    elif ended["kind"] == "release.scan":
-        publishing.show_scan(options, ended, as_json)
     elif ended["state"] != "done":
         raise Failed(f"{ended['state']}: {ended['result']}", 1 if ended["state"] == "failed" else 6)
     else:

@@ -181,11 +181,13 @@ def scan(options: Options, name: str | None, every: bool, detach: bool, as_json:
     if detach:
         show({"job": job}, as_json, f"Started the scan in the background: /admin/jobs/{job}")
         return
-    show_scan(options, job_polling.wait(options.transport, job, "releases"), as_json)
+    follow_scan(options, job, as_json)
 
 
-def show_scan(options: Options, value: dict[str, Any], as_json: bool) -> None:
-    """Print the findings of an ended scan job. Raises Failed if it is incomplete."""
+def follow_scan(options: Options, job: str, as_json: bool) -> None:
+    """Wait for a scan job and print its findings. Raises Failed if it is incomplete."""
+    # Unlike other jobs, a lost scan has exited with 1 since the command was released.
+    value = job_polling.wait(options.transport, job, "releases", lost_code=1)
     if value["state"] != "done":
         raise Failed(f"{value['state']}: {value['result']}")
     found = options.request("GET", "/secrets")

@@ -15,7 +15,9 @@ from structlog.testing import capture_logs
 
 from hexhub.backup import read, write
 from hexhub.cli import job_polling, jobs as job_commands
+from hexhub.cli.failures import ConnectionFailed
 from hexhub.cli.remote import cluster_transport
+from hexhub.cli.transport import SocketTransport
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import jobs
 from hexhub.errors import StateConflict, Unavailable
@@ -289,6 +291,43 @@ async def test_a_job_lost_with_its_node_is_not_a_success(pair, fate, monkeypatch
     result = await pair("job", "attach", job.id)
     assert (result.code, result.out) == (6, "")
     assert ("no longer has its result" if fate == "finished" else "was lost") in result.err
+
+
+async def test_a_lost_scan_keeps_its_released_exit_code(pair, monkeypatch):
+    job = pair.a.hub.jobs.new_job("release.scan", "all releases")
+
+    async def begin(*_, **__):
+        return (await pair.a.hub.store.transact(jobs.begin, OPERATOR, job)).id
+
+    monkeypatch.setattr(pair.a.hub.jobs, "begin", begin)
+    for result in (await pair("package", "scan", "--all"), await pair("job", "attach", job.id)):
+        assert (result.code, "was lost" in result.err) == (1, True)
+
+
+async def test_a_stopped_local_node_is_not_polled_again(tmp_path):
+    with pytest.raises(ConnectionFailed, match="cannot reach a node"):
+        job_polling.wait(SocketTransport(tmp_path), "id")
+
+
+async def test_an_interrupted_command_suggests_attaching_on_the_same_hub(pair, monkeypatch):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(job_polling, "_poll", interrupt)
+    result = await pair("--hub", pair.b.url, "secret", "repair")
+    assert result.code == 130
+    assert f"hexhub --hub {pair.b.url} job attach" in result.err
+
+
+async def test_a_suspended_user_loses_the_result_of_a_running_job(pair, compaction):
+    otto = await pair.a.user("otto", admin=True, permissions=("admin",))
+    command = asyncio.create_task(pair("compact", "--node", "b", key=otto.authorization))
+    await pair.b.settled(lambda: compaction.calls)
+    await pair.start("/users/otto/suspend")
+    result = await command
+    assert (result.code, result.out, "was not stopped" in result.err) == (4, "", True)
+    compaction.set()
+    assert (await pair("job", "attach", (await pair.newest_job())["id"])).code == 0
 
 
 async def test_history_retains_a_job_while_it_may_be_retried(pair, monkeypatch):

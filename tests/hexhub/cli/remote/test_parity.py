@@ -1,10 +1,16 @@
 """Compares the transports for commands whose own tests use only the control socket."""
 
-import pytest
+import json
+from datetime import timedelta
 
+import pytest
+from structlog.testing import capture_logs
+
+from tests.end_to_end.test_import import phoenix_backup
 from tests.hexhub import grants
 from tests.hexhub.cli import commands
 from tests.hexhub.packages import package
+from tests.support.issuer import issuing
 
 EXIT_CODES = {
     "package approve acme/core 1.0.0": 0,
@@ -16,6 +22,11 @@ EXIT_CODES = {
     "package reserved": 0,
     "publisher list acme/core": 0,
     "rules license allow MIT": 0,
+    "rules licence allow ISC": 0,
+    "rules licence deny GPL-3.0-only": 0,
+    "org publishing acme": 0,
+    "package publishing acme/core": 0,
+    "user verify-email mara": 0,
     "user admin mara": 0,
     "user sign-out mara": 0,
     "user two-factor-off mara": 0,
@@ -50,3 +61,54 @@ async def test_output_and_exit_codes_are_equal(tmp_path, monkeypatch):
             outputs[transport] = {line: await node(*line.split()) for line in EXIT_CODES}
     assert outputs["http"] == outputs["socket"]
     assert {line: output.code for line, output in outputs["http"].items()} == EXIT_CODES
+
+
+async def succeed(node, line):
+    with capture_logs():  # The node shares standard output with the command.
+        output = await node(*line.split(), "--json")
+    assert output.code == 0, output
+    return json.loads(output.out)
+
+
+async def test_issuers_and_clients_are_added_and_removed(tmp_path):
+    async with commands.operated(tmp_path) as node, issuing() as issuer:
+        await succeed(node, f"issuer add ci {issuer.url} --kind github")
+        assert (await succeed(node, "issuer test ci"))["keys"] == 1
+        assert await succeed(node, "issuer remove ci") == {"name": "ci", "publishers": 0}
+        client = await succeed(
+            node, "client create app --redirect-uri https://example.org/ --scope api"
+        )
+        assert await succeed(node, f"client remove {client['client_id']}") == {"sessions": 0}
+
+
+async def test_imported_release_expires_and_is_restored(tmp_path):
+    versions = ("1.0.0-rc.1", "1.0.0-rc.2", "1.0.0")
+    releases = [{"package_name": "core", "version": each} for each in versions]
+    files = {f"packages/core-{each}.tar.gz": package("core", each) for each in versions}
+    files["users.json"] = b'[{"username": "nils", "email": "nils@example.org"}]'
+    files |= {"manifest.json": b"{}", "releases.json": json.dumps(releases).encode()}
+    archive = phoenix_backup(tmp_path / "backup.tar", files)
+    async with commands.operated(tmp_path) as node:
+        await node.hub.user("mara")
+        counts = (await succeed(node, f"import phoenix {archive} --user mara"))["counts"]
+        assert (counts["users imported"], counts["release imported"]) == (1, 3)
+        node.hub.clock.ahead = timedelta(days=100)
+        await succeed(node, "retention set hexpm/core --keep 1 --keep-days 1")
+        await succeed(node, "retention run hexpm/core")
+        assert (await succeed(node, "retention list"))["restorable"]
+        await succeed(node, "retention restore hexpm/core 1.0.0-rc.1")
+        assert (await node.hub.nobody.get("/tarballs/core-1.0.0-rc.1.tar")).status == 200
+
+
+async def test_backups_and_cached_files_are_listed(tmp_path):
+    settings = {
+        "upstream_enabled": "true",
+        "offline": "true",
+        "upstream_repo_url": "http://127.0.0.1:1",
+    }
+    async with commands.operated(
+        tmp_path, hexhub_backup_dir=str(tmp_path / "backups"), **settings
+    ) as node:
+        name = (await succeed(node, "backup run"))["name"]
+        assert name in (await node("backup", "list")).out
+        assert await succeed(node, "mirror list") == []
