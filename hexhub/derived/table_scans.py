@@ -50,13 +50,17 @@ async def rows(
 
 
 async def collect_rows(
-    store: Store, record: type[R], *prefix: str, index: str | None = None
+    store: Store,
+    record: type[R],
+    *prefix: str,
+    index: str | None = None,
+    after: tuple[str, ...] | None = None,
+    limit: int | None = None,
 ) -> list[R]:
     """Collect `View.scan`, or `View.find` for an `index`, in time slices without pauses."""
     table = store.schema.of(record)
     fields = (*(table.indexes[index].attributes if index else ()), *table.key)
     found: list[R] = []
-    after: tuple[str, ...] | None = None
     while True:
         until = time.monotonic() + TIME_SLICE_S
         with store.view() as view:
@@ -67,6 +71,8 @@ async def collect_rows(
             )
             for row in rows:
                 found.append(row)
+                if len(found) == limit:
+                    return found
                 if time.monotonic() >= until:
                     break
             else:

@@ -7,6 +7,7 @@ Until then, and while the cluster rejects writes, this node serves them from mem
 from __future__ import annotations
 
 import asyncio
+import heapq
 from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
@@ -20,7 +21,7 @@ from hexhub.domain.operations import cached_files
 from hexhub.schema import CachedFile, CachedFileUse
 
 if TYPE_CHECKING:
-    from cluster import Store
+    from cluster import Store, View
 
 FLUSH_AFTER_S = 0.05
 RETRY_DELAY_S = 5.0
@@ -89,13 +90,17 @@ class CacheIndex:
     def all(self) -> Iterator[CachedFile]:
         """Every row, by path."""
         with self._store.view() as view:
-            rows = {row.path: row for row in view.scan(CachedFile)}
-        for path, row in self._waiting.items():
-            if row is None:
-                rows.pop(path, None)
-            else:
-                rows[path] = row
-        return iter([rows[path] for path in sorted(rows)])
+            return iter(list(self.scan(view)))
+
+    def scan(self, view: View, after: str = "") -> Iterator[CachedFile]:
+        """Lazily yield the rows whose path follows `after`, including unwritten changes."""
+        waiting = dict(self._waiting)
+        stored = view.scan(CachedFile, after=(after,) if after else None)
+        return heapq.merge(
+            (row for row in stored if row.path not in waiting),
+            (row for path, row in sorted(waiting.items()) if row is not None and path > after),
+            key=lambda row: row.path,
+        )
 
     def last_used(self, row: CachedFile) -> datetime:
         """When a file was last used, to the hour."""

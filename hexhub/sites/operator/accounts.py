@@ -17,7 +17,7 @@ from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Key, KeyUse, Organization, User
-from hexhub.sites.operator.paging import list_response
+from hexhub.sites.operator.paging import list_response, table_response
 from hexhub.sites.operator.pipeline import (
     READ,
     WRITE,
@@ -70,11 +70,10 @@ async def create_user(call: Call) -> StreamResponse:
 
 
 @routes.get("/users", allow=READ)
-@Spec(paginated=True)
+@Spec(query={"after": str | None}, paginated=True)
 async def list_users(call: Call) -> StreamResponse:
     """Every account."""
-    with call.hub.store.view() as view:
-        return list_response(call, view.scan(User), _user)
+    return await table_response(call, User, lambda _, user: _user(user))
 
 
 @routes.post("/users/{name}/password", allow=WRITE)
@@ -301,21 +300,15 @@ async def create_organization(call: Call) -> StreamResponse:
 
 
 @routes.get("/orgs", allow=READ)
-@Spec(paginated=True)
+@Spec(query={"after": str | None}, paginated=True)
 async def list_organizations(call: Call) -> StreamResponse:
     """Every organization with its members."""
-    with call.hub.store.view() as view:
-        return list_response(
-            call,
-            [
-                {
-                    "name": organization.name,
-                    "members": organizations.members(view, organization.name),
-                    "created_at": organization.created_at,
-                }
-                for organization in view.scan(Organization)
-            ],
-        )
+    return await table_response(call, Organization, _organization)
+
+
+def _organization(view: View, row: Organization) -> dict[str, object]:
+    members = organizations.members(view, row.name)
+    return {"name": row.name, "members": members, "created_at": row.created_at}
 
 
 @routes.get("/unattended", allow=READ)

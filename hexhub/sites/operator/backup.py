@@ -6,6 +6,7 @@ import asyncio
 import gzip
 from collections.abc import AsyncIterator
 
+import structlog
 from aiohttp.web import StreamResponse
 
 from cluster import Record
@@ -13,7 +14,7 @@ from hexhub.backup import reencryption, secret, write
 from hexhub.domain.core import encryption
 from hexhub.domain.hub_config import batches
 from hexhub.domain.operations import secret_rotation
-from hexhub.errors import Invalid
+from hexhub.errors import Forbidden, Invalid, Unauthenticated
 from hexhub.http import parameters
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
@@ -25,6 +26,7 @@ from hexhub.sites.operator.pipeline import (
     WRITE,
     json_response,
     operator_pipeline,
+    require_unrevoked,
 )
 from hexhub.sites.operator.specs import Spec
 
@@ -50,7 +52,19 @@ async def create(call: Call) -> StreamResponse:
     )
     pieces = _keep_alive(pieces)
     first = await anext(pieces)  # an early error returns a status instead of truncating the stream
-    return Streamed(200, {"Content-Type": "application/gzip"}, _all(first, pieces))
+    body = _until_revoked(call, _all(first, pieces))
+    return Streamed(200, {"Content-Type": "application/gzip"}, body)
+
+
+async def _until_revoked(call: Call, pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+    """Abort the download when the caller loses access, because it can last for hours."""
+    async for piece in pieces:
+        try:
+            require_unrevoked(call)
+        except (Forbidden, Unauthenticated) as error:
+            structlog.get_logger().warning("backup aborted: access revoked", user=call.actor.name)
+            raise ConnectionResetError from error
+        yield piece
 
 
 async def _keep_alive(pieces: AsyncIterator[bytes]) -> AsyncIterator[bytes]:

@@ -28,6 +28,7 @@ from hexhub.sites.operator.pipeline import (
     json_response,
     operator_origin,
     operator_pipeline,
+    require_unrevoked,
 )
 from hexhub.sites.operator.specs import Spec
 
@@ -85,6 +86,7 @@ async def import_release(call: Call) -> StreamResponse:
     """
     hub, repository = call.hub, _repository(call)
     async with bodies.spool_upload(call) as spooled:
+        require_unrevoked(call)
         if call.query.get("outer") not in (None, spooled.checksum.hex()):
             raise Invalid({"tar": "the checksum does not match the source registry"})
         body = await asyncio.to_thread(spooled.read)
@@ -208,6 +210,7 @@ async def import_docs(call: Call) -> StreamResponse:
     hub, repository = call.hub, _repository(call)
     package, version = call.query.get("package", ""), call.query.get("version", "")
     async with bodies.spool_upload(call) as spooled:
+        require_unrevoked(call)
         body = await asyncio.to_thread(spooled.read)
         try:
             await asyncio.to_thread(docs_archive.check, body)

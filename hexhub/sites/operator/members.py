@@ -6,11 +6,12 @@ from dataclasses import asdict
 
 from aiohttp.web import StreamResponse
 
+from cluster import View
 from hexhub.domain.accounts import organizations, pending_members
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import GroupRole, Membership
-from hexhub.sites.operator.paging import list_response
+from hexhub.sites.operator.paging import list_response, table_response
 from hexhub.sites.operator.pipeline import (
     READ,
     WRITE,
@@ -30,19 +31,17 @@ def _shown(row: Membership) -> dict[str, str]:
 
 
 @routes.get(MEMBERS, allow=READ)
-@Spec(paginated=True)
+@Spec(query={"after": str | None}, paginated=True)
 async def index(call: Call) -> StreamResponse:
     """Members by name."""
     with call.hub.store.view() as view:
         name = organizations.find(view, call.path["organization"]).name
-        by_groups = {row.username: row.groups for row in view.scan(GroupRole, name)}
-        return list_response(
-            call,
-            [
-                _shown(row) | {"groups": by_groups.get(row.username, ())}
-                for row in organizations.rows(view, name)
-            ],
-        )
+    return await table_response(call, Membership, _with_groups, name)
+
+
+def _with_groups(view: View, row: Membership) -> dict[str, object]:
+    mapped = view.get(GroupRole, row.organization, row.username)
+    return {**_shown(row), "groups": mapped.groups if mapped else ()}
 
 
 @routes.get("/orgs/{organization}/expected", allow=READ)

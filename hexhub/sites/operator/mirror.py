@@ -22,6 +22,7 @@ from hexhub.sites.operator.pipeline import (
     WRITE,
     json_response,
     operator_pipeline,
+    require_unrevoked,
 )
 from hexhub.sites.operator.specs import Spec
 
@@ -135,13 +136,15 @@ async def fetch_lists(call: Call) -> StreamResponse:
 
 
 @routes.get("/mirror/kept", allow=READ)
-@Spec(query={"package": str | None}, paginated=True)
+@Spec(query={"package": str | None, "after": str | None}, paginated=True)
 async def list_cached(call: Call) -> StreamResponse:
     """Every cached file, or those of one package."""
     mirror = require_mirror(call)
     name = call.query.get("package")
-    rows = (row for row in mirror.copies.all() if name is None or _belongs_to_package(row, name))
-    return list_response(call, rows, lambda row: _row(mirror, row))
+    with call.hub.store.view() as view:
+        rows = mirror.copies.scan(view, call.query.get("after", ""))
+        rows = (row for row in rows if name is None or _belongs_to_package(row, name))
+        return list_response(call, rows, lambda row: _row(mirror, row), key=lambda row: row.path)
 
 
 def _belongs_to_package(row: CachedFile, name: str) -> bool:
@@ -182,6 +185,7 @@ async def import_file(call: Call) -> StreamResponse:
     body = bodies.stream(call.request)
     try:
         async with call.hub.files.spool.take(body, kind.size_max) as spooled:
+            require_unrevoked(call)
             fetched = Fetched.large(spooled, call.query.get("etag"))
             _, new = await mirror.mirrored.import_file(path, kind, fetched, at)
     except TooLarge:

@@ -12,8 +12,10 @@ import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
+from hexhub.domain.accounts import permissions
+from hexhub.domain.auth import principals
 from hexhub.domain.core import audit
-from hexhub.errors import HubError
+from hexhub.errors import HubError, Unauthenticated
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Access, Handler
@@ -34,6 +36,17 @@ def is_remote(call: Call) -> bool:
 def operator_origin(call: Call) -> audit.Origin:
     """Return an origin with operator authority, which names the user of a remote request."""
     return replace(call.origin, operator=True) if is_remote(call) else audit.OPERATOR
+
+
+def require_unrevoked(call: Call) -> None:
+    """Raise Unauthenticated or Forbidden if a remote caller lost access during a transfer."""
+    if not is_remote(call):
+        return
+    with call.hub.store.view() as view:
+        actor = principals.resolve_again(view, call.actor, call.hub.now())
+    if actor is None:
+        raise Unauthenticated("The credential was revoked during the request.")
+    permissions.require_admin(actor, write=call.route.allow is not READ)
 
 
 async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:

@@ -17,7 +17,7 @@ from hexhub.http import auth, bodies, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Handler, Pipeline, Route
 from hexhub.sites.operator import remote_execution
-from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin
+from hexhub.sites.operator.pipeline import READ, WRITE, operator_origin, require_unrevoked
 from hexhub.sites.operator.specs import BYTES, JSON, Spec, is_required, spec_of
 from hexhub.sites.shared import admin_networks
 
@@ -50,10 +50,6 @@ async def _authorize(call: Call) -> None:
     admin_networks.require_allowed(call)
     if auth.header(call) is not None:
         await auth.sync_permissions(call)
-    await _check_credential(call)
-
-
-async def _check_credential(call: Call) -> None:
     call.actor = await auth.authenticate(call)
     permissions.require_credentials(call.actor)
     permissions.require_verified(call.actor)
@@ -73,7 +69,7 @@ async def _read_parameters(call: Call, spec: Spec) -> None:
         raise BadRequest(f"Send the body with Content-Type: {BYTES if spec.upload else JSON}.")
     call.body = await bodies.parse(request, bodies.PARSED_SIZE_MAX, strict=True)
     if request.body_exists and not spec.upload:
-        await _check_credential(call)  # it may have been revoked while the body was arriving
+        require_unrevoked(call)
     parameters.reject_unsupported_dry_run(call)
     if not spec.checks_unknown_fields:
         _reject_unknown_fields(call, spec)

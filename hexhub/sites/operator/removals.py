@@ -7,7 +7,6 @@ from dataclasses import asdict
 from aiohttp.web import StreamResponse
 
 from cluster import View
-from hexhub.derived import table_scans, time_slices
 from hexhub.domain.catalog import downloads, owners, packages
 from hexhub.domain.lifecycle import package_moves, removals
 from hexhub.errors import Invalid, NotFound
@@ -15,7 +14,7 @@ from hexhub.formats.version import sort_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Package
-from hexhub.sites.operator.paging import list_response, select_page
+from hexhub.sites.operator.paging import list_response, table_response
 from hexhub.sites.operator.pipeline import (
     READ,
     WRITE,
@@ -31,20 +30,15 @@ PACKAGE = "/repos/{repository}/packages/{name}"
 
 
 @routes.get("/packages", allow=READ)
-@Spec(query={"repository": str | None}, paginated=True)
+@Spec(query={"repository": str | None, "after": str | None}, paginated=True)
 async def list_packages(call: Call) -> StreamResponse:
     """Every package, or those of one `repository`, with versions, owners and downloads."""
     store, wanted = call.hub.store, call.query.get("repository")
     with store.view() as view:
         if wanted not in (None, PUBLIC) and view.get(Organization, str(wanted)) is None:
             raise NotFound(f"there is no repository {wanted}")
-    matching: list[Package] = []
-    async for some in table_scans.rows(store, Package, pause_s=0):
-        matching += (package for package in some if wanted in (None, package.repository))
-    found = await time_slices.read(
-        store, select_page(call, matching), lambda view, package: _shown(view, package, call)
-    )
-    return json_response(found)
+    prefix = (wanted,) if wanted else ()
+    return await table_response(call, Package, lambda view, row: _shown(view, row, call), *prefix)
 
 
 @routes.get(PACKAGE, allow=READ)
@@ -81,7 +75,7 @@ def _shown(view: View, package: Package, call: Call) -> dict[str, object]:
 
 
 @routes.post(f"{PACKAGE}/remove", allow=WRITE)
-@Spec(body={"reason": str | None})
+@Spec(body={"reason": str})
 async def remove_package(call: Call) -> StreamResponse:
     """Remove a package."""
     repository, name = call.path["repository"], call.path["name"]
@@ -112,7 +106,7 @@ async def move(call: Call) -> StreamResponse:
 
 
 @routes.post(f"{PACKAGE}/releases/{{version}}/remove", allow=WRITE)
-@Spec(body={"reason": str | None})
+@Spec(body={"reason": str})
 async def remove_release(call: Call) -> StreamResponse:
     """Remove a release."""
     path = call.path
@@ -136,7 +130,7 @@ async def preview_organization_removal(call: Call) -> StreamResponse:
 
 
 @routes.post("/orgs/{organization}/remove", allow=WRITE)
-@Spec(body={"reason": str | None})
+@Spec(body={"reason": str})
 async def remove_organization(call: Call) -> StreamResponse:
     """Remove an organization: its packages one by one, then the organization itself."""
     store, name, reason = call.hub.store, call.path["organization"], call.body.get("reason")

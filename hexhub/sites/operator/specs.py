@@ -27,7 +27,7 @@ class Spec:
     """Whether the request body is a file."""
     produces: str = JSON
     paginated: bool = False
-    """Whether the handler returns `list_response`."""
+    """Whether the handler returns `list_response` or `table_response`."""
     audit: bool = False
     """Whether to record a remote request, because the handler writes no audit record itself."""
 

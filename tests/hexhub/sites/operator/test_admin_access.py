@@ -1,11 +1,14 @@
 """Who can obtain and use the `admin` and `admin:read` permissions."""
 
 from dataclasses import replace
+from datetime import timedelta
 
+import aiohttp
 import msgspec
 import pytest
 
 from cluster import Node, NoLeader, Store
+from hexhub.backup import write
 from hexhub.domain.accounts import permissions, two_factor
 from hexhub.domain.accounts.scopes import CLI_CLIENT_ID
 from hexhub.domain.auth import principals
@@ -16,6 +19,7 @@ from hexhub.schema import Token
 from tests.hexhub import grants, hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person
+from tests.hexhub.packages import docs, package
 
 PASSWORD = "correct horse battery"
 WHOAMI, NOTICE = "/api/admin/whoami", "/api/admin/notice"
@@ -175,6 +179,50 @@ async def test_demotion_applies_to_a_request_whose_body_is_still_arriving(hub, r
     headers = {"Authorization": mara.authorization, "Content-Type": "application/json"}
     async with hub.session.post(hub.url + path, data=body(), headers=headers, expect100=True) as r:
         assert r.status == 401
+
+
+@pytest.mark.parametrize("kind", ["release", "docs"])
+async def test_suspension_applies_to_an_upload_that_is_still_arriving(hub, root, kind):
+    mara = await hub.user("mara", admin=True, permissions=("admin",))
+    content = package("core") if kind == "release" else docs()
+
+    async def body():
+        await root.post("/api/admin/users/mara/suspend")
+        yield content
+
+    url = f"{hub.url}/api/admin/import/{kind}?user=root&package=core&version=1.0.0"
+    headers = {"Authorization": mara.authorization, "Content-Length": str(len(content))}
+    async with hub.session.post(url, data=body(), headers=headers, expect100=True) as response:
+        assert response.status == 401
+
+
+@pytest.mark.parametrize("credential", ["key", "login"])
+@pytest.mark.parametrize("event", ["suspend", "delete", "admin", "refresh"])
+async def test_backup_download_ends_with_the_callers_access(
+    hub, root, monkeypatch, credential, event
+):
+    key = await hub.user("mara", admin=True, permissions=("admin", "api"))
+    await grants.second_factor(hub, "mara")
+    tokens = await log_in(hub, "mara")
+    caller = key if credential == "key" else grants.bearer(hub, "mara", tokens)
+
+    async def stream(*_, **__):
+        yield b"before"
+        if event == "refresh":
+            hub.clock.ahead = timedelta(hours=1)
+            response = await grants.refresh(hub, tokens["refresh_token"], CLI_CLIENT_ID)
+        else:
+            body = {"admin": False} if event == "admin" else {}
+            response = await root.post(f"/api/admin/users/mara/{event}", body)
+        assert response.status == 200
+        yield b" after"
+
+    monkeypatch.setattr(write, "stream", stream)
+    if event == "refresh":
+        assert (await caller.post("/api/admin/backup")).body == b"before after"
+    else:
+        with pytest.raises(aiohttp.ClientPayloadError):
+            await caller.post("/api/admin/backup")
 
 
 async def test_no_credential_is_issued_until_all_members_are_upgraded(hub, root, monkeypatch):

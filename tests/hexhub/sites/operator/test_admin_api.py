@@ -195,6 +195,67 @@ async def test_link_header_leads_through_all_pages_and_keeps_filters(hub, root):
         assert (await root.get(f"{API}/users?{query}")).status == 400
 
 
+@pytest.mark.parametrize(
+    ("path", "removal"),
+    [
+        ("/users?", "/users/aaa/delete"),
+        ("/orgs/acme/members?", "/users/aaa/delete"),
+        ("/orgs?", "/orgs/aaa_org/remove"),
+        ("/packages?", "/repos/acme/packages/aaa/remove"),
+        ("/packages?repository=acme&", "/repos/acme/packages/aaa/remove"),
+    ],
+)
+async def test_deletion_between_pages_skips_no_other_item(hub, root, path, removal):
+    mara = await hub.key("mara", "api")
+    await hub.user("aaa")
+    await hub.organization("aaa_org", mara)
+    await root.post(f"{API}/orgs/acme/members", {"name": "aaa", "role": "read"})
+    await mara.publish(package("aaa"), repository="acme")
+    await mara.publish(package("public"))
+    expected = (await root.get(API + path)).value
+    url = f"{API}{path}per_page=1"
+    assert (await root.get(f"{url}&page=2")).value == expected[1:2]
+    response = await root.get(url)
+    body = {"reason": "obsolete"} if removal.endswith("/remove") else {}
+    assert (await root.post(API + removal, body)).status == 200
+    found = response.value
+    while link := re.search("<(.+)>", response.headers.get("Link", "")):
+        response = await root.get(urljoin(url, link[1]))
+        found += response.value
+    assert found == expected
+
+
+async def test_eviction_between_pages_skips_no_other_file(pair):
+    root = await pair.hub.user("root", admin=True, permissions=("admin",))
+    for name in ("aaa", "bbb", "ccc"):
+        await pair.publish(name, "1.0.0")
+    for name in ("aaa", "ccc", "bbb"):
+        assert (await pair.get(f"/repo/packages/{name}")).status == 200
+    # Files are stored after their responses.
+    copies = pair.hub.hub.mirror.copies
+    await pair.hub.settled(lambda: len(list(copies.all())) == 3)
+    url, found = f"{API}/mirror/kept?per_page=1", []
+    while url:
+        response = await root.get(url)
+        found.append(response.value[0]["path"])
+        assert (await root.post(f"{API}/mirror/evict", {"path": found[-1]})).status == 200
+        link = re.search("<(.+)>", response.headers.get("Link", ""))
+        url = link and urljoin(url, link[1])
+    assert found == ["packages/aaa", "packages/bbb", "packages/ccc"]
+
+
+async def test_read_routes_change_only_bookkeeping_tables(hub, root):
+    changed = set()
+    hub.hub.store.notify_subscribers()
+    hub.hub.store.subscribe(lambda change: changed.update(row.__name__ for row, _ in change.keys))
+    for route in ROUTES:
+        if route.allow is READ:
+            await send(root, route)
+    await root.post(f"{API}/names/reserved", {"pattern": "last"})
+    await hub.settled(lambda: "ReservedName" in changed)
+    assert {name for name in changed if not name.startswith("Audit")} <= {"KeyUse", "ReservedName"}
+
+
 async def test_ambiguous_requests_change_nothing(hub, root):
     before, path = len(records(hub)), f"{API}/users/mara/admin"
     assert "admin" in (await root.post(path, {"admn": False})).errors["admn"]
@@ -238,7 +299,7 @@ def test_declarations_match_the_handlers():
         source, spec = inspect.getsource(route.handler), spec_of(route.handler)
         fields = re.findall(r'(?:(?:body|query)\.get\(|flag\(call, )"(\w+)"', source)
         assert set(fields) <= {*spec.body, *spec.query}, route
-        assert spec.paginated == ("list_response(" in source or "select_page(" in source), route
+        assert spec.paginated == ("list_response(" in source or "table_response(" in source), route
         assert route.allow.operator, route
         assert "OPERATOR" not in source, route
 
@@ -256,4 +317,8 @@ async def test_openapi_document_describes_every_remote_route(hub):
     assert create["requestBody"]["content"][hubs.JSON]["schema"]["required"] == ["name", "email"]
     assert create["security"] == [{"bearer": ["admin"]}]
     parameters = paths["/users"]["get"]["parameters"]
-    assert [each["name"] for each in parameters if each["in"] == "query"] == ["page", "per_page"]
+    assert [each["name"] for each in parameters if each["in"] == "query"] == [
+        "after",
+        "page",
+        "per_page",
+    ]
