@@ -72,12 +72,12 @@ async def issuing():
 
 
 @contextmanager
-def issuing_beside():
+def issuing_beside(start=issuing):
     """The same for tests that have no event loop."""
     loop = asyncio.new_event_loop()
     thread = threading.Thread(target=loop.run_forever)
     thread.start()
-    issuer = issuing()
+    issuer = start()
 
     def wait(work):
         return asyncio.run_coroutine_threadsafe(work, loop).result(30)

@@ -112,6 +112,8 @@ class TestProvider(TestIssuer):
         return self.tokens[-1]
 
     async def _answer(self, request):
+        if request.path == "/authorize" and not self.away:
+            raise web.HTTPFound(self.visit(str(request.url)))
         if request.path == "/token" and not self.away:
             return self._tokens(request.headers, await request.post())
         if request.path == "/userinfo" and not self.away:
