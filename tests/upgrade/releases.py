@@ -8,6 +8,8 @@ from tests.support.node import ROOT
 FIRST = "786dbe0b16cca50f6c3f1719a7b7f1ea54e4a18f"
 SECOND = "f7dc888b0a8bf9e3565c932434600454bb37b7bb"
 """Like FIRST, this build reports version 0.1.0."""
+THIRD = "ec30c8d1f03683240efe275e115a7cf692198e6e"
+"""Version 0.2.0."""
 PREVIOUS = (ROOT / "tests/upgrade/BASE").read_text().strip()
 ALL = {"first": FIRST, "second": SECOND, "previous": PREVIOUS}
 
