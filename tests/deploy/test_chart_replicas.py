@@ -73,3 +73,7 @@ def test_a_replica_discovers_the_voters_and_inherits_their_values(chart, tmp_pat
     assert container["resources"]["limits"] == {"memory": "1Gi"}
     claim = spec["volumeClaimTemplates"][0]["spec"]
     assert (claim["storageClassName"], claim["resources"]["requests"]["storage"]) == ("gp3", "50Gi")
+
+
+def test_a_client_stays_on_one_replica(chart):
+    assert chart["Service", REPLICAS]["spec"]["sessionAffinity"] == "ClientIP"

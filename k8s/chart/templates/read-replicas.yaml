@@ -19,6 +19,8 @@ metadata:
   labels: {app.kubernetes.io/name: {{ $name }}}
 spec:
   selector: {app.kubernetes.io/name: {{ $name }}}
+  # A write is visible immediately only on the replica that handled it.
+  sessionAffinity: ClientIP
   ports:
     - {name: http, port: 80, targetPort: http}
 ---
