@@ -47,11 +47,13 @@ class Contact:
         self._facts = facts
         self._clock = clock
         self._began = self._looked = clock()
-        self._majority_at = self._led_at = self._began + START_SECONDS
+        self._majority_at = self._led_at = self._leased_at = self._began + START_SECONDS
         self._noted = float("-inf")
         self._heard: dict[str, float] = {}
         self.cut_off = False
         """Whether this member is partitioned or leaderless, so that retrying is pointless."""
+        self.lagging = False
+        """Whether this member has been running without a lease for longer than an election takes."""
         self.current_until = float("-inf")
         """The expiry of the latest lease, on the local monotonic clock."""
 
@@ -62,6 +64,7 @@ class Contact:
         if held_up > STALL_SECONDS:
             self._majority_at += held_up
             self._led_at += held_up
+            self._leased_at += held_up
         if held_up > PAUSED_SECONDS:
             self._majority_at = max(self._majority_at, now + RECONNECT_SECONDS)
         self._heard |= dict.fromkeys(heard, now)
@@ -71,6 +74,9 @@ class Contact:
             self._majority_at = now
         if led:
             self._led_at = now
+        if lease_until > now:
+            self._leased_at = now
+        self.lagging = now - self._leased_at > LEADERLESS_SECONDS
         self.cut_off = (
             now - self._majority_at > CUT_SECONDS or now - self._led_at > LEADERLESS_SECONDS
         )

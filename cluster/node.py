@@ -210,13 +210,14 @@ class Node:
     def allows_stale_reads(self) -> bool:
         """Whether authenticated reads may use the locally stored, possibly stale permissions.
 
-        True only while this node is partitioned, for `believe_seconds` after its last lease.
+        True only while this node is partitioned, for `believe_seconds` after its last lease. A
+        replica also qualifies while it catches up, which can take minutes over a slow link.
         """
         raft, seconds = self._raft, self.settings.believe_seconds
         return (
             raft is not None
             and not self.removed
-            and raft.cut_off
+            and (raft.cut_off or (raft.replica and raft.contact.lagging))
             and raft.had_lease_within(seconds)
         )
 

@@ -53,17 +53,28 @@ async def sync_permissions(call: Call) -> None:
     node's lease is valid. Without a leader, packages and pages are served with the last known
     permissions for the duration of HEXHUB_STALE_RIGHTS. Raises NoLeader.
     """
-    node = call.hub.node
-    if call.route.method == "GET" or stale_permissions.is_git_fetch(call):
-        if node.lease_valid():
-            return
-        if node.allows_stale_reads() and stale_permissions.may_read(call.route.pattern):
-            call.unconfirmed = True
-            return
-    elif node.allows_stale_reads() and stale_permissions.is_key_exchange(call):
-        call.unconfirmed = True
+    if (_is_read(call) and call.hub.node.lease_valid()) or use_stale_permissions(call):
         return
-    await call.hub.store.barrier()
+    try:
+        await call.hub.store.barrier()
+    except NoLeader:
+        # A lease expires before the node detects its partition.
+        if not use_stale_permissions(call):
+            raise
+
+
+def use_stale_permissions(call: Call) -> bool:
+    """Mark the request as unconfirmed and return True, if it may proceed without a leader."""
+    call.unconfirmed = call.hub.node.allows_stale_reads() and (
+        stale_permissions.may_read(call.route.pattern)
+        if _is_read(call)
+        else stale_permissions.is_key_exchange(call)
+    )
+    return call.unconfirmed
+
+
+def _is_read(call: Call) -> bool:
+    return call.route.method == "GET" or stale_permissions.is_git_fetch(call)
 
 
 def unknown_credential_error(call: Call, refusal: Unauthenticated) -> Exception:

@@ -13,6 +13,7 @@ from cluster import (
     NotJoined,
     Schema,
     SchemaTooNew,
+    contact,
     log_entries,
     node as node_module,
     roles,
@@ -368,3 +369,16 @@ async def test_a_replica_works_with_100_ms_of_delay(members, network):
     assert get(r, Note, "s", "19")
     await r.promote("r")
     assert not r.replica
+
+
+async def test_a_replica_allows_stale_reads_until_it_has_caught_up(members, monkeypatch):
+    monkeypatch.setattr(contact, "LEADERLESS_SECONDS", 0.3)
+    a = await members.open("a", believe_seconds=600)
+    r = await add_replica(members, a, believe_seconds=600)
+    with monkeypatch.context() as patch:
+        withhold_entries(patch)
+        await a.store.revoke(increment, "c")
+        assert list(a.stale_members(a.store.applied)) == ["r"]
+        await until(lambda: r.allows_stale_reads() and not r.cut_off)
+    await until(lambda: not r.allows_stale_reads())
+    assert count(r) == 1

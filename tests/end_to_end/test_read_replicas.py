@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.end_to_end.distant_replica import DistantReplica
 from tests.end_to_end.minio import Minio
 from tests.end_to_end.mix import Mix, write_project
 from tests.hexhub import packages
@@ -209,6 +210,30 @@ def test_a_caching_replica_of_three_voters(stack, tmp_path):
     replica.start()
     until(lambda: cluster.fetch(replica, "forwarded").status == 200, "the recovered node serves")
     assert cluster.fetch(replica, "inner").status == 503
+
+
+def test_a_distant_replica_fails_no_cached_read_when_its_link_stalls(stack, tmp_path):
+    cluster = Cluster(stack, tmp_path, 3, {})
+    voter, replica = cluster.voter, DistantReplica(cluster, delay=0.1)
+    assert cluster.fetch(replica, "inner").status == 200
+    cluster.publish(voter, "uncached")
+    voter.create_user("bob")
+    replica.operator("POST", "/users/bob/suspend")  # sent before the user has been replicated
+
+    with replica.partitioned():
+        while replica.state()["leader"]:
+            assert cluster.fetch(replica, "inner").status == 200
+        token = exchange(replica, cluster.key)
+        assert cluster.fetch(replica, "inner", token).status == 200
+        assert b"cannot reach a voter" in cluster.fetch(replica, "uncached").body
+        voter.operator("POST", "/users/bob/resume")
+        assert "no leader" in replica.try_command("user", "suspend", "bob").stderr
+        replica.command("cluster", "drain")
+        replica.command("cluster", "undrain")
+        voter.operator("POST", "/users/mara/sessions/end")
+    until(lambda: replica.state()["stale_seconds"] == 0, "the replica has caught up")
+    assert cluster.fetch(replica, "uncached").status == 200
+    assert cluster.fetch(replica, "inner", token).status == 404
 
 
 def test_promotion_and_demotion_move_the_objects(stack, tmp_path):

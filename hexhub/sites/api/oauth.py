@@ -10,7 +10,7 @@ from typing import TypeAlias
 
 from aiohttp.web import Response, StreamResponse
 
-from cluster import NoLeader
+from cluster import NoLeader, OutcomeUnknown
 from hexhub.domain.accounts import scopes, sessions
 from hexhub.domain.auth import authorization_codes, device_codes, oauth_clients, tokens
 from hexhub.domain.auth.device_codes import Codes
@@ -177,17 +177,18 @@ async def _by_key(call: Call, client: OauthClient) -> IssuedTokens:
     key = auth.find_active_key(call, secret)
     if key is None:
         raise OauthRefused("invalid_client", "Invalid API key")
-    if call.unconfirmed:
-        with call.hub.store.view() as view:
-            issued = tokens.exchange_offline(
-                view, call.hub.new_mint(), client, key.lookup, wanted, call.now
-            )
-        if issued is None:
-            raise NoLeader("this token cannot be issued without a leader")
-        return issued
-    return await call.hub.store.transact(
-        tokens.exchange, call.hub.new_mint(), client, key.lookup, wanted, call.now
-    )
+    arguments = (call.hub.new_mint(), client, key.lookup, wanted, call.now)
+    if not call.unconfirmed:
+        try:
+            return await call.hub.store.transact(tokens.exchange, *arguments)
+        except (NoLeader, OutcomeUnknown):  # if the row was stored, no client has its token
+            if not auth.use_stale_permissions(call):
+                raise
+    with call.hub.store.view() as view:
+        issued = tokens.exchange_offline(view, *arguments)
+    if issued is None:
+        raise NoLeader("this token cannot be issued without a leader")
+    return issued
 
 
 async def _by_authorization_code(call: Call, client: OauthClient) -> IssuedTokens:

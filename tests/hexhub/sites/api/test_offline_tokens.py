@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from cluster import NoLeader
+from cluster import NoLeader, OutcomeUnknown
 from hexhub.domain.accounts import organizations, sessions, suspension, users
 from hexhub.domain.auth import keys
 from hexhub.domain.core import cluster_version
@@ -125,3 +125,33 @@ async def test_an_organization_key_is_exchanged(hub, mara, secret):
     key = await mara.post("/api/orgs/acme/keys", {"name": "ci", "permissions": [ACME]})
     client = await offline_client(hub, key.value["secret"])
     assert (await client.get(TARBALL)).status == 200
+
+
+@contextmanager
+def partitioned_during(hub, operation, error):
+    """The node detects its partition while a request waits for this operation of the store."""
+    node = hub.hub.node
+    with (
+        patch.object(node, "lease_valid", return_value=False),
+        patch.object(node.store, operation, side_effect=error("no leader")) as failing,
+        patch.object(node, "allows_stale_reads", lambda: failing.called),
+    ):
+        yield
+
+
+@pytest.mark.parametrize(
+    "failure", [("barrier", NoLeader), ("transact", NoLeader), ("transact", OutcomeUnknown)]
+)
+async def test_requests_succeed_when_a_partition_begins(hub, secret, failure):
+    with partitioned_during(hub, *failure):
+        token = (await exchange(hub, secret)).value["access_token"]
+    with partitioned_during(hub, *failure):
+        assert (await Person(hub, None, f"Bearer {token}").get(TARBALL)).status == 200
+    with partitioned_during(hub, *failure):
+        assert (await exchange(hub, secret, "api")).status == 503
+
+
+async def test_other_requests_fail_when_a_partition_begins(hub, mara):
+    for request in (mara.get, mara.delete):
+        with partitioned_during(hub, "barrier", NoLeader):
+            assert (await request("/api/keys")).status == 503
