@@ -16,6 +16,7 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.auth import principals
 from hexhub.domain.core import audit
 from hexhub.errors import HubError, Unauthenticated
+from hexhub.formats.admin_requests import Scope, behavior_of
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Access, Handler
@@ -52,10 +53,25 @@ def require_unrevoked(call: Call) -> None:
 async def operator_pipeline(call: Call, handler: Handler) -> StreamResponse:
     """Run the handler and return errors in the API's JSON format, with added detail."""
     try:
+        if call.hub.node.replica and not is_remote(call) and _changes_tables(call):
+            # A transaction that finds nothing to change is not validated against the log. The
+            # admin API has already caught up to check the credential.
+            await call.hub.store.barrier()
         return await handler(call)
     except (HubError, ClusterError) as error:
         detailed = explain_error(call, error) if isinstance(error, HubError) else error
         return responses.error_object(call, detailed, "json")
+
+
+def _changes_tables(call: Call) -> bool:
+    """Whether the route needs a leader. The mirror and node-specific routes work without one."""
+    route = call.route
+    return (
+        route.allow is WRITE
+        and route.method != "GET"
+        and not route.pattern.startswith("/mirror/")
+        and behavior_of(route.method, route.pattern).scope is Scope.CLUSTER
+    )
 
 
 def json_response(value: object, status: int = 200) -> Response:
