@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.end_to_end import balancers
 from tests.end_to_end.clean import Machine, blocks
 from tests.hexhub.sites.test_git import NEW, REFS, REMOTE, UPLOAD, commit, want
 from tests.programs import require
@@ -91,11 +92,18 @@ def test_any_node_serves_a_fetch_even_without_a_quorum(tmp_path):
             assert each.request("GET", REFS, key=doomed).status == 401
             assert each.request("POST", UPLOAD, key=doomed, body=want(commit(NEW))).status == 401
 
+        (tmp_path / ".netrc").write_text(f"machine 127.0.0.1 login x password {key}\n")
+        for program in ("nginx", "haproxy", "caddy"):
+            with balancers.in_front_of(program, cluster.nodes, tmp_path / program) as balancer:
+                git(
+                    tmp_path, "clone", f"http://127.0.0.1:{balancer.port}{REMOTE}", f"via-{program}"
+                )
+            assert (tmp_path / f"via-{program}/text").read_text() == "new"
+
         first.kill()
         second.kill()
         members.until(lambda: not third.state()["quorum"], "the loss of the quorum")
         members.until(lambda: third.request("GET", REFS, key=key).status == 200, "stale reads")
-        (tmp_path / ".netrc").write_text(f"machine 127.0.0.1 login x password {key}\n")
         git(tmp_path, "clone", third.url + REMOTE)
         assert (tmp_path / "core/text").read_text() == "new"
     finally:

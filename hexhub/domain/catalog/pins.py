@@ -9,8 +9,8 @@ from hexhub.errors import Malformed
 from hexhub.formats import version
 from hexhub.schema import Release, Requirement
 
-STEPS_MAX = 20_000
-"""Version selection is NP-complete, so the search stops after this many comparisons."""
+WORK_MAX = 400_000
+"""Version selection is NP-complete, so the search stops after this much requirement text."""
 PACKAGES_MAX = 200
 
 Candidates = Callable[[str, str], Sequence[Release] | None]
@@ -30,13 +30,16 @@ def by_preference(newest_first: Iterable[Release]) -> list[Release]:
 
 def select(root: Release, candidates: Candidates) -> list[Release] | None:
     """Return `root` and one release of each dependency, or None if no combination is found."""
-    steps = 0
+    work = 0
+
+    def charge(need: Requirement) -> None:
+        nonlocal work
+        if (work := work + len(need.requirement)) > WORK_MAX:
+            raise _LimitReached
 
     def satisfies(release: Release, needs: Iterable[Requirement]) -> bool:
-        nonlocal steps
         for need in needs:
-            if (steps := steps + 1) > STEPS_MAX:
-                raise _LimitReached
+            charge(need)
             if need.repository != release.repository:
                 return False
             if not resolver.satisfies(need.requirement, release.version):
@@ -48,6 +51,7 @@ def select(root: Release, candidates: Candidates) -> list[Release] | None:
     ) -> list[Release] | None:
         chosen, pending = chosen | {release.package: release}, dict(pending)
         for need in release.requirements:
+            charge(need)
             if need.package in chosen:
                 if not satisfies(chosen[need.package], [need]):
                     return None

@@ -266,7 +266,7 @@ async def test_an_unverifiable_commit_never_passes(hub, mara):
     assert foreign.value["not_judged"] == ["core (git)"]
 
 
-async def test_pages_pin_compatible_transitive_dependencies(hub, mara):
+async def test_pages_pin_compatible_transitive_dependencies(hub, mara, monkeypatch):
     for name, version, needs in (
         *(("base", version, {}) for version in ("1.0.0", "1.1.0", "1.2.0-rc.1", "2.0.0")),
         ("middle", "1.0.0", {"base": "< 2.0.0"}),
@@ -291,5 +291,8 @@ async def test_pages_pin_compatible_transitive_dependencies(hub, mara):
         assert pinned((await hub.nobody.get(path, Accept="text/html")).body.decode()) == expected
     await deny(hub, "base", "1.1.0")
     assert pinned(await private_entries()) == expected | {"base": "1.0.0"}
+    with monkeypatch.context() as patch:
+        patch.setattr("hexhub.domain.catalog.pins.WORK_MAX", 20)
+        assert "# Incomplete" in await private_entries()
     await deny(hub, "middle", None)
     assert "# Incomplete" in await private_entries()
