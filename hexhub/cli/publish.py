@@ -6,11 +6,10 @@ import gzip
 import io
 import tarfile
 from pathlib import Path
-from urllib.parse import quote
 
 import click
 
-from hexhub.cli.node import Failed, Options
+from hexhub.cli.node import Failed, Options, as_json, quote_segment, show
 from hexhub.cli.transport import Request, Response
 from hexhub.errors import Malformed
 from hexhub.formats import docs_archive, file_tree, tarball
@@ -38,9 +37,10 @@ PARTIAL = 10
     help="Also publish this directory as the release's documentation.",
 )
 @click.option("--replace", is_flag=True, help="Overwrite the release. This changes its Git commit.")
+@as_json
 @click.pass_obj
 def publish(
-    options: Options, file: Path, organization: str, docs: Path | None, replace: bool
+    options: Options, file: Path, organization: str, docs: Path | None, replace: bool, as_json: bool
 ) -> None:
     """Publish a package tarball.
 
@@ -58,7 +58,7 @@ def publish(
     archive = _pack_docs(docs) if docs else None
     label = for_terminal(f"{organization}/{package.name} {package.version}")
     repository, name, version = (
-        quote(str(each), safe="") for each in (organization, package.name, package.version)
+        quote_segment(str(each)) for each in (organization, package.name, package.version)
     )
     path = f"/api/repos/{repository}/packages/{name}/releases"
 
@@ -68,9 +68,11 @@ def publish(
         if not isinstance(release, dict) or release.get("checksum") != package.outer_checksum.hex():
             raise Failed(f"{options.hub_url} did not confirm the release. Verify the hub's URL.")
         staged = message.startswith(f'"{package.name} {package.version} is awaiting approval')
-        url = for_terminal(str(release.get("html_url")))
-        click.echo(f"Staged {label} for approval: {url}" if staged else f"Published {label}: {url}")
-    elif not message.startswith('"this exact release is already published'):
+        state, url = "staged" if staged else "published", release.get("html_url")
+        text = f"Staged {label} for approval: {url}" if staged else f"Published {label}: {url}"
+    elif message.startswith('"this exact release is already published'):
+        state, url, text = "unchanged", None, f"{label} is unchanged"
+    else:
         raise response.failure()
 
     if archive is not None:
@@ -80,11 +82,13 @@ def publish(
                 raise response.failure()
         except Failed as error:
             raise Failed(
-                f"{label} was uploaded, but its documentation was not ({error}); "
+                f"{label} is {state}, but its documentation was not uploaded ({error}); "
                 "run the command again",
                 PARTIAL,
             ) from None
-        click.echo(f"Uploaded the documentation of {label}")
+        text += "\nUploaded the documentation"
+    result = {"repository": organization, "package": package.name, "version": package.version}
+    show({**result, "state": state, "html_url": url}, as_json, text)
 
 
 def _upload(options: Options, path: str, content: bytes) -> tuple[Response, str]:

@@ -7,8 +7,10 @@ import posixpath
 import re
 from urllib.parse import unquote, urlsplit
 
+NETRC_LOGIN = "git+key"
+"""The login name for .netrc. It is neither a valid username nor an email address."""
 REF_LENGTH_MAX = 100
-_USERINFO = re.compile(r'(https?://)[^/\s"]*@', re.IGNORECASE)
+_USERINFO = re.compile(r'(https?://)[^/?#\\\s"]*@', re.IGNORECASE)
 
 
 def tag(version: str) -> str:

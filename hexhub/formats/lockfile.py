@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from hexhub.errors import Malformed
-from hexhub.formats import bounded_toml, elixir_terms, text_file
+from hexhub.formats import bounded_toml, elixir_terms, git_names, text_file
 from hexhub.formats.elixir_terms import Atom, LocatedString
 
 ENTRIES_MAX = 20_000
@@ -133,6 +133,7 @@ def parse(name: str, text: str) -> Lock:
     """
     if len(text) > SIZE_MAX:
         raise Malformed("lock file: too big")
+    text = git_names.strip_credentials(text)  # syntax errors quote the text
     if name.endswith(".lock") and _first_term_offset(text) == len(text):
         return Lock("rebar.lock" if name == "rebar.lock" else "mix.lock")
     kind = "manifest.toml" if name.endswith(".toml") else _detect_kind(text)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import hmac
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from datetime import datetime
 
 from cluster import NoLeader, View
@@ -21,6 +22,7 @@ from hexhub.errors import (
     TooManyRequests,
     Unauthenticated,
 )
+from hexhub.formats.git_names import NETRC_LOGIN
 from hexhub.http import otp, stale_permissions
 from hexhub.http.call import Call
 from hexhub.http.response_cache.cache import Grant
@@ -259,6 +261,10 @@ def _key_rows(view: View, hub: Hub, secret: str) -> list[Key]:
 
 
 async def _basic(call: Call, encoded: str) -> Actor:
+    # Mix adds Git's .netrc entry to its anonymous requests, including those of the device flow.
+    with suppress(Unauthenticated):
+        if _credentials(encoded)[0] == NETRC_LOGIN:
+            return NOBODY
     if not call.hub.basic_auth:
         raise Unauthenticated(BASIC_OFF, 'Bearer realm="hex"')
     name, password = _credentials(encoded)

@@ -40,8 +40,9 @@ def gleam_dependencies(url: str, release: Release, pinned: Sequence[Release] | N
 
 
 def netrc(target: Target) -> str:
-    """The credentials that Git sends to the hub. The login name is ignored."""
-    return f"machine {urlsplit(target.url).hostname} login hexhub password {target.read_key}"
+    """The credentials that Git sends to the hub."""
+    host = urlsplit(target.url).hostname
+    return f"machine {host} login {git_names.NETRC_LOGIN} password {target.read_key}"
 
 
 def rebar3_dependency(target: Target) -> str:

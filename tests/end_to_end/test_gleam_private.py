@@ -100,6 +100,17 @@ def test_any_node_serves_a_fetch_even_without_a_quorum(tmp_path):
                 )
             assert (tmp_path / f"via-{program}/text").read_text() == "new"
 
+        settings = {
+            name: first.environment[name] for name in ("CLUSTERING_ENABLED", "CLUSTER_NODES")
+        }
+        replica = members.MemberNode(
+            tmp_path / "edge", "edge", settings | {"CLUSTER_ROLE": "replica"}
+        )
+        cluster.nodes.append(replica)
+        members.until(lambda: replica.request("GET", "/health/ready").status == 200, "the replica")
+        git(tmp_path, "clone", replica.url + REMOTE, "via-replica")
+        assert git(tmp_path / "via-replica", "rev-parse", "HEAD") == commit(NEW)
+
         first.kill()
         second.kill()
         members.until(lambda: not third.state()["quorum"], "the loss of the quorum")

@@ -51,9 +51,9 @@ def texts():
             yield file.name, re.sub(r'" ~ [\w.]+ ~ "|\{\{-? [^"}]*\}\}', "X", text)
     for file in (ROOT / "hexhub").rglob("*.py"):
         if re.search(r"hexhub (?!import [_a-z, ]+\n)", source := file.read_text()):
-            yield file.name, "\n".join(strings(ast.parse(source)))
+            yield file.name, "\n".join(strings(ast.parse(source))).replace("\\\n", "")
     for name in snippets.CATALOG:
-        yield name, snippets.render(name, TARGET)
+        yield name, snippets.render(name, TARGET).replace("\\\n", "")
 
 
 def usage_error(command, words):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import random
 import string
 
@@ -41,9 +42,10 @@ async def test_a_failed_docs_upload_can_be_repeated(hub, mara, publish, docs):
     hub.hub.access_settings.package_size = 50_000
     (docs / "css/large").write_bytes(random.Random(1).randbytes(60_000))
     first = await publish(package("core"), "--docs", str(docs))
-    assert (first.code, first.out.partition(":")[0]) == (10, "Published acme/core 1.0.0")
+    assert (first.code, "acme/core 1.0.0 is published, but" in first.err) == (10, True)
     (docs / "css/large").unlink()
-    assert (await publish(package("core"), "--docs", str(docs))).code == 0
+    again = await publish(package("core"), "--docs", str(docs), "--json")
+    assert (again.code, json.loads(again.out)["state"]) == (0, "unchanged")
     assert (await mara.get(RELEASE)).value["has_docs"]
     assert (await publish(package("core", text="changed"))).code == 5
     assert (await publish(package("core", text="changed"), "--replace")).code == 0

@@ -119,6 +119,19 @@ async def test_passwords_are_neither_accepted_nor_counted(hub):
     assert (await with_password.get("/api/users/me")).status == 200
 
 
+async def test_the_netrc_entry_is_anonymous_on_the_api(hub, mara):
+    from_netrc = hub.basic("git+key", mara.authorization)
+    assert (await from_netrc.get(REFS)).status == 200
+    for _ in range(12):
+        assert (await from_netrc.get("/api/packages")).value == []
+    assert (await from_netrc.get("/api/users/me")).status == 401
+
+
+async def test_a_syntax_error_does_not_quote_credentials(mara):
+    response = await mara.post("/api/check", data=b'%{"a": {:git, "https://u:hunter2@h/x}}')
+    assert response.value["message"].endswith('"https://h/x}}')
+
+
 async def test_a_moved_package_keeps_its_commits_and_follows_anonymous_read(hub, mara):
     before = (await mara.get(REFS)).body
     await operate(hub, package_moves.move, "acme", "core", "hexpm")

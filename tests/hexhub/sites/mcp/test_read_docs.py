@@ -141,7 +141,10 @@ async def test_edoc_overview_replaces_the_frameset(mara):
     ("tool", "line"),
     [
         ("rebar3", '{core, "1.0.0"} in rebar.config'),
-        ("gleam", 'core = { path = "../core" } in gleam.toml'),
+        (
+            "gleam",
+            'core = { git = "http://localhost:4000/git/hexpm/core.git", ref = "v1.0.0" } in gleam.toml',
+        ),
     ],
 )
 async def test_dependency_line_matches_the_build_tool(mara, tool, line):
