@@ -1,7 +1,8 @@
 """Permanent removal of releases, packages and organizations by an administrator.
 
 A removed name or version stays reserved. Each removal records the objects that every node then
-deletes (tasks/removed_objects.py).
+deletes (tasks/removed_objects.py). It counts as a revocation, so it waits for read replicas and
+reports the unreachable members.
 """
 
 from __future__ import annotations
@@ -74,6 +75,7 @@ def remove_release(
     for row in rows:
         cascade.delete(tx, row, now)
     tx.put(_removed(repository, name, release.version, text, now, rows))
+    tx.mark_revocation()
     params = audit_params.release(package, release) | {"reason": text}
     audit.record(tx, origin, "release.remove", params, now, package=package)
     _notify_owners(tx, package, release.version, text, now)
@@ -91,6 +93,7 @@ def remove_package(
     cascade.cascade_package(tx, "remove", repository, name, now)
     tx.delete(package)
     tx.put(_removed(repository, name, "", text, now, rows))
+    tx.mark_revocation()
     params = {"package": audit_params.package(package), "reason": text}
     audit.record(tx, origin, "package.remove", params, now, package=package)
 

@@ -48,6 +48,7 @@ async def rotate_signing_key(call: Call) -> StreamResponse:
         signing_keys.rotate, operator_origin(call), hub.keys.root, replaces, new, nonce, call.now
     )
     unreachable = [member.name for member in hub.node.status().members if not member.reachable]
+    unreachable += [name for name in hub.node.expired_replicas() if name not in unreachable]
     return json_response(_describe(hub) | {"unreachable": unreachable})
 
 

@@ -6,6 +6,8 @@ from unittest.mock import DEFAULT, Mock, patch
 import pytest
 
 from cluster import NoQuorum
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import removals
 from hexhub.errors import NotFound, Unavailable
 from hexhub.http import auth
 from hexhub.sites.shared.cluster_roles import copy_to_quorum
@@ -208,6 +210,16 @@ async def test_publishing_does_not_wait_for_replica_leases(hub, mara):
         waited.assert_not_called()
         await mara.delete("/api/keys")
         waited.assert_called()
+
+
+async def test_removing_a_release_waits_for_replica_leases(hub, mara):
+    store = hub.hub.store
+    for version in ("1.0.0", "1.1.0"):
+        await mara.publish(package("acorn", version))
+    with patch.object(store, "wait_for_revocation") as waited:
+        release = ("hexpm", "acorn", "1.1.0")
+        await store.transact(removals.remove_release, OPERATOR, *release, "leak", hub.hub.now())
+    waited.assert_awaited_once()
 
 
 async def test_a_replica_catches_up_before_it_rejects_a_key(hub, mara):
