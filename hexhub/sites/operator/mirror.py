@@ -8,7 +8,16 @@ from datetime import datetime
 
 from aiohttp.web import StreamResponse
 
-from hexhub.errors import HubError, Invalid, Malformed, NotFound, RefusedByRule, TooLarge
+from hexhub.errors import (
+    BadUpstreamResponse,
+    HubError,
+    Invalid,
+    Malformed,
+    NotFound,
+    RefusedByRule,
+    StateConflict,
+    TooLarge,
+)
 from hexhub.formats.version import Version
 from hexhub.http import blobs, bodies, parameters
 from hexhub.http.call import Call
@@ -158,9 +167,33 @@ def _belongs_to_package(row: CachedFile, name: str) -> bool:
 async def read(call: Call) -> StreamResponse:
     """The bytes of a cached file."""
     row = _find_cached(call, str(call.query.get("path")))
+    try:
+        await _verify_signature(require_mirror(call), row)
+    except BadUpstreamResponse:
+        row = await _refetch_signed(call, row.path)
     return await blobs.serve(
         call.request, call.hub.storage, call.hub.files.small_blobs, row.checksum, {}
     )
+
+
+async def _verify_signature(mirror: Mirror, row: CachedFile) -> None:
+    """Verify a cached registry file again: the upstream's key may have been rotated since."""
+    if row.path in ("names", "versions") or row.path.startswith("packages/"):
+        await mirror.verified.payload(row)
+
+
+async def _refetch_signed(call: Call, path: str) -> CachedFile:
+    mirror = require_mirror(call)
+    try:
+        await mirror.repair(path)
+        row = _find_cached(call, path)
+        await _verify_signature(mirror, row)
+    except HubError as error:
+        raise StateConflict(
+            f"{path} is not signed by the upstream's current key, and downloading it again failed "
+            f"({error}): check the upstream, or evict the file"
+        ) from None
+    return row
 
 
 def _find_cached(call: Call, path: str) -> CachedFile:
@@ -187,9 +220,11 @@ async def import_file(call: Call) -> StreamResponse:
         async with call.hub.files.spool.take(body, kind.size_max) as spooled:
             require_unrevoked(call)
             fetched = Fetched.large(spooled, call.query.get("etag"))
-            _, new = await mirror.mirrored.import_file(path, kind, fetched, at)
+            row, new = await mirror.mirrored.import_file(path, kind, fetched, at)
     except TooLarge:
         raise Invalid({"path": f"{path} has more than {kind.size_max} bytes"}) from None
+    if not new:
+        await _verify_signature(mirror, row)
     return json_response(_result(path, "fetched" if new else "had"))
 
 
@@ -206,8 +241,7 @@ async def verify(call: Call) -> StreamResponse:
             digest.update(piece)
         if digest.digest() != row.checksum:
             return json_response(_result(row.path, "damaged", "checksum mismatch"))
-        if row.path in ("names", "versions") or row.path.startswith("packages/"):
-            await mirror.verified.payload(row)
+        await _verify_signature(mirror, row)
     except NotFound:
         return json_response(_result(row.path, "damaged", "its file is missing"))
     except HubError as error:

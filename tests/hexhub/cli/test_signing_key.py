@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import base64
 import json
+import re
+import subprocess
 
 import msgspec
 import pytest
@@ -21,6 +23,8 @@ from tests.hexhub import hubs, mirrors
 from tests.hexhub.backup.test_backup import backup, bring_back
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import package
+from tests.programs import require
+from tests.support.node import ROOT
 
 OLD = signing_key.load_private_key(hubs.SIGNING_KEY.read_bytes())
 NEW_ROOT = b"n" * 40
@@ -109,6 +113,44 @@ async def test_a_downstream_hub_needs_the_new_key_and_keeps_its_cache(tmp_path, 
         async with hubs.running(tmp_path / "hub", **settings) as hub:
             for name in ("pine", "oak"):
                 payload(await hub.nobody.get(f"/packages/{name}"), new)
+
+
+@pytest.mark.socket_only("uses three hubs")
+async def test_an_offline_hub_accepts_a_new_bundle_with_the_new_key(tmp_path, new):
+    pem, bundle = tmp_path / "upstream.pem", str(tmp_path / "bundle.tar")
+    async with hubs.running(tmp_path / "upstream") as upstream:
+        await (await upstream.user("author")).publish(package("oak"))
+        settings = mirrors.mirror_settings(upstream, (None, pem))
+        settings["hexhub_upstream_wait"] = "30000"
+        for key in (OLD, new):
+            pem.write_bytes(signing_key.public_key_pem(key))
+            if key is new:
+                async with operated(tmp_path / "offline", offline="true", **settings) as offline:
+                    assert (await offline("mirror", "import", bundle)).code != 0
+                    assert "current key" in (await offline("mirror", "export", bundle)).err
+            async with operated(tmp_path / "online", **settings) as online:
+                if key is OLD:
+                    assert (await online.hub.nobody.get("/tarballs/oak-1.0.0.tar")).status == 200
+                    await rotate(upstream, new)
+                done = await online("mirror", "export", bundle)
+                assert done.code == 0, done
+            async with operated(tmp_path / "offline", offline="true", **settings) as offline:
+                done = await offline("mirror", "import", bundle)
+                assert done.code == 0, done
+                payload(await offline.hub.nobody.get("/packages/oak"), key)
+                assert (await offline.hub.nobody.get("/tarballs/oak-1.0.0.tar")).status == 200
+
+
+def test_the_manual_verifies_an_attestation_offline(tmp_path, new):
+    for program in ("jq", "openssl"):
+        require(program)
+    page = (ROOT / "docs/operations/signing-key-rotation.md").read_text("utf-8")
+    (script,) = re.findall(r"```sh\n(jq .*?)```", page, flags=re.S)
+    statement = attestation.encode_statement("é.tar", bytes(32), {})
+    (tmp_path / "retired.pem").write_bytes(signing_key.public_key_pem(OLD))
+    for key, code in ((OLD, 0), (new, 1)):
+        (tmp_path / "saved.json").write_bytes(msgspec.json.encode(attestation.sign(statement, key)))
+        assert subprocess.run(["sh", "-c", script], cwd=tmp_path, check=False).returncode == code
 
 
 async def test_rotation_is_confirmed_listed_and_audited(node):
