@@ -64,8 +64,8 @@ def parse_time(text: str) -> datetime:
     text = text.strip().upper()
     if text.endswith("UTC"):
         text = text.removesuffix("UTC").rstrip() + "Z"
-    # A date alone could mean the start or the end of that day.
-    if re.match(r"[0-9-]{8,10}[T ][0-9]", text):
+    # A date alone could mean the start or the end of that day. Python reads 15.30 as 15:00:00.3.
+    if re.match(r"[0-9-]{8,10}[T ][0-9]{2}(?!(:?[0-9]{2})?[.,])", text):
         with suppress(ValueError, OverflowError):
             moment = datetime.fromisoformat(text)
             return moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)

@@ -52,7 +52,9 @@ at_option = click.option(
     help="Use the newest backup at or before this ISO 8601 time. The default time zone is UTC.",
 )
 include_incomplete = click.option(
-    "--include-incomplete", is_flag=True, help="Also consider backups that are missing objects."
+    "--include-incomplete",
+    is_flag=True,
+    help="In a directory, also consider files that are missing objects.",
 )
 
 
@@ -126,6 +128,14 @@ def create(
 def _require_complete(value: dict[str, Any]) -> None:
     if value["missing"]:
         raise Failed(f"{len(value['missing'])} objects are missing from the backup", PARTIAL)
+
+
+def _report_missing(location: Path | S3Url, value: dict[str, Any]) -> None:
+    """Fail if objects are missing, except for a file: existing scripts expect exit code 0."""
+    if isinstance(location, S3Url) or location.is_dir():
+        _require_complete(value)
+    elif value["missing"]:
+        click.echo(f"hexhub: {len(value['missing'])} objects are missing from the backup", err=True)
 
 
 def _write_backup(file: Path, pieces: Iterator[bytes]) -> tuple[int, read.VerifiedBackup]:
@@ -273,9 +283,9 @@ def verify(
 ) -> None:
     """Verify the integrity of a backup.
 
-    FILE may also be a directory or s3://BUCKET/PREFIX, which selects the newest complete backup.
+    FILE may also be a directory or s3://BUCKET/PREFIX, which selects the newest backup there.
     With --passphrase-file, also verifies its keys. Exit code 7: the backup is corrupt. Exit code
-    10: objects are missing from it.
+    10: objects are missing from the backup in a directory or bucket.
     """
 
     async def check() -> dict[str, Any]:
@@ -289,7 +299,7 @@ def verify(
 
     value = execute("verification", check())
     show(value, as_json, _format_summary(value))
-    _require_complete(value)
+    _report_missing(file, value)
 
 
 @backup.command("restore")
@@ -311,12 +321,12 @@ def restore(
 ) -> None:
     """Restore a backup into an empty DATA_DIR.
 
-    FILE may also be a directory or s3://BUCKET/PREFIX, which selects the newest complete backup.
+    FILE may also be a directory or s3://BUCKET/PREFIX, which selects the newest backup there.
     The node must be stopped. Objects are written to the configured STORAGE_TYPE, so a backup of
     local storage can be restored to S3.
     If a bucket or shared STORAGE_PATH already holds objects, the restored hub deletes nothing
     there until you run `hexhub storage claim`.
-    Exit code 10: the hub was restored without the listed objects.
+    Exit code 10: the hub was restored from a directory or bucket without the listed objects.
     """
     passphrase = _passphrase(passphrase_file)
 
@@ -331,7 +341,7 @@ def restore(
     if isinstance(file, S3Url) and not dry_run:
         text += "\nIf this hub replaces the original, resume backups with `hexhub backup claim`."
     show(value, as_json, text)
-    _require_complete(value)
+    _report_missing(file, value)
 
 
 async def _restore(

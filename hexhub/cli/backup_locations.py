@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import AsyncIterator, Coroutine
 from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -17,6 +17,7 @@ from hexhub.backup import InvalidBackup, catalog
 from hexhub.backup.incremental.bucket import MANIFESTS, BackupBucket, BucketUnavailable, connect
 from hexhub.backup.incremental.download import BucketBackup
 from hexhub.backup.restore import Backup, FileBackup
+from hexhub.cli.checks_local import now
 from hexhub.cli.node import Failed, Options
 from hexhub.errors import HubError, NotFound
 from hexhub.formats import s3_url
@@ -24,6 +25,7 @@ from hexhub.formats.s3_url import S3Url
 
 T = TypeVar("T")
 CORRUPT = 7
+CLOCK_TOLERANCE = timedelta(hours=1)
 
 
 class LocationType(click.Path):
@@ -53,20 +55,26 @@ class Selection:
         location = self.location
         if isinstance(location, S3Url):
             async with _connect(options, location) as bucket:
-                name = self._choose(await bucket.entries())
+                # Backups share their blobs, so no earlier one has an object that a later one lacks.
+                name = self._choose(await bucket.entries(), include_incomplete=True)
                 backup = BucketBackup(bucket, await bucket.read_manifest(name))
                 yield f"{location}/{MANIFESTS}{name}", backup
             return
         if location.is_dir():
-            location /= self._choose(catalog.list_directory(location))
+            entries = catalog.list_directory(location)
+            location /= self._choose(entries, include_incomplete=self.include_incomplete)
         elif self.at is not None:
             raise Failed("--at requires a directory or an S3 URL instead of a file", 2)
         yield str(location), FileBackup(location)
 
-    def _choose(self, entries: list[catalog.Entry]) -> str:
-        entry, skipped = catalog.select(
-            entries, self.at, include_incomplete=self.include_incomplete
-        )
+    def _choose(self, entries: list[catalog.Entry], *, include_incomplete: bool) -> str:
+        entry, skipped = catalog.select(entries, self.at, include_incomplete=include_incomplete)
+        if self.at is None and len(entries) > 1 and entry.at > now() + CLOCK_TOLERANCE:
+            raise Failed(
+                f"{entry.name} is dated in the future, so it may not be the newest backup: "
+                "check this machine's clock, or select a backup with --at",
+                2,
+            )
         if skipped:
             click.echo(
                 f"hexhub: using {entry.name}; newer incomplete backups skipped: {skipped}. "

@@ -30,10 +30,13 @@ def check_backups(options: Options) -> Iterator[Finding]:
     times = [each["created_at"] for each in status["backups"] if each["complete"]]
     if latest and not status["location"].startswith("s3://"):
         times.append(latest["at"])  # the file may be in another member's directory
-    newest = max(map(datetime.fromisoformat, times), default=None)
+    limit = timedelta(seconds=2 * status["interval_seconds"])
+    # A backup that a wrong clock dated in the future must not hide overdue ones.
+    plausible = (at for at in map(datetime.fromisoformat, times) if at - now() < limit)
+    newest = max(plausible, default=None)
     if newest is None:
         yield Finding(ABOUT, "note", f"none yet in {status['location']}", "hexhub backup run")
-    elif now() - newest > timedelta(seconds=2 * status["interval_seconds"]):
+    elif now() - newest > limit:
         yield Finding(ABOUT, "bad", f"overdue: created {newest:%Y-%m-%d %H:%M} UTC", RUN)
     else:
         yield Finding(ABOUT, "ok", f"created {newest:%Y-%m-%d %H:%M} UTC in {status['location']}")

@@ -8,9 +8,9 @@ from hexhub.backup import copied_tables
 from hexhub.backup.incremental import exclusion
 from hexhub.backup.incremental.schedule import BucketSchedule
 from hexhub.backup.schedule import IncompleteBackup, require_schedule
-from hexhub.domain.core import audit
+from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.operations import backups
-from hexhub.errors import StateConflict, Unavailable
+from hexhub.errors import MemberTooOld, StateConflict, Unavailable
 from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -41,6 +41,11 @@ async def list_backups(call: Call) -> StreamResponse:
         problem = exclusion.describe_problem(await schedule.read_ownership(hub.backup_source()))
     with hub.store.view() as view:
         latest = max(backups.outcomes(view).values(), key=lambda each: each.at, default=None)
+        if schedule.incremental and not problem:
+            try:  # an older leader treats the URL as a directory, and reports success
+                cluster_version.require(view, "0.3.0", "scheduled backups to S3")
+            except MemberTooOld as error:
+                problem = str(error)
     return json_response(
         {
             "location": schedule.location,

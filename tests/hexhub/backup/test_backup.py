@@ -347,7 +347,7 @@ async def test_the_verify_command_lists_missing_objects(filled, tmp_path):
     path = await backup(filled, tmp_path / "b")
     result = await asyncio.to_thread(CliRunner().invoke, verify, [str(path)])
     output = result.output
-    assert result.exception.exit_code == 10
+    assert result.exit_code == 0
     assert f"{path}: incomplete," in output
     assert f"missing  {lost.name}" in output
 

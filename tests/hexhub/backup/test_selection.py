@@ -107,3 +107,9 @@ def test_the_backup_bucket_defaults_to_the_storage_settings(tmp_path):
 def test_invalid_settings_are_refused(tmp_path, name, value):
     with pytest.raises(CannotStart, match=f"HEXHUB_BACKUP_{name}"):
         config.load({f"HEXHUB_BACKUP_{name}": value}, checkout=tmp_path)
+
+
+@pytest.mark.parametrize("time", ["15.30", "15:30,5", "1530.5Z"])
+def test_a_fraction_of_an_hour_or_minute_is_refused(time):
+    with pytest.raises(ValueError, match="must be a date and time"):
+        catalog.parse_time(f"2026-01-31 {time}")
