@@ -24,6 +24,8 @@ from bisect import bisect_left, insort
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Iterator
 from contextlib import asynccontextmanager
+from dataclasses import replace
+from datetime import timedelta
 from itertools import islice
 from pathlib import Path
 from unittest.mock import AsyncMock, patch
@@ -45,6 +47,7 @@ from hexhub.schema import PUBLIC, Downloads, Package, Release
 from hexhub.task_runner import TaskRunner
 
 PUBLISHES, DOWNLOADED, BULK_PUBLISHES = 5, 200, 500
+RUNS_PER_DAY = 288
 
 
 def checksum(number: int) -> bytes:
@@ -108,9 +111,9 @@ def with_distinct_objects(rows: Iterator[Record]) -> Iterator[Record]:
             yield row
 
 
-async def add_activity(hub: Hub, names: list[str], publishes: int) -> None:
+async def add_activity(hub: Hub, names: list[str], publishes: int, seed: int) -> None:
     """Add releases with two 20 KB objects and an audit record each, and count downloads."""
-    random_, today = random.Random(publishes), hub.now().date().isoformat()
+    random_, today = random.Random(seed), hub.now().date().isoformat()
     rows: list[Record] = []
     for name in random_.sample(names, publishes):
         tarball, docs = (hub.files.spool.small(random_.randbytes(20_000)) for _ in range(2))
@@ -122,7 +125,7 @@ async def add_activity(hub: Hub, names: list[str], publishes: int) -> None:
             )
         assert package is not None
         objects = {"outer_checksum": tarball.checksum, "docs_checksum": docs.checksum}
-        rows += [package, msgspec.structs.replace(release, version=f"99.0.{publishes}", **objects)]
+        rows += [package, msgspec.structs.replace(release, version=f"99.0.{seed}", **objects)]
         details = {"package": name}
         await hub.store.transact(
             audit.record, audit.OPERATOR, "release.publish", details, hub.now()
@@ -189,22 +192,31 @@ async def run(folder: Path, endpoint: str, packages: int) -> None:
     async with open_hub(folder, settings) as hub:
         schedule, results = hub.backups, []
         assert isinstance(schedule, BucketSchedule)
-        baseline_mb = memory_mb()
+        baseline_mb, now = memory_mb(), hub.now()
+        source = replace(hub.backup_source(), now=lambda: now)
 
-        async def back_up(name: str, *, rescan: bool = False) -> None:
-            await asyncio.sleep(1)  # backups are named by the second
-            work = schedule.run(hub.backup_source(), rescan=rescan)
-            results.append([name, *await measure(work, endpoint, baseline_mb)])
+        async def back_up(name: str | None, *, rescan: bool = False) -> None:
+            nonlocal now
+            now += timedelta(seconds=1)  # backups are named by the second
+            row = await measure(schedule.run(source, rescan=rescan), endpoint, baseline_mb)
+            if name:
+                results.append([name, *row])
 
         names = load.names(random.Random(load.SEED), packages)
         await schedule.claim(hub.backup_source())
         await back_up("First, without the objects")
         await back_up("Idle")
-        await add_activity(hub, names, PUBLISHES)
+        await add_activity(hub, names, PUBLISHES, 0)
         await back_up(f"{PUBLISHES} publishes, {DOWNLOADED} downloaded packages")
         await back_up("Rescan and pruning", rescan=True)
-        await add_activity(hub, names, BULK_PUBLISHES)
+        await add_activity(hub, names, BULK_PUBLISHES, 1)
         await back_up(f"{BULK_PUBLISHES} publishes")
+        for seed in range(2, RUNS_PER_DAY + 2):
+            await add_activity(hub, names, PUBLISHES, seed)
+            await back_up(None)
+        await back_up(f"Rescan that retains {RUNS_PER_DAY} more backups", rescan=True)
+        now += timedelta(days=2)
+        await back_up("Rescan that deletes them", rescan=True)
     head = (
         "Run",
         "CPU time",

@@ -15,10 +15,10 @@ import hashlib
 import threading
 import zlib
 from bisect import bisect_left
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 import msgspec
 
@@ -73,15 +73,21 @@ class Exporter(Generic[T]):
     """Exports a store repeatedly, one export at a time.
 
     `save` stores a chunk and returns a reference. `is_saved` returns whether an earlier reference
-    is still usable. Both run on a thread and must not wait for the network.
+    is still usable. Both run on a thread and must not wait for the network. `omit` maps a table
+    to a function that selects the rows to leave out, and that depends on the row alone.
     """
 
     def __init__(
-        self, store: Store, save: Callable[[Chunk], T], is_saved: Callable[[T], bool]
+        self,
+        store: Store,
+        save: Callable[[Chunk], T],
+        is_saved: Callable[[T], bool],
+        omit: Mapping[type[Record], Callable[[Any], bool]] | None = None,
     ) -> None:
         self._store = store
         self._save = save
         self._is_saved = is_saved
+        self._omit = omit or {}
         self._ranges: dict[bytes, _Range[T]] = {}
         self._lock = threading.Lock()
         self._changes: list[tuple[bytes, int]] = []
@@ -196,6 +202,12 @@ class Exporter(Generic[T]):
             if final is None:
                 rows.leave()
         table = self._store.schema.named(prefix[:-1].decode())
+        if table and (omit := self._omit.get(table.record)):
+            items = [
+                (key, row)
+                for key, row in items
+                if not omit(table.decode(state_machine.record_of(row)))
+            ]
         records = (table.decode(state_machine.record_of(row)) for _, row in items if table)
         data = msgspec.msgpack.encode(items)
         chunk = Chunk(start, data, table.record if table else None, records)

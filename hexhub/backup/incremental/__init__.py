@@ -1,6 +1,9 @@
 """Incremental backups in an S3 bucket. The keys below the configured prefix are:
 
     blobs/abc/abc…                  objects, table chunks and pages, by SHA-256
+    blobs/abc/abc….N                generation N of a blob whose earlier keys are in tombstones
+    tombstones/ID                   keys that a pruner may still delete (see inventory.py)
+    intents/hexhub-TIME.json        the pages of a manifest that may still arrive (see prune.py)
     manifests/hexhub-TIME.json      one per backup, written after everything that it references
     .hexhub-backup/                 ownership markers
 

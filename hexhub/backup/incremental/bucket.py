@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import aclosing, asynccontextmanager
+import copy
+import re
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import aclosing, asynccontextmanager, suppress
+from typing import NamedTuple, Self, TypeVar
 
 import msgspec
 
@@ -13,9 +16,19 @@ from hexhub.backup.incremental import manifest
 from hexhub.errors import NotFound, Unavailable
 from hexhub.storage import s3_client
 from hexhub.storage.damage import Damaged
-from hexhub.storage.s3 import Bucket, S3Storage
+from hexhub.storage.s3 import Bucket, S3Blob, S3Storage
 
-MANIFESTS = "manifests/"
+T = TypeVar("T")
+MANIFESTS, INTENTS, TOMBSTONES = "manifests/", "intents/", "tombstones/"
+_BLOB = re.compile(r"([0-9a-f]{3})/(\1[0-9a-f]{61})(?:\.([1-9][0-9]{0,8}))?")
+_TOMBSTONE = re.compile(r"[0-9a-f]{32}")
+
+
+class BlobKey(NamedTuple):
+    """One stored copy of a blob. Nearly all have generation 0."""
+
+    checksum: bytes
+    generation: int
 
 
 class BucketUnavailable(Unavailable):
@@ -29,8 +42,16 @@ class BackupBucket(S3Storage):
     pruning therefore never match each other's keys, however their prefixes overlap.
     """
 
+    _suffix = ""
+
+    def at_generation(self, generation: int) -> Self:
+        """The same connection, addressing this generation of each blob."""
+        bucket = copy.copy(self)
+        bucket._suffix = f".{generation}" if generation else ""
+        return bucket
+
     def _key_of_name(self, name: str) -> str:
-        return self._key_of(f"blobs/{name[:3]}/{name}")
+        return self._key_of(f"blobs/{name[:3]}/{name}{self._suffix}")
 
     def _marker_key(self, name: str) -> str:
         return self._key_of(f".hexhub-backup/{name}")
@@ -48,11 +69,37 @@ class BackupBucket(S3Storage):
             f"the backup bucket {self.bucket_name} is unavailable ({self.last_error}){hint}", 5
         )
 
-    async def entries(self) -> list[catalog.Entry]:
-        """The backups, oldest first."""
-        prefix = self._key_of(MANIFESTS)
-        async with aclosing(self._list(prefix)) as items:
-            names = [item["Key"].removeprefix(prefix) async for item in items]
+    async def blob_keys(self, checksum: bytes | None = None) -> AsyncGenerator[BlobKey]:
+        """Yield the keys of all blobs, or of all generations of one."""
+        folder = self._object_prefix
+        async with aclosing(self._list(self._key(checksum) if checksum else folder)) as items:
+            async for item in items:
+                if match := _BLOB.fullmatch(item["Key"].removeprefix(folder)):
+                    yield BlobKey(bytes.fromhex(match[2]), int(match[3] or 0))
+
+    async def open(self, checksum: bytes) -> S3Blob:
+        """Open any generation of a blob. Raises NotFound."""
+        with suppress(NotFound):
+            return await super().open(checksum)
+        generations = [key.generation async for key in self.blob_keys(checksum)]
+        if not generations:
+            raise NotFound
+        return await S3Storage.open(self.at_generation(max(generations)), checksum)
+
+    async def _names_in(self, folder: str) -> list[str]:
+        prefix = self._key_of(folder)
+        return [item["Key"].removeprefix(prefix) async for item in self._list(prefix)]
+
+    async def _read_json(self, name: str, kind: type[T]) -> T | None:
+        data = await self._read_key(self._key_of(name), SMALL_MAX)
+        try:
+            return None if data is None else msgspec.json.decode(data, type=kind)
+        except (msgspec.MsgspecError, UnicodeDecodeError) as error:
+            raise InvalidBackup(f"{self._key_of(name)} cannot be read: {error}") from None
+
+    async def entries(self, folder: str = MANIFESTS) -> list[catalog.Entry]:
+        """The backups, or with INTENTS the announced backups, oldest first."""
+        names = await self._names_in(folder)
         return sorted(filter(None, (catalog.parse_name(name, manifest.SUFFIX) for name in names)))
 
     async def read_manifest(self, name: str) -> manifest.Manifest:
@@ -69,9 +116,32 @@ class BackupBucket(S3Storage):
     async def delete_manifest(self, name: str) -> None:
         await self._delete_key(self._key_of(MANIFESTS + name))
 
-    async def delete_blob(self, checksum: bytes) -> None:
-        """Delete a blob. A versioned bucket retains it as a noncurrent version."""
-        await self._delete(checksum)
+    async def read_intent(self, name: str) -> list[bytes]:
+        """The pages of an announced backup. Raises InvalidBackup."""
+        return await self._read_json(INTENTS + name, list[bytes]) or []
+
+    async def write_intent(self, name: str, pages: list[bytes]) -> None:
+        await self._write_key(self._key_of(INTENTS + name), msgspec.json.encode(pages))
+
+    async def delete_intent(self, name: str) -> None:
+        await self._delete_key(self._key_of(INTENTS + name))
+
+    async def read_tombstones(self) -> set[BlobKey]:
+        """The keys in all tombstones. Raises InvalidBackup."""
+        keys: set[BlobKey] = set()
+        for name in filter(_TOMBSTONE.fullmatch, await self._names_in(TOMBSTONES)):
+            keys.update(await self._read_json(TOMBSTONES + name, list[BlobKey]) or ())
+        return keys
+
+    async def write_tombstone(self, name: str, keys: list[BlobKey]) -> None:
+        await self._write_key(self._key_of(TOMBSTONES + name), msgspec.json.encode(keys))
+
+    async def delete_tombstone(self, name: str) -> None:
+        await self._delete_key(self._key_of(TOMBSTONES + name))
+
+    async def delete_blob(self, checksum: bytes) -> bool:
+        """Delete a blob. Returns False after a retry, because the first request may still arrive."""
+        return not (await self._delete(checksum))["ResponseMetadata"].get("RetryAttempts")
 
     async def read_table_blob(self, checksum: bytes) -> bytes:
         """Read and verify a page or table chunk. Raises InvalidBackup."""

@@ -1,17 +1,21 @@
-"""Applies the retention policy, and deletes the blobs that no retained backup references."""
+"""Applies the retention policy, and deletes the blobs that no retained backup references.
+
+The manifest of a process that has lost its lease may still arrive. A writer therefore stores an
+intent before it confirms its lease, and pruning treats an intent like the backup that it announces.
+"""
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Awaitable, Callable
+from collections.abc import Iterator
 from datetime import datetime, timedelta
 from typing import TypeVar
 
 from hexhub.backup import InvalidBackup
 from hexhub.backup.catalog import Entry
-from hexhub.backup.incremental.bucket import BackupBucket
+from hexhub.backup.incremental.bucket import INTENTS, BackupBucket
 from hexhub.backup.incremental.checksums import ChecksumSet, for_each
 from hexhub.backup.incremental.exclusion import Lease
+from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.incremental.manifest import split_checksums
 from hexhub.derived import time_slices
 from hexhub.storage.s3 import DELETE_BATCH_SIZE
@@ -33,7 +37,7 @@ def select_retained(entries: list[Entry], now: datetime, days: int) -> set[Entry
 
 
 async def prune(
-    bucket: BackupBucket, lease: Lease, stored: ChecksumSet, newest: str, days: int
+    bucket: BackupBucket, lease: Lease, stored: Inventory, newest: str, days: int
 ) -> None:
     """Prune after the backup `newest`, and remove the deleted blobs from `stored`.
 
@@ -44,32 +48,56 @@ async def prune(
     if now is None:
         raise InvalidBackup(f"the bucket does not list {newest}, so its listing is unreliable")
     retained = select_retained(entries, now, days)
-    pages, needed = ChecksumSet(), ChecksumSet()
+    intents = await bucket.entries(INTENTS)
+    announced = retained.intersection(intents) | {
+        each
+        for each in set(intents).difference(entries)
+        if each in select_retained([*entries, each], now, days)
+    }
+    needed = await _mark(bucket, entries, retained, announced)
+    # Manifests go first, so that an interruption never leaves one without its blobs.
+    for delete, expired in (
+        (bucket.delete_manifest, [each.name for each in entries if each not in retained]),
+        (bucket.delete_intent, [each.name for each in intents if each not in announced]),
+    ):
+        for names in _batches(expired):
+            async with lease.confirmed():
+                await for_each(names, delete)
+    for keys in _batches(await stored.unused(needed)):
+        await stored.delete(bucket, lease, keys)
+
+
+async def _mark(
+    bucket: BackupBucket, entries: list[Entry], retained: set[Entry], announced: set[Entry]
+) -> ChecksumSet:
+    """The blobs of the retained and the announced backups."""
+    pages: set[bytes] = set()
+    announced_pages: set[bytes] = set()
+    needed = ChecksumSet()
 
     async def mark_manifest(entry: Entry) -> None:
         backup = await bucket.read_manifest(entry.name)
         if entry in retained:
             pages.update(backup.pages)
 
+    async def mark_intent(entry: Entry) -> None:
+        announced_pages.update(await bucket.read_intent(entry.name))
+
     async def mark_page(checksum: bytes) -> None:
-        page = await bucket.read_page(checksum)
+        try:
+            page = await bucket.read_page(checksum)
+        except InvalidBackup:
+            if checksum in pages:
+                raise
+            return  # the intent itself arrived too late, so its writer sent no manifest
         referenced = split_checksums(checksum + page.chunks + page.objects)
         await time_slices.gather(map(needed.add, referenced))
 
-    async def delete_blob(checksum: bytes) -> None:
-        stored.discard(checksum)  # first, because a failed request may still take effect
-        await bucket.delete_blob(checksum)
-
     await for_each(entries, mark_manifest)
-    await for_each(pages, mark_page)
-    # Manifests go first, so that an interruption never leaves one without its blobs.
-    expired = [each.name for each in entries if each not in retained]
-    await _delete_all(lease, expired, bucket.delete_manifest)
-    unused = await asyncio.to_thread(lambda: [each for each in stored if each not in needed])
-    await _delete_all(lease, unused, delete_blob)
+    await for_each(announced, mark_intent)
+    await for_each(pages | announced_pages, mark_page)
+    return needed
 
 
-async def _delete_all(lease: Lease, items: list[T], delete: Callable[[T], Awaitable[None]]) -> None:
-    for start in range(0, len(items), DELETE_BATCH_SIZE):
-        async with lease.confirmed():
-            await for_each(items[start : start + DELETE_BATCH_SIZE], delete)
+def _batches(items: list[T]) -> Iterator[list[T]]:
+    return (items[at : at + DELETE_BATCH_SIZE] for at in range(0, len(items), DELETE_BATCH_SIZE))

@@ -130,7 +130,7 @@ class BucketSchedule(Schedule):
             cache = self._cache = None
         uploader = Uploader(source.node, self.scratch)
         try:
-            await uploader.list_blobs(bucket)
+            await uploader.stored.load(bucket)
         except BaseException:
             uploader.close()
             raise

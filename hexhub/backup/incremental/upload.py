@@ -6,9 +6,9 @@ import asyncio
 import hashlib
 import shutil
 import zlib
-from collections.abc import Iterator
-from contextlib import aclosing
+from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 import msgspec
@@ -20,8 +20,10 @@ from hexhub.backup.incremental import manifest
 from hexhub.backup.incremental.bucket import BackupBucket
 from hexhub.backup.incremental.checksums import ChecksumSet, for_each
 from hexhub.backup.incremental.exclusion import Lease
-from hexhub.domain.core import objects
+from hexhub.backup.incremental.inventory import Inventory
+from hexhub.domain.core import mail_queue, objects
 from hexhub.errors import NotFound, TooLarge
+from hexhub.schema import Mail
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.damage import Damaged
 from hexhub.storage.hybrid import HybridStorage
@@ -30,6 +32,7 @@ from hexhub.storage.spool import Spool
 
 CHUNKS_PER_PAGE = 8
 IN_MEMORY = 256 << 10
+EXPORTS_MAX = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,17 +51,13 @@ class Uploader:
     def __init__(self, node: Node, folder: Path) -> None:
         self._node = node
         self._folder = folder
-        self._exporter = Exporter(node.store, self._save_chunk, self._is_saved)
+        self._exporter = Exporter(
+            node.store, self._save_chunk, self._is_saved, omit={Mail: mail_queue.may_contain_secret}
+        )
         self._staged: dict[bytes, Spooled] = {}
         self._complete_pages: set[bytes] = set()
-        self.stored = ChecksumSet()
+        self.stored = Inventory()
         self.close = self._exporter.close
-
-    async def list_blobs(self, bucket: BackupBucket) -> None:
-        """Load the inventory. Call this once, before the first upload."""
-        async with aclosing(bucket.names()) as names:
-            async for checksum, _, _ in names:
-                self.stored.add(checksum)
 
     async def upload(
         self,
@@ -75,27 +74,33 @@ class Uploader:
         storage = source.storage
         storage = storage.bucket if isinstance(storage, HybridStorage) else storage
         missing: list[bytes] = []
+        upload = partial(self.stored.upload, bucket)
 
         async def copy(checksum: bytes) -> None:
             if staged := self._staged.get(checksum):
-                await bucket.upload(staged)
+                await upload(staged)
                 progress(staged.size)
-            elif (size := await _copy_object(storage, spool, bucket, checksum)) is None:
+            elif (size := await _copy_object(storage, spool, upload, checksum)) is None:
                 missing.append(checksum)
-                return
             else:
                 progress(size)
-            self.stored.add(checksum)
 
         try:
-            export = await self._exporter.export(
-                lambda view: write.build_header(
-                    source, status, view, passphrase, tables_only=False
-                ),
-                lease.renew,
-            )
-            pages, absent = await asyncio.to_thread(self._plan, export.chunks)
-            await for_each(absent, copy)
+            # An object may be deleted with its row after the export. It is only lost if the next
+            # export still references it.
+            for _ in range(EXPORTS_MAX):
+                missed_before = set(missing)
+                missing.clear()
+                export = await self._exporter.export(
+                    lambda view: write.build_header(
+                        source, status, view, passphrase, tables_only=False
+                    ),
+                    lease.renew,
+                )
+                pages, absent = await asyncio.to_thread(self._plan, export.chunks)
+                await for_each(absent, copy)
+                if missed_before.issuperset(missing):
+                    break
         finally:
             self._staged = {}
             await asyncio.to_thread(shutil.rmtree, self._folder, ignore_errors=True)
@@ -109,6 +114,7 @@ class Uploader:
         )
         name = catalog.format_name(backup.header.created_at, manifest.SUFFIX, complete=not missing)
         data = manifest.encode(backup)
+        await bucket.write_intent(name, pages)
         async with lease.confirmed():
             await bucket.write_manifest(name, data)
         progress(len(data))
@@ -159,7 +165,7 @@ def _paginate(chunks: list[_SavedChunk]) -> Iterator[manifest.Page]:
 
 
 async def _copy_object(
-    storage: Storage, spool: Spool, bucket: BackupBucket, checksum: bytes
+    storage: Storage, spool: Spool, upload: Callable[[Spooled], Awaitable[None]], checksum: bytes
 ) -> int | None:
     """Copy an object and return its size; None if it is missing or corrupt. An outage raises."""
     try:
@@ -168,7 +174,7 @@ async def _copy_object(
         async with spool.take(blob.chunks(0, blob.size), blob.size, in_memory=IN_MEMORY) as spooled:
             if spooled.checksum != checksum:
                 return None
-            await bucket.upload(spooled)
+            await upload(spooled)
             return spooled.size
     except (NotFound, Damaged, TooLarge):
         return None

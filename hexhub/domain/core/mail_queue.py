@@ -191,5 +191,10 @@ def newest(view: View, count: int) -> list[Mail]:
     return list(islice(view.scan(Mail, reverse=True), count))
 
 
+def may_contain_secret(mail: Mail) -> bool:
+    """Whether the row still has its link, which may reset a password or accept an invitation."""
+    return "link" in mail.values
+
+
 def _moment(moment: datetime) -> str:
     return moment.astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")

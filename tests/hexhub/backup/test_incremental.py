@@ -4,16 +4,19 @@ import asyncio
 import hashlib
 import json
 import random
+import zlib
 from datetime import timedelta
 
 import msgspec
 import pytest
 
+from cluster import View
 from hexhub.backup import reencryption
-from hexhub.backup.incremental import manifest
+from hexhub.backup.incremental import manifest, upload
 from hexhub.backup.incremental.bucket import BackupBucket, connect
 from hexhub.backup.incremental.exclusion import NotOwner
 from hexhub.cli.checks_backups import check_backups
+from hexhub.domain.core import mail_queue
 from hexhub.domain.operations import backups
 from hexhub.errors import StateConflict, Unavailable
 from hexhub.schema import Release
@@ -86,6 +89,8 @@ async def site(s3_server, tmp_path, monkeypatch):
         }
         async with operated(tmp_path / "old", **settings) as node:
             site = Site(node, bucket, faults, settings, tmp_path)
+            for module in ("backup_locations", "checks_backups"):
+                monkeypatch.setattr(f"hexhub.cli.{module}.now", site.hub.now)
             site.acorn = await publish(node.hub, "acorn")
             yield site
 
@@ -106,7 +111,7 @@ async def test_a_run_uploads_only_changes_and_the_manifest_last(site, monkeypatc
     site.node.hub.clock.ahead += timedelta(minutes=5)
     site.schedule._cache = None  # as on a new leader
     await run_task(site.node.hub, "backup")
-    assert [method for method, _ in site.faults.seen].count("PUT") == 3
+    assert [method for method, _ in site.faults.seen].count("PUT") == 4
 
 
 async def test_restore_at_a_time_and_resume_backups_after_a_claim(site):
@@ -219,9 +224,10 @@ async def test_an_incomplete_backup_fails_and_displaces_nothing(site):
         assert (await site.node("backup", "run")).code == 10
     assert (site.schedule.failures, site.schedule.last) == (2, last)
     assert (await doctor(site.node)).startswith("bad")
-    output = await site.offline("verify")
-    assert (output.code, complete in output.out, "skipped" in output.err) == (0, True, True)
-    assert (await site.offline("verify", "--include-incomplete")).code == 10
+    assert (await site.schedule.verify(complete, lambda _: None)).missing == ()
+    for command in ("verify", "restore"):  # one lost object must not roll back three days
+        output = await site.offline(command)
+        assert (output.code, (await site.names())[-1] in output.out) == (10, True)
     path.write_bytes(birch)
     await site.back_up()
     assert await site.bucket.missing([checksum(birch)]) == []
@@ -330,6 +336,108 @@ async def test_a_displaced_run_neither_commits_nor_deletes(site, monkeypatch, ri
     assert "DELETE" not in dict(site.faults.seen)
 
 
+@pytest.mark.parametrize("successor", ["same process", "other member"])
+@pytest.mark.parametrize("retried", [False, True])
+async def test_a_late_deletion_never_damages_a_later_backup(site, monkeypatch, successor, retried):
+    await site.back_up()
+    with site.hub.store.view() as view:
+        (release,) = view.scan(Release)
+    delete, delayed = BackupBucket._delete, []
+
+    async def delay(bucket, blob):
+        if blob != checksum(site.acorn):
+            return await delete(bucket, blob)
+        delayed.append(bucket._key(blob))
+        if not retried:
+            raise Unavailable("no response")
+        await delete(bucket, blob)
+        return {"ResponseMetadata": {"RetryAttempts": 1}}
+
+    for _ in range(2):  # the replacement key is condemned too
+        await site.delete_releases()
+        with monkeypatch.context() as patch:
+            patch.setattr(BackupBucket, "_delete", delay)
+            await site.back_up(days=3)
+        if successor == "other member":
+            await site.take_lease()
+        await site.hub.store.transact(lambda tx: tx.put(release))
+        name = (await site.back_up()).file
+        for key in delayed:
+            await site.bucket._delete_key(key)
+        assert (await site.schedule.verify(name, lambda _: None)).objects == 1
+    assert len(set(delayed)) == 2
+
+    await site.delete_releases()
+    await site.back_up(days=3)
+    keys = await site.keys()
+    assert not any(checksum(site.acorn).hex() in key for key in keys)
+    assert sum("/tombstones/" in key for key in keys) == 2
+
+
+@pytest.mark.parametrize("request_name", ["write_manifest", "write_intent"])
+async def test_a_late_manifest_is_restorable_and_does_not_block_pruning(
+    site, monkeypatch, request_name
+):
+    delayed = []
+
+    async def delay(bucket, *arguments):
+        delayed.extend(arguments)
+        raise Unavailable("no response")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(BackupBucket, request_name, delay)
+        with pytest.raises(Unavailable):
+            await site.back_up()
+    await site.delete_releases()
+    await site.take_lease()
+    await site.back_up()
+    await getattr(site.bucket, request_name)(*delayed)
+    assert (await site.back_up(hours=23, minutes=1)).warning is None
+    for name in await site.names():
+        assert (await site.schedule.verify(name, lambda _: None)).missing == ()
+    await site.back_up(days=3)
+    assert await site.bucket.missing([checksum(site.acorn)]) != []
+    assert sum("/intents/" in key for key in await site.keys()) == 1
+
+
+async def test_a_package_that_is_removed_during_a_run_does_not_fail_it(site, monkeypatch):
+    async def remove_first(*arguments):
+        await site.delete_releases()
+        path_of(site.folder / "old/data/storage", site.acorn).unlink()
+        return await copy_object(*arguments)
+
+    copy_object = upload._copy_object
+    monkeypatch.setattr(upload, "_copy_object", remove_first)
+    summary = await site.schedule.verify((await site.back_up()).file, lambda _: None)
+    assert (summary.objects, summary.missing) == (0, ())
+
+
+async def test_a_backup_dated_in_the_future_is_not_taken_for_the_newest(site):
+    await site.back_up(days=365)
+    newest = await site.back_up(days=-365)
+    output = await site.offline("restore")
+    assert (output.code, "dated in the future" in output.err) == (2, True)
+    assert newest.file in (await site.offline("verify", "--at", newest.at.isoformat())).out
+    site.node.hub.clock.ahead += timedelta(hours=1)
+    assert "overdue" in await doctor(site.node)
+
+
+async def test_the_bucket_holds_no_queued_password_reset_link(site):
+    for values in ({"link": "/password/new?key=secret-token"}, {"name": "harmless"}):
+        mail = ("mara@example.org", "password_reset", values, site.hub.now())
+        await site.hub.store.transact(mail_queue.queue, *mail)
+    rows = b""
+    for page in (await site.bucket.read_manifest((await site.back_up()).file)).pages:
+        for chunk in manifest.split_checksums((await site.bucket.read_page(page)).chunks):
+            rows += zlib.decompress(await site.bucket.read_table_blob(chunk))
+    assert (b"harmless" in rows, b"secret-token" in rows) == (True, False)
+
+
+async def test_doctor_fails_while_an_older_member_could_lead(site, monkeypatch):
+    monkeypatch.setattr(View, "schema_number", 2)
+    assert "bad: Cannot enable scheduled backups to S3" in await doctor(site.node)
+
+
 async def test_backups_and_storage_can_share_a_prefix(site, s3_server):
     settings = site.settings | storage_settings(s3_server, site.bucket.bucket_name, "hybrid")
     async with operated(site.folder / "shared", **settings) as node:
@@ -362,3 +470,15 @@ async def test_the_commands_accept_a_directory(tmp_path):
         for words in (["list"], ["list", str(folder)], ["verify", str(folder)]):
             assert name in (await node("backup", *words)).out
         assert (await node("backup", "claim")).code == 5
+
+
+async def test_an_incomplete_file_restores_with_exit_code_0_as_in_earlier_releases(tmp_path):
+    folder, secret = tmp_path / "backups", {"SECRET_KEY_BASE": "s" * 64}
+    async with operated(tmp_path, hexhub_backup_dir=str(folder), **secret) as node:
+        path_of(tmp_path / "data/storage", await publish(node.hub, "acorn")).unlink()
+        assert (await node("backup", "run")).code == 10
+    (file,) = folder.iterdir()
+    for code, *words in ((0, file), (3, folder), (10, folder, "--include-incomplete")):
+        environ = secret | {"DATA_DIR": str(tmp_path / str(code))}
+        done = await asyncio.to_thread(run, "backup", "restore", *map(str, words), environ=environ)
+        assert (done.code, "1 objects are missing" in done.err) == (code, code != 3)
