@@ -12,7 +12,6 @@ from urllib.parse import quote
 import click
 
 from hexhub.cli.failures import AccessDenied, Failed
-from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.progress import Progress
 from hexhub.cli.transport import Request, Response, SocketTransport, Transport
 from hexhub.formats.control_characters import for_terminal
@@ -28,7 +27,7 @@ def wait(
     transport: Transport, id: str, unit: str = "items", *, lost_code: int = UNAVAILABLE
 ) -> dict[str, Any]:
     """Return the job once it has ended. Raises Failed if it is lost or stays unreachable."""
-    bar, advice = Progress(unit), with_hub(f"run `hexhub job attach {id}`")
+    bar, advice = Progress(unit), f"run `hexhub job attach {id}`"
     failing_since = None
     try:
         while True:

@@ -12,7 +12,6 @@ import click
 
 from hexhub.cli import job_polling
 from hexhub.cli.failures import ConnectionFailed, Failed, NotConnected
-from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.remote.connection import is_json, is_replayable
 from hexhub.cli.transport import Request, Response, Transport
 from hexhub.formats.admin_requests import (
@@ -87,8 +86,8 @@ class ClusterTransport:
                         raise
                     if not delays or time.time() > deadline:
                         if behavior.job and request.method != "GET":
-                            advice = with_hub("If the job has started, `hexhub job list` shows it")
-                            raise ConnectionFailed(f"{error}. {advice}") from None
+                            text = f"{error}. If the job has started, `hexhub job list` shows it"
+                            raise ConnectionFailed(text) from None
                         raise
                 else:
                     self._connected = True

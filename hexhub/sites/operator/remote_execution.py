@@ -10,14 +10,14 @@ from hexhub.formats.admin_requests import KEY_HEADER, NODE_HEADER, Scope, behavi
 from hexhub.http import forwarding
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Handler
-from hexhub.sites.operator import command_jobs
+from hexhub.sites.operator import cluster, command_jobs
 from hexhub.storage.peers import PeerStorage
 
 
 async def execute(call: Call, handler: Handler) -> StreamResponse:
     """Run `handler` on the requested node. Raises NodeRequired, and the errors of `forward`."""
     node, headers = call.hub.node, call.request.headers
-    target = headers.get(NODE_HEADER)
+    target = headers.get(NODE_HEADER, _substitute(call))
     if target is not None and target != node.settings.name:
         return await forwarding.forward(call, target)
     behavior = behavior_of(call.route.method, call.route.pattern.removeprefix(ADMIN_API))
@@ -32,6 +32,15 @@ async def execute(call: Call, handler: Handler) -> StreamResponse:
     if behavior.job and headers.get(KEY_HEADER):
         return await command_jobs.run(call, behavior, handler)
     return await handler(call)
+
+
+def _substitute(call: Call) -> str | None:
+    """Return another voter if the load balancer chose the member that the request removes."""
+    node, own_name = call.hub.node, call.hub.node.settings.name
+    if call.route.handler is not cluster.remove or call.path["name"] != own_name:
+        return None
+    voters = (each.name for each in node.status().members if each.reachable and not each.replica)
+    return next((name for name in voters if name != own_name), None)
 
 
 def _changes_one_node(call: Call, scope: Scope) -> bool:
