@@ -17,12 +17,11 @@ from hexhub.domain.accounts import scopes
 from hexhub.formats.admin_requests import KEY_HEADER, NODE_HEADER, behavior_of
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Access, Route
-from hexhub.sites.operator import paging
+from hexhub.sites.operator import paging, response_schemas
 from hexhub.sites.operator.pipeline import READ, WRITE, json_response, operator_pipeline
 from hexhub.sites.operator.specs import BYTES, JSON, Spec, is_required, spec_of
 
 _PERMISSIONS = {READ: scopes.ADMIN_READ, WRITE: scopes.ADMIN}
-_JOB = {"description": "The request runs as a job. Poll its `Location`.", "content": {JSON: {}}}
 _ERROR = {
     "description": "The request failed.",
     "content": {
@@ -86,11 +85,7 @@ def _operation(route: Route) -> dict[str, object]:
         "description": f"{details}\n\nRequires the `{permission}` permission.".strip(),
         "security": [{"bearer": [permission]}],
         "parameters": list(_parameters(route, spec)),
-        "responses": {
-            str(spec.status): _success(spec),
-            **({"202": _JOB} if behavior_of(route.method, route.pattern).job else {}),
-            "default": {"$ref": "#/components/responses/Error"},
-        },
+        "responses": _responses(route, spec),
     }
     if spec.upload:
         operation["requestBody"] = {"required": True, "content": {BYTES: {}}}
@@ -128,12 +123,20 @@ def _parameters(route: Route, spec: Spec) -> Iterator[dict[str, object]]:
         yield {"name": name, "in": "header", "description": text, "schema": {"type": "string"}}
 
 
-def _success(spec: Spec) -> dict[str, object]:
-    if not spec.paginated:
-        return {"description": "The result.", "content": {spec.produces: {}}}
-    link = {"description": 'The next page (`rel="next"`), if any.', "schema": {"type": "string"}}
-    return {
-        "description": "One page of the list.",
-        "headers": {"Link": link},
-        "content": {JSON: {"schema": {"type": "array", "items": {}}}},
-    }
+def _responses(route: Route, spec: Spec) -> dict[str, object]:
+    schemas = response_schemas.load()
+    media = {"schema": schemas[f"{route.method} {route.pattern}"]} if spec.produces == JSON else {}
+    success: dict[str, object] = {"description": "The result.", "content": {spec.produces: media}}
+    if spec.paginated:
+        link = {
+            "description": 'The next page (`rel="next"`), if any.',
+            "schema": {"type": "string"},
+        }
+        success |= {"description": "One page of the list.", "headers": {"Link": link}}
+    responses: dict[str, object] = {str(spec.status): success}
+    if behavior_of(route.method, route.pattern).job:
+        responses["202"] = {
+            "description": "The request runs as a job. Poll its `Location`.",
+            "content": {JSON: {"schema": schemas["GET /jobs/{id}"]}},
+        }
+    return responses | {"default": {"$ref": "#/components/responses/Error"}}

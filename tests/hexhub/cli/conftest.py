@@ -5,6 +5,7 @@ import inspect
 import pytest
 
 from tests.hexhub.cli import commands
+from tests.hexhub.sites.operator.conftest import validate_admin_responses  # noqa: F401
 
 
 def pytest_generate_tests(metafunc):

@@ -10,6 +10,7 @@ import pytest
 from hexhub.domain.auth import job_keys
 from hexhub.schema import AuditRecord, Publisher
 from hexhub.sites import operator
+from hexhub.sites.operator import response_schemas
 from hexhub.sites.operator.pipeline import LOCAL, READ
 from hexhub.sites.operator.specs import spec_of
 from hexhub.tasks.webhooks_payloads import summarize
@@ -313,7 +314,14 @@ async def test_openapi_document_describes_every_remote_route(hub):
     ids = {operation["operationId"] for path in paths.values() for operation in path.values()}
     assert len(ids) == len(ROUTES)
     assert all(paths[route.pattern][route.method.lower()]["summary"] for route in ROUTES)
+    assert set(response_schemas.load()) == {
+        f"{route.method} {route.pattern}"
+        for route in ROUTES
+        if spec_of(route.handler).produces == hubs.JSON
+    }
     create = paths["/users"]["post"]
+    created = create["responses"]["201"]["content"][hubs.JSON]["schema"]
+    assert created["properties"]["link"] == {"type": ["string", "null"]}
     assert create["requestBody"]["content"][hubs.JSON]["schema"]["required"] == ["name", "email"]
     assert create["security"] == [{"bearer": ["admin"]}]
     parameters = paths["/users"]["get"]["parameters"]

@@ -1,0 +1,232 @@
+# The successful JSON responses of the admin API. response_schemas.py converts them to JSON Schema,
+# and the tests validate the responses that they receive.
+#
+# [T] is an array, {"*": T} is a map, `a|b` is either type, and a field `name~` may be absent.
+
+shared:
+  user: &user {username: str, email: str|null, email_verified: bool, admin: bool, disabled: bool,
+    suspended_by: [str], password: bool, created_at: time}
+  key: &key {name: str, permissions: [str], made_by: str|null, revoke_at: time|null,
+    created_at: time, used_at: time|null}
+  grant: &grant {kind: str, organization: str, name: str, created_by: str, created_at: time,
+    command: str}
+  acceptance: &acceptance {organization: str, project: str|null, advisory: str, reason: str,
+    expires_on: str, expired: bool, accepted_by: str, accepted_at: time}
+  hook: &hook {id: str, address: str, format: str, events: [str], active: bool,
+    off_because: str|null, created_by: str, inserted_at: time, updated_at: time}
+  delivery: &delivery {id: str, event: str, state: str, attempts: int, status: int|null,
+    duration_ms: int, answer: str, error: str|null, next_try_at: time|null, inserted_at: time,
+    tried_at: time|null}
+  client: &client {client_id: str, name: str, confidential: bool, grants: [str],
+    redirect_uris: [str], scopes: [str]}
+  invitation: &invitation {email: str, role: str, mailed: bool, created_by: str, inserted_at: time,
+    expires_at: time}
+  job: &job {id: str, kind: str, about: str, state: str, done: int, total: int|null, failed: int,
+    result: str, command: bool, node: str, started_by: str, started_at: time, ended_at: time|null}
+  member: &member {organization: str, username: str, role: str}
+  file_result: &file_result {path: str, status: str, why: str}
+  cached_file: &cached_file {path: str, size: int, sha256: str, etag: str|null, upstream: str,
+    fetched_at: time, removed_at: time|null, checked_at: time, used_at: time}
+  allowed_name: &allowed_name {repository: str, name: str, wins: str, created_at: time}
+  network: &network {network: str, rule: str, reason: str, created_at: time}
+  policy: &policy {name: str, description: str|null, visibility: str, repositories: [object]}
+  publisher: &publisher {id: str, repository: str, package: str, issuer: str, claims: object,
+    workflow: str|null, environment: str|null, repositories: [str], created_by: str,
+    created_at: time}
+  publishing: &publishing {secret_scan~: str|null, approvals: int, secret_scan_ignore: [str],
+    lowering: object|null}
+  quota: &quota {repository: str, bytes: int|null, used_bytes: int, packages: int|null,
+    used_packages: int, updated_at: time}
+  package: &package {repository: str, name: str, versions: [str], owners: [str], downloads: int,
+    updated_at: time}
+  extent: &extent {packages: [str], members: [str], keys: int, policies: int,
+    left_without_owner: [str]}
+  retention: &retention {keep: int, keep_days: int, only: str}
+  effective: &effective {rules: object|null, origin: str|null, summary: str}
+  rule: &rule {repository: str, id: str, kind: str, pattern: str, requirement: str|null,
+    value: str|null, created_at: time}
+  signing_key: &signing_key {fingerprint: str, pem: str, activated_at: time|null,
+    retired_at: time|null}
+  group: &group {group: str, right: str, organization: str|null, role: str, created_at: time}
+  storage: &storage {cluster: str, ownership: str, owner: object|null, other_writers: [object],
+    problem: str|null, halted: str|null, damaged: int, missing: int}
+
+routes:
+  GET /users/{name}/access: {username: str, state: str, admin: bool, organizations: [{name: str,
+    role: str, groups: [str]}], packages: [{name: str, level: str, through: str|null}],
+    keys: [{name: str, permissions: [str], last_used_at: time|null, expires_at: time|null}],
+    sessions: [{kind: str, name: str|null, expires_at: time}], approvals: array, grants: [*grant]}
+  GET /grants/review: [{<<: *grant, reason: str}]
+  POST /users: {user: *user, link: str|null, link_signs_in: bool}
+  GET /users: [*user]
+  POST /users/{name}/password: {user~: *user, link: str|null}
+  POST /users/{name}/verify-email: {username: str, email: str, verified: bool}
+  POST /users/{name}/disable: {user: *user}
+  POST /users/{name}/enable: {user: *user}
+  POST /users/{name}/suspend: {user: *user}
+  POST /users/{name}/resume: {user: *user}
+  POST /users/{name}/admin: {user: *user}
+  POST /keys: {key: *key, secret: str}
+  GET /keys: [*key]
+  DELETE /keys/{name}: {key: *key}
+  POST /keys/{name}/permissions: {key: *key}
+  GET /keys/narrowed: [{organization: str, name: str, allow_again: str}]
+  POST /orgs: {name: str}
+  GET /orgs: [{name: str, members: {"*": str}, created_at: time}]
+  GET /unattended: [{name: str, hub: bool}]
+  GET /public-key: {pem: str, fingerprint: str}
+  POST /advisories: {read: int, changed: [str]}
+  GET /advisories: [{id: str, summary: str, rating: str|null, packages: [str], withdrawn: bool}]
+  GET /accepted-advisories/{organization}: [*acceptance]
+  PUT /accepted-advisories/{organization}/{advisory}: *acceptance
+  DELETE /accepted-advisories/{organization}/{advisory}: {revoked: str}
+  GET /audit: [{place: int, previous: str|null, moment: time, by: str, n: str, action: str,
+    params: object, user: str|null, organization: str|null, package: str|null, key: str|null,
+    ip: str, user_agent: str, hash: str|null}]
+  POST /secret/repair: {rewrapped: int, unreadable: [{name: str, fix: str}]}
+  GET /secret/status: {stale: bool, unreadable: array|null}
+  GET /cluster: {node: str, cluster: str|null, role: str, replica: bool, stale_seconds: float|null,
+    leader: str|null, term: int, quorum: bool, applied: int, commit: int, members: [{name: str,
+    role: str, replica: bool, reachable: bool, applied: int, lag: int, address: str, version: str}],
+    blobs_behind: int, version: str, disk_free: int|null, removed: bool, former_member: bool,
+    drained: bool, schema: int, waits_for: str, refused: {"*": str}}
+  GET /cluster/clocks: {"*": float|null}
+  POST /cluster/leave: {left: str}
+  POST /cluster/drain: {node: str, drained: bool, leader: str|null}
+  POST /cluster/undrain: {node: str, drained: bool, leader: str|null}
+  GET /tasks: [{name: str, state: str, last_success: time|null, failures: int,
+    consecutive_failures: int, last_error: str|null}]
+  POST /cluster/members/{name}/remove: {removed: str}
+  POST /cluster/members/{name}/promote: {member: str, role: str, pending_objects: int}
+  POST /cluster/members/{name}/demote: {member: str, role: str, pending_objects: int}
+  POST /cluster/transfer: {leader: str|null}
+  POST /cluster/snapshot: {folder: str}
+  GET /hooks: [*hook]
+  POST /hooks: {<<: *hook, secret: str}
+  POST /hooks/{id}/active: *hook
+  POST /hooks/{id}/secret: {<<: *hook, secret: str}
+  DELETE /hooks/{id}: {id: str}
+  POST /hooks/{id}/test: *delivery
+  GET /hooks/{id}/deliveries: [*delivery]
+  POST /hooks/{id}/deliveries/{delivery}/redeliver: *delivery
+  GET /health/{check}: {status: int, body: object}
+  GET /setup: object
+  PUT /setup: [{sign: str, part: str, before: any, after: any}]
+  GET /setup/file: object|null
+  GET /whoami: {username: str, permission: str, credential: str, name: str|null,
+    expires_at: time|null, url: str, node: str, version: str}
+  POST /users/{name}/two-factor/off: {username: str}
+  POST /users/{name}/sessions/end: {username: str}
+  POST /users/{name}/unlink: {username: str, issuer: str, subject: str}
+  POST /users/{name}/delete: {username: str}
+  GET /clients: [*client]
+  POST /clients: {<<: *client, client_secret: str|null}
+  POST /clients/{client}/remove: {sessions: int}
+  POST /import/release: {package: str, version: str, clash~: str, state: str}
+  GET /import/releases: [{version: str, outer: str, retired: bool, docs: bool}]
+  POST /import/docs: {state: str}
+  POST /import/owner: {state: str}
+  POST /import/retirement: {state: str}
+  GET /orgs/{organization}/invitations: [*invitation]
+  POST /orgs/{organization}/invitations: {<<: *invitation, link~: str|null}
+  DELETE /orgs/{organization}/invitations/{email}: {email: str}
+  GET /jobs: [*job]
+  GET /jobs/{id}: *job
+  GET /jobs/{id}/result: {<<: *job, response: object|null}
+  POST /jobs/{id}/stop: *job
+  GET /orgs/{organization}/members: [{<<: *member, groups: [str]}]
+  GET /orgs/{organization}/expected: [{name: str, role: str}]
+  POST /orgs/{organization}/members: *member
+  POST /orgs/{organization}/members/{who}: *member
+  DELETE /orgs/{organization}/members/{who}: {username: str, keys_left: [str],
+    canceled_invitations: [str], canceled_approvals: [str], remaining_grants: [*grant]}
+  POST /mirror/fetch: [*file_result]
+  POST /mirror/lists: [*file_result]
+  GET /mirror/kept: [*cached_file]
+  POST /mirror/bring: *file_result
+  POST /mirror/verify: *file_result
+  POST /mirror/evict: [*cached_file]
+  GET /mirror/stats: {kept: {"*": {files: int, bytes: int}}, quota: int|null, removed_upstream: int,
+    answers: {"*": int}, refused: {"*": int}, upstream: {url: str, offline: bool, key_unknown: bool,
+    circuit: str, last_error: str|null, requests: {"*": int}, under_way: int}}
+  GET /names/allowed: [*allowed_name]
+  POST /names/allowed: *allowed_name
+  DELETE /names/allowed/{repository}/{name}: {repository: str, name: str}
+  GET /names/clashes: [{repository: str, name: str, clash: str}]
+  GET /names/reserved: [{pattern: str, created_at: time}]
+  POST /names/reserved: {pattern: str}
+  DELETE /names/reserved/{pattern}: {pattern: str}
+  GET /networks: [*network]
+  POST /networks: *network
+  POST /networks/forget: {network: str}
+  GET /notice: {text: str|null, level: str|null}
+  PUT /notice: {text: str, level: str}
+  DELETE /notice: {text: str|null, level: str|null}
+  GET /orgs/{organization}/policies: [*policy]
+  PUT /orgs/{organization}/policies/{policy}: *policy
+  DELETE /orgs/{organization}/policies/{policy}: {name: str}
+  GET /issuers: [{name: str, url: str, kind: str}]
+  POST /issuers: {name: str, url: str, kind: str}
+  DELETE /issuers/{name}: {name: str, publishers: int}
+  POST /issuers/{name}/test: {name: str, url: str, problem: str|null, keys~: int}
+  GET /publishers/{repository}/{package}: [*publisher]
+  POST /publishers/{repository}/{package}: *publisher
+  DELETE /publishers/{repository}/{package}/{id}: {id: str}
+  POST /publishers/{repository}/{package}/only: {only: bool}
+  GET /orgs/{organization}/publishing: *publishing
+  PATCH /orgs/{organization}/publishing: *publishing
+  GET /repos/{repository}/packages/{name}/publishing: *publishing
+  PATCH /repos/{repository}/packages/{name}/publishing: *publishing
+  GET /staged: [{repository: str, package: str, version: str, publisher: str|null, docs_only: bool,
+    approvals: [str], needed: int, staged_at: time, html_url: str}]
+  POST /staged/{repository}/{name}/{version}/{act}: {repository: str, package: str, version: str}
+  GET /secrets: [{repository: str, package: str, version: str, state: str, reason: str|null,
+    findings: [{file: str, line: int|null, kind: str, key~: str}], ignore: [str], ignored: int,
+    scanned_at: time}]
+  POST /secrets/scan: {job: str}
+  GET /quotas: [*quota]
+  PUT /quotas/{repository}: *quota
+  DELETE /quotas/{repository}: {repository: str}
+  GET /packages: [*package]
+  GET /repos/{repository}/packages/{name}: *package
+  GET /repos/{repository}/packages/{name}/versions: [str]
+  POST /repos/{repository}/packages/{name}/remove: {repository: str, name: str}
+  POST /repos/{repository}/packages/{name}/move: {repository: str, name: str}
+  POST /repos/{repository}/packages/{name}/releases/{version}/remove: {repository: str, name: str,
+    version: str}
+  GET /orgs/{organization}/extent: *extent
+  POST /orgs/{organization}/remove: *extent
+  GET /retention: {rules: [{<<: *retention, repository: str, package: str|null, ran_at: time|null}],
+    restorable: [{repository: str, package: str, version: str, until: time}]}
+  GET /retention/{repository}: {effective: *effective, going: {"*": [str]}}
+  PUT /retention/{repository}: {rules: *retention, going: {"*": [str]}}
+  DELETE /retention/{repository}: {repository: str, package: str|null, effective: *effective}
+  POST /retention/{repository}/run: {gone: {"*": [str]}}
+  POST /retention/{repository}/restore: {repository: str, package: str, version: str}
+  GET /rules: [*rule]
+  POST /rules: *rule
+  POST /rules/remove: {id: str, repository: str}
+  POST /rules/judge: {repository: str, name: str, version: str, refused: bool, rule: str|null,
+    why: str, until: time|null, removed: bool}
+  GET /backups: {location: str, node: str, interval_seconds: int, backups: [{name: str,
+    created_at: time, complete: bool, bytes: int|null}], problem: str|null,
+    latest_result: object|null}
+  POST /backups: {location: str, node: str, name: str, complete: bool, bytes: int|null,
+    warning: str|null}
+  POST /backups/claim: {location: str, cluster: str, claimed: bool, displaced: [object]}
+  POST /sso/scim-token: {token: str|null, url: str|null}
+  POST /config/reload: {changed: [str], needs_restart: [str]}
+  GET /signing-keys: {url: str, keys: [*signing_key]}
+  POST /signing-keys/rotate: {url: str, keys: [*signing_key], unreachable: [str]}
+  GET /sso/status: {unchecked_users: [{name: str, reason: str}], unmatched_scim_users: [{name: str,
+    reason: str}], detached_accounts: [{name: str, reason: str}]}
+  GET /sso/groups: [*group]
+  POST /sso/groups: {<<: *group, people: int}
+  POST /sso/groups/remove: {removed: [*group], people: int}
+  GET /storage: {objects: int, bytes: int, pointed_to: int, unreferenced: int,
+    unreferenced_bytes: int, damaged: int, missing: int, behind: int}
+  POST /storage/sweep: {deleted~: int, would_delete~: int, objects~: [{object: str, bytes: int,
+    at: time}], skipped: str|null}
+  GET /storage/status: *storage
+  POST /storage/claim: {<<: *storage, claimed: bool, displaced: [object]}
+  POST /compact: {bytes_before: int, bytes_after: int}
