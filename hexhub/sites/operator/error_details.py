@@ -88,6 +88,10 @@ def _missing_below(call: Call, view: View) -> Iterator[str]:
         yield f"{organization} has no policy {path['policy']}"
     if "/keys/{name}" in call.route.pattern:
         yield f"there is no active key {path['name']}"
+    if call.route.pattern.endswith("/move"):
+        destination = str(call.body.get("to"))
+        if destination != PUBLIC and view.get(Organization, destination) is None:
+            yield f"there is no organization {destination[:80]}"
     if "client" in path:
         yield f"there is no client {path['client']}"
     if "repository" not in path or "name" not in path:

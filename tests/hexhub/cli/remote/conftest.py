@@ -11,6 +11,7 @@ import pytest
 
 from hexhub.cli.remote import connection, oauth
 from tests.hexhub.cli.commands import run
+from tests.hexhub.storage.conftest import s3_server  # noqa: F401
 
 
 class Handler(BaseHTTPRequestHandler):

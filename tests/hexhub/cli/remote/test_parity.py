@@ -10,6 +10,7 @@ from tests.end_to_end.test_import import phoenix_backup
 from tests.hexhub import grants
 from tests.hexhub.cli import commands
 from tests.hexhub.packages import package
+from tests.hexhub.storage import buckets
 from tests.support.issuer import issuing
 
 EXIT_CODES = {
@@ -92,6 +93,10 @@ async def test_imported_release_expires_and_is_restored(tmp_path):
         await node.hub.user("mara")
         counts = (await succeed(node, f"import phoenix {archive} --user mara"))["counts"]
         assert (counts["users imported"], counts["release imported"]) == (1, 3)
+        assert (
+            "no organization missing"
+            in (await node("package", "move", "hexpm/core", "missing")).err
+        )
         node.hub.clock.ahead = timedelta(days=100)
         await succeed(node, "retention set hexpm/core --keep 1 --keep-days 1")
         await succeed(node, "retention run hexpm/core")
@@ -112,3 +117,18 @@ async def test_backups_and_cached_files_are_listed(tmp_path):
         name = (await succeed(node, "backup run"))["name"]
         assert name in (await node("backup", "list")).out
         assert await succeed(node, "mirror list") == []
+
+
+@pytest.mark.release
+async def test_backup_bucket_is_claimed(tmp_path, s3_server):
+    bucket = await buckets.make_bucket(s3_server, prefix="hub")
+    async with buckets.faulty(s3_server) as (endpoint, _):
+        settings = {
+            "hexhub_backup_dir": f"s3://{bucket.name}/hub",
+            "hexhub_backup_s3_endpoint": endpoint,
+            "hexhub_backup_s3_access_key_id": bucket.access_key_id,
+            "hexhub_backup_s3_secret_access_key": bucket.secret_access_key,
+        }
+        async with commands.operated(tmp_path, **settings) as node:
+            assert (await succeed(node, "backup claim --yes"))["claimed"]
+            assert (await succeed(node, "backup list"))["problem"] is None
