@@ -130,6 +130,11 @@ class CacheIndex:
         if path in self._arriving:
             await self._arriving[path][1].wait()
 
+    async def wait_for_pending_stores(self) -> None:
+        """Wait for the files that were served but are not stored yet, which `scan` omits."""
+        for path in list(self._arriving):
+            await self.wait_until_stored(path)
+
     def _release_waiters(self, path: str) -> None:
         self.on_change(path)
         if path in self._arriving:

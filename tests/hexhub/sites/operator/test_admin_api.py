@@ -226,15 +226,14 @@ async def test_deletion_between_pages_skips_no_other_item(hub, root, path, remov
     assert found == expected
 
 
-async def test_eviction_between_pages_skips_no_other_file(pair):
+async def test_eviction_between_pages_skips_no_other_file(pair, monkeypatch):
+    # The list must also include files that were served but are still being stored.
+    monkeypatch.setattr("hexhub.repositories.file_cache.STORE_DELAY_S", 0.3)
     root = await pair.hub.user("root", admin=True, permissions=("admin",))
     for name in ("aaa", "bbb", "ccc"):
         await pair.publish(name, "1.0.0")
     for name in ("aaa", "ccc", "bbb"):
         assert (await pair.get(f"/repo/packages/{name}")).status == 200
-    # Files are stored after their responses.
-    copies = pair.hub.hub.mirror.copies
-    await pair.hub.settled(lambda: len(list(copies.all())) == 3)
     url, found = f"{API}/mirror/kept?per_page=1", []
     while url:
         response = await root.get(url)
