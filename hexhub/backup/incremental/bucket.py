@@ -20,7 +20,7 @@ from hexhub.storage.s3 import Bucket, S3Blob, S3Storage
 
 T = TypeVar("T")
 MANIFESTS, INTENTS, TOMBSTONES = "manifests/", "intents/", "tombstones/"
-_BLOB = re.compile(r"([0-9a-f]{3})/(\1[0-9a-f]{61})(?:\.([1-9][0-9]{0,8}))?")
+_BLOB = re.compile(r"([0-9a-f]{3})/([0-9a-f]{64})(?:\.([1-9][0-9]{0,8}))?")
 _TOMBSTONE = re.compile(r"[0-9a-f]{32}")
 
 
@@ -74,7 +74,8 @@ class BackupBucket(S3Storage):
         folder = self._object_prefix
         async with aclosing(self._list(self._key(checksum) if checksum else folder)) as items:
             async for item in items:
-                if match := _BLOB.fullmatch(item["Key"].removeprefix(folder)):
+                match = _BLOB.fullmatch(item["Key"].removeprefix(folder))
+                if match and match[2].startswith(match[1]):
                     yield BlobKey(bytes.fromhex(match[2]), int(match[3] or 0))
 
     async def open(self, checksum: bytes) -> S3Blob:
