@@ -1,13 +1,14 @@
 """The messages of Git's smart HTTP protocol, version 0, for commits without parents.
 
 Such commits need no negotiation and are never shallow. dulwich's server is not used, because it
-blocks a thread for the whole transfer and needs random access to every object.
+blocks a thread for the whole transfer and needs random access to every object. Its packet codec
+is imported on first use, for startup time.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from hexhub.errors import Malformed
@@ -18,9 +19,8 @@ REQUEST_SIZE_MAX = 4 * 1024 * 1024
 """In bytes, before and after decompression. A clone sends 100 bytes per release."""
 BAND_SIZE_MAX = 65_515
 FLUSH = b"0000"
-CAPABILITIES = "multi_ack_detailed side-band-64k shallow"
+CAPABILITIES = "multi_ack_detailed side-band-64k shallow no-progress"
 
-_LENGTH = re.compile(rb"[0-9a-fA-F]{4}")
 _ID = re.compile(rb"[0-9a-f]{40}")
 
 
@@ -33,6 +33,26 @@ class FetchRequest:
     deepen: bool = False
     has_commits: bool = False
     done: bool = False
+    flushes: int = 0
+
+    def add_line(self, line: bytes | None) -> None:
+        """Apply a line of the request, or None for a flush packet. Raises Malformed."""
+        match None if line is None else line.split():
+            case None if self.flushes < 2:  # one after the wants, one after the haves
+                self.flushes += 1
+            case [b"want", id, *capabilities] if _ID.fullmatch(id):
+                self.wants.add(id.decode())
+                self.side_band |= b"side-band-64k" in capabilities
+            case [b"have", _]:
+                self.has_commits = True
+            case [b"deepen", depth] if depth.isdigit():
+                self.deepen = depth != b"0"
+            case [b"done"]:
+                self.done = True
+            case [b"shallow", _]:
+                pass
+            case _:
+                raise Malformed("unsupported command")
 
     def acknowledge(self) -> bytes:
         """Return the response up to the packfile: no shallow commits, and no common ones."""
@@ -43,17 +63,22 @@ class FetchRequest:
         """Encode a part of the packfile."""
         if not self.side_band:
             return data
+        # dulwich's write_sideband would copy private files to the debug log.
         starts = range(0, len(data), BAND_SIZE_MAX)
         return b"".join(packet(b"\1" + data[at : at + BAND_SIZE_MAX]) for at in starts)
 
 
 def packet(data: bytes) -> bytes:
     """Encode a pkt-line."""
-    return b"%04x%s" % (len(data) + 4, data)
+    from dulwich.protocol import pkt_line
+
+    return pkt_line(data)
 
 
 def advertise(commits: Mapping[str, str], latest: str | None) -> bytes:
     """Encode the ref list for commit IDs by version. HEAD is the version `latest`."""
+    from dulwich.protocol import pkt_seq
+
     tags = sorted((git_names.tag(version), id) for version, id in commits.items())
     head = f"{'0' * 40} capabilities^{{}}\0{CAPABILITIES}"
     if latest is not None:
@@ -61,41 +86,23 @@ def advertise(commits: Mapping[str, str], latest: str | None) -> bytes:
         head = f"{commits[latest]} HEAD\0{CAPABILITIES} symref=HEAD:{branch}"
     # Gleam fetches only branches, and the tags that point at them.
     refs = [f"{id} refs/{kind}/{tag}" for kind in ("heads/release", "tags") for tag, id in tags]
-    lines = (packet(f"{line}\n".encode()) for line in (head, *refs))
-    return b"".join((packet(b"# service=git-upload-pack\n"), FLUSH, *lines, FLUSH))
+    lines = (f"{line}\n".encode() for line in (head, *refs))
+    return pkt_seq(b"# service=git-upload-pack\n") + pkt_seq(*lines)
 
 
 def parse_request(body: bytes, *, gzipped: bool) -> FetchRequest:
     """Parse the body of an upload-pack request. Raises Malformed."""
+    from dulwich.errors import GitProtocolError
+    from dulwich.protocol import PktLineParser
+
     if gzipped:
         body = b"".join(inflate([body], size_max=REQUEST_SIZE_MAX, too_big="too large"))
     request = FetchRequest()
-    for line in _packets(body):
-        match line.split():
-            case [b"want", id, *capabilities] if _ID.fullmatch(id):
-                request.wants.add(id.decode())
-                request.side_band |= b"side-band-64k" in capabilities
-            case [b"have", _]:
-                request.has_commits = True
-            case [b"deepen", depth] if depth.isdigit():
-                request.deepen = depth != b"0"
-            case [b"done"]:
-                request.done = True
-            case [b"shallow", _]:
-                pass
-            case _:
-                raise Malformed("unsupported command")
+    parser = PktLineParser(request.add_line)
+    try:
+        parser.parse(body)
+    except GitProtocolError:
+        raise Malformed("invalid packet length") from None
+    if parser.get_tail():
+        raise Malformed("incomplete packet")
     return request
-
-
-def _packets(body: bytes) -> Iterator[bytes]:
-    at = flushes = 0
-    while at < len(body):
-        length = int(body[at : at + 4], 16) if _LENGTH.match(body, at) else -1
-        if length == 0 and flushes < 2:  # one after the wants, one after the haves
-            at, flushes = at + 4, flushes + 1
-        elif 4 <= length <= len(body) - at:
-            yield body[at + 4 : at + length]
-            at += length
-        else:
-            raise Malformed("invalid packet length")
