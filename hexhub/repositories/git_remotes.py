@@ -8,19 +8,20 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import struct
+from array import array
 from collections.abc import AsyncIterator, Iterator, Sequence
+from weakref import WeakValueDictionary
 
 from cachetools import LRUCache
 
 from hexhub.errors import NotFound, TooLarge, Unavailable
 from hexhub.schema import Release
-from hexhub.storage.unpacked import Pack, PackCache
+from hexhub.storage.unpacked import GIT_LOADS_MAX, MAX_WAIT_S, Pack, PackCache
 from hexhub.storage.unpacked.archives import GIT_HEAD
 
 COMMITS_MAX = 50_000
 OBJECTS_MAX = 500_000
-"""Limit for one fetch, which holds the IDs of its objects in memory."""
-CONCURRENCY = 4
+"""Limit for one fetch, which holds the IDs of its objects in memory while it selects them."""
 CHUNK_SIZE = 256 * 1024
 
 
@@ -30,14 +31,15 @@ class GitRemotes:
     def __init__(self, unpacked: PackCache) -> None:
         self._unpacked = unpacked
         self._commits: LRUCache[bytes, str] = LRUCache(COMMITS_MAX)
-        self._loading = asyncio.Semaphore(CONCURRENCY)
+        self._selecting: WeakValueDictionary[tuple[str, str], asyncio.Lock] = WeakValueDictionary()
 
     async def commits(self, releases: Sequence[Release]) -> dict[str, Release]:
         """Return the releases by commit ID, in order. An invalid tarball has no commit."""
         ids = {each.outer_checksum: self._commits.get(each.outer_checksum) for each in releases}
         missing = [checksum for checksum, id in ids.items() if id is None]
-        for start in range(0, len(missing), CONCURRENCY):
-            batch = missing[start : start + CONCURRENCY]
+        # Small batches let other packages take turns in the build queue.
+        for start in range(0, len(missing), GIT_LOADS_MAX):
+            batch = missing[start : start + GIT_LOADS_MAX]
             ids.update(zip(batch, await asyncio.gather(*map(self._commit, batch)), strict=True))
         return {id: each for each in releases if (id := ids[each.outer_checksum])}
 
@@ -52,24 +54,34 @@ class GitRemotes:
 
     async def _open(self, checksum: bytes) -> Pack:
         try:
-            async with self._loading:  # bounds the tarballs in memory across requests
-                return await self._unpacked.get("git", checksum)
+            return await self._unpacked.get("git", checksum)
         except OSError as error:
             raise Unavailable(f"cannot build the Git objects: {error.strerror}") from error
 
     async def packfile(self, releases: Sequence[Release]) -> AsyncIterator[bytes]:
-        """Build the objects of the releases, then return a stream of them. Raises TooLarge."""
-        ids: set[str] = set()
-        for each in releases:
-            ids.update((await self._open(each.outer_checksum)).entries)
-            ids.remove(GIT_HEAD)
-            if len(ids) > OBJECTS_MAX:
-                raise TooLarge(f"a fetch has at most {OBJECTS_MAX:,} objects: fetch fewer releases")
-            await asyncio.sleep(0)
-        return self._stream(releases, ids)
+        """Build the objects of one package's releases, then stream them. Raises TooLarge."""
+        # Fetches of a package take turns, so that only one of them holds its IDs in memory.
+        package = releases[0].repository, releases[0].package
+        turn = self._selecting.setdefault(package, asyncio.Lock())
+        try:
+            async with asyncio.timeout(MAX_WAIT_S), turn:
+                return self._stream(await self._select(releases))
+        except TimeoutError:
+            raise Unavailable("the Git objects are not ready yet; retry shortly") from None
 
-    async def _stream(self, releases: Sequence[Release], unsent: set[str]) -> AsyncIterator[bytes]:
-        header = struct.pack(">4sII", b"PACK", 2, len(unsent))
+    async def _select(self, releases: Sequence[Release]) -> dict[bytes, Sequence[int]]:
+        """Return the positions of the objects to send, by tarball checksum."""
+        seen: set[str] = set()
+        selected = {}
+        for each in releases:
+            pack = await self._open(each.outer_checksum)
+            selected[each.outer_checksum] = await asyncio.to_thread(_select_unseen, pack, seen)
+            if len(seen) > OBJECTS_MAX:
+                raise TooLarge(f"a fetch has at most {OBJECTS_MAX:,} objects: fetch fewer releases")
+        return selected
+
+    async def _stream(self, selected: dict[bytes, Sequence[int]]) -> AsyncIterator[bytes]:
+        header = struct.pack(">4sII", b"PACK", 2, sum(map(len, selected.values())))
         digest = hashlib.sha1(header, usedforsecurity=False)
 
         def read(parts: Iterator[bytes]) -> bytes:
@@ -80,8 +92,8 @@ class GitRemotes:
             return bytes(chunk)
 
         yield header
-        for each in releases:
-            parts = _take_unsent(await self._open(each.outer_checksum), unsent)
+        for checksum, positions in selected.items():
+            parts = _read_objects(await self._open(checksum), positions)
             while chunk := await asyncio.to_thread(read, parts):
                 yield chunk
                 if len(chunk) < CHUNK_SIZE:
@@ -89,8 +101,14 @@ class GitRemotes:
         yield digest.digest()
 
 
-def _take_unsent(pack: Pack, unsent: set[str]) -> Iterator[bytes]:
-    for id, entry in pack.entries.items():
-        if id in unsent:
-            unsent.remove(id)
-            yield from pack.raw_chunks(entry, CHUNK_SIZE)
+def _select_unseen(pack: Pack, seen: set[str]) -> Sequence[int]:
+    """Entries are sorted by ID, so their positions stay valid if the pack is rebuilt."""
+    unseen = {id: at for at, id in enumerate(pack.entries) if id not in seen and id != GIT_HEAD}
+    seen.update(unseen)
+    return array("I", unseen.values())
+
+
+def _read_objects(pack: Pack, positions: Sequence[int]) -> Iterator[bytes]:
+    entries = list(pack.entries.values())
+    for at in positions:
+        yield from pack.raw_chunks(entries[at], CHUNK_SIZE)

@@ -33,6 +33,8 @@ MAX_WAIT_S = 60.0
 REFUSED_MAX = 1_000
 MANY_FILES = 1_000
 """Archives with more files are unpacked at publish time, so that the first request is fast."""
+GIT_LOADS_MAX = 4
+"""Tarballs in memory for Git, where one request can need hundreds."""
 
 _READERS = {
     "docs": archives.docs_files,
@@ -66,6 +68,9 @@ class PackCache:
         self._unpacking: dict[tuple[Kind, bytes], asyncio.Task[Pack]] = {}
         self._refused: LRUCache[tuple[Kind, bytes], str] = LRUCache(REFUSED_MAX)
         """Errors of invalid archives. They are cached because archives are immutable."""
+        self._git_loads = asyncio.Semaphore(GIT_LOADS_MAX)
+        self._git_build = asyncio.Lock()
+        """Git builds use one thread, so that docs and cached packs do not queue behind them."""
 
     async def get(self, kind: Kind, checksum: bytes, *, max_wait_s: float = MAX_WAIT_S) -> Pack:
         """Return the pack of an archive, unpacking it if necessary.
@@ -105,12 +110,17 @@ class PackCache:
             return await loop.run_in_executor(self._threads, _reopen, path)
         except (OSError, Malformed):
             pass
+        unlimited = contextlib.nullcontext()
         try:
-            # A small upstream file is cached in memory before it is written to storage.
-            archive = self._small.get(checksum)
-            if archive is None:
-                archive = await (await open_referenced(self._storage, checksum)).read()
-            return await loop.run_in_executor(self._threads, self._unpack, kind, archive, path)
+            async with self._git_loads if kind == "git" else unlimited:
+                # A small upstream file is cached in memory before it is written to storage.
+                archive = self._small.get(checksum)
+                if archive is None:
+                    archive = await (await open_referenced(self._storage, checksum)).read()
+                async with self._git_build if kind == "git" else unlimited:
+                    return await loop.run_in_executor(
+                        self._threads, self._unpack, kind, archive, path
+                    )
         except Malformed as error:
             problem = self._refused[kind, checksum] = f"This archive cannot be read: {error}"
             raise NotFound(problem) from error

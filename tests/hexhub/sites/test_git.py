@@ -7,6 +7,7 @@ import gzip
 import html
 import random
 import re
+import threading
 from unittest.mock import AsyncMock
 
 import pytest
@@ -79,6 +80,7 @@ def in_use(hub):
 async def test_git_clones_and_fetches_again(hub, mara, git, tmp_path):
     for number in range(25):  # enough for gzip, and for several rounds of negotiation
         await publish(mara, package("core", f"2.0.0-RC{number}.lock"))
+    assert b" no-progress" in (await mara.get(REFS)).body  # or Git ignores --quiet
     await git("clone", hub.url + REMOTE, "full")
     await git("clone", "--depth=1", "--branch=v1.0.0", hub.url + REMOTE, "shallow")
     assert [(tmp_path / each / "text").read_text() for each in ("full", "shallow")] == [
@@ -164,7 +166,7 @@ async def test_only_published_commits_of_the_package_can_be_wanted(hub, mara, gi
     await mara.get(REFS.replace("core", "other"))
     await operate(hub, publishing_rules.change, "acme", "", {"approvals": 1})
     await publish(mara, staged)
-    for id in (commit(other), commit(staged), ids(OLD)[0]):
+    for id in (commit(other), commit(staged), *list(dict(git_objects.pack_entries(OLD)))[:-1]):
         assert (await mara.post(UPLOAD, data=want(id))).body[4:7] == b"ERR"
     assert (await mara.get(f"{REMOTE}/objects/{commit(OLD)[:2]}/{commit(OLD)[2:]}")).status == 404
     await deny(hub, "core", None)
@@ -193,6 +195,54 @@ async def test_a_storage_failure_is_never_a_partial_result(hub, mara, monkeypatc
         ).status == 503
     monkeypatch.undo()
     assert (await mara.get(REFS)).body.count(b"refs/tags/") == 2
+
+
+@pytest.mark.parametrize("stalled", ["storage", "build"])
+async def test_a_first_fetch_does_not_block_cached_packages(hub, mara, monkeypatch, stalled):
+    request = want(commit(OLD))
+    expected = (await mara.post(UPLOAD, data=request)).body
+    for number in range(6):
+        await publish(mara, package("large", f"1.0.{number}"), None)
+    hub.hub.files.unpacked.close()  # reopening a pack needs an unpacking thread
+    loads, saturated = [], asyncio.Event()
+    resume_loads, resume_builds = asyncio.Event(), threading.Event()
+    (resume_builds if stalled == "storage" else resume_loads).set()
+
+    async def load(checksum, original=hub.hub.storage.open):
+        loads.append(await (await original(checksum)).read())
+        blob = AsyncMock(read=AsyncMock(return_value=loads[-1]))
+        if len(loads) == git_remotes.GIT_LOADS_MAX:
+            saturated.set()
+        await resume_loads.wait()
+        return blob
+
+    def build(archive, original=git_objects.pack_entries):
+        resume_builds.wait()
+        return original(archive)
+
+    monkeypatch.setattr(hub.hub.storage, "open", load)
+    monkeypatch.setattr(git_objects, "pack_entries", build)
+    public = REFS.replace("acme/core", "hexpm/large")
+    first = asyncio.gather(*(hub.nobody.get(public) for _ in range(8)))
+    try:
+        async with asyncio.timeout(30):
+            await saturated.wait()
+            assert (await mara.post(UPLOAD, data=request)).body == expected
+    finally:
+        resume_loads.set()
+        resume_builds.set()
+        responses = await first
+    assert ({each.status for each in responses}, len(loads)) == ({200}, 6)
+
+
+async def test_a_stalled_download_blocks_no_other_and_survives_eviction(hub):
+    with hub.hub.store.view() as view:
+        releases = list(view.scan(Release, "acme", "core"))
+    stalled = await hub.hub.files.git.packfile(releases)
+    header = await anext(stalled)
+    expected = [chunk async for chunk in await hub.hub.files.git.packfile(releases)]
+    hub.hub.files.unpacked.clear()
+    assert [header, *[chunk async for chunk in stalled]] == expected
 
 
 async def test_an_invalid_release_does_not_break_the_others(mara, monkeypatch):
