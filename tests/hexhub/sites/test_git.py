@@ -8,13 +8,14 @@ import html
 import random
 import re
 import threading
+from datetime import timedelta
 from unittest.mock import AsyncMock
 
 import pytest
 
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.lifecycle import package_moves, removals
+from hexhub.domain.lifecycle import package_moves, removals, retention
 from hexhub.domain.projects import release_usage
 from hexhub.domain.rules import release_rules
 from hexhub.errors import Malformed, NotFound, Unavailable
@@ -307,6 +308,21 @@ async def test_a_lock_is_identified_by_commit_and_stored_without_credentials(hub
     await deny(hub, "core", "1.0.0")
     (finding,) = (await mara.post("/api/check", data=lock)).value["findings"]
     assert (finding["version"], finding["clean_version"]) == ("1.0.0", "1.1.0")
+
+
+async def test_retention_spares_a_pin_after_its_last_fetch_expires(hub, mara):
+    now = hub.hub.now()
+    policy = retention.build_policy("acme", "", {"keep": 1, "keep_days": 1, "only": "all"}, now)
+
+    def expiring(days):
+        with hub.hub.store.view() as view:
+            return retention.releases_to_expire(view, policy, "core", now + timedelta(days))
+
+    await mara.post(UPLOAD, data=want(commit(OLD), commit(NEW)))
+    await hub.hub.counters.flush()
+    assert (expiring(89), expiring(92)) == ([], ["1.0.0"])
+    await mara.put(f"{PROJECT}/lock", data=manifest(hub.hub.url, commit(OLD), "1.0.0"))
+    assert expiring(92) == []
 
 
 async def test_an_unverifiable_commit_never_passes(hub, mara):
