@@ -44,6 +44,7 @@ OTHER = {
     "CLUSTER_DNS_HOSTNAME": "hub.local",
     "CLUSTER_PORT": "6000",
     "CLUSTER_EXPECT": "5",
+    "CLUSTER_ROLE": "replica",
     "CLUSTER_ADVERTISE": "10.0.0.7",
     "COOKIE": CANARY,
     "MNESIA_DIR": "/older",

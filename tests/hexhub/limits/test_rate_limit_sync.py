@@ -24,6 +24,7 @@ from tests.hexhub.hubs import TestHub
 class Member:
     name: str
     reachable: bool = True
+    replica: bool = False
 
 
 class Stream:

@@ -155,7 +155,7 @@ def _is_refused(route: Route, answer: Answer) -> bool:
     return answer.status in (400, 401, 403, 404, 405, 415)
 
 
-async def test_nobody_changes_anything(closed_hub: TestHub) -> None:
+async def test_nobody_changes_anything(closed_hub: TestHub, mode: str) -> None:
     """Also where all may read. What makes sign-ins and mails for a person is for that."""
     before = closed_hub.hub.store.applied, closed_hub.traces()
     for route in app.router(Metrics()).routes:
@@ -163,7 +163,11 @@ async def test_nobody_changes_anything(closed_hub: TestHub) -> None:
             continue
         for path in _paths(route):
             answer = await closed_hub.nobody.request(route.method, path, json={})
-            assert answer.status in (302, 303, 400, 401, 403, 404, 405, 422), path
+            # Git fetches with POST.
+            public_fetch = mode == "true" and path == f"/git/hexpm/{PUBLIC_PACKAGE}/git-upload-pack"
+            assert answer.status in (
+                (200,) if public_fetch else (302, 303, 400, 401, 403, 404, 405, 422)
+            ), path
     assert (closed_hub.hub.store.applied, closed_hub.traces()) == before
 
 
