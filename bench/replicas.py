@@ -1,6 +1,6 @@
 """Benchmark read replicas beside three voters on one machine. Needs nginx and wrk.
 
-    python -m bench.replicas [PART ...] [--delay-ms 100] [--rounds 5] [--seconds 3]
+    python -m bench.replicas [PART ...] [--delay-ms 100] [--rounds 10] [--seconds 3]
 
     publish   publish latency on the voters with no replica, a delayed one and a frozen one
     visible   time from the start of a publish until the delayed replica lists the release
@@ -147,10 +147,12 @@ def show_publishes(found: dict[str, Pairs]) -> None:
     for name, pairs in found.items():
         control, subject = map(list, zip(*pairs, strict=True))
         change = statistics.median(subject) / statistics.median(control) - 1
-        baseline = percentiles(control)[:2]
+        baseline = percentiles(control)
         rows.append((name, len(pairs), *percentiles(subject), *baseline, f"{change:+.1%}"))
     head = ("replica", "publishes", "median ms", "p99 ms", "max ms")
-    tables.show((*head, "control median ms", "control p99 ms", "median change"), rows)
+    tables.show(
+        (*head, "control median ms", "control p99 ms", "control max ms", "median change"), rows
+    )
 
 
 def link_latencies(cluster: Cluster, delay: float, samples: int) -> dict[str, list[float]]:
@@ -276,7 +278,7 @@ def main() -> None:
     )
     parser.add_argument("parts", nargs="*", metavar="PART", default=PARTS)
     parser.add_argument("--delay-ms", type=int, default=100)
-    parser.add_argument("--rounds", type=int, default=5)
+    parser.add_argument("--rounds", type=int, default=10)
     parser.add_argument("--seconds", type=float, default=3, help="length of a publish round")
     parser.add_argument("--samples", type=int, default=150, help="publishes for `visible`")
     parser.add_argument("--replicas", type=int, nargs="+", default=[4, 8, 16])
