@@ -136,8 +136,9 @@ def test_an_empty_environment_gives_the_defaults_of_the_design() -> None:
 
 @pytest.mark.parametrize("name", sorted(OTHER))
 def test_a_name_of_the_design_works_bare_and_with_the_prefix(name: str) -> None:
-    bare = configured({name: OTHER[name]})
-    prefixed = configured({f"HEXHUB_{name}": OTHER[name]})
+    required = {"CLUSTERING_ENABLED": "true"} if name == "CLUSTER_ROLE" else {}
+    bare = configured({name: OTHER[name], **required})
+    prefixed = configured({f"HEXHUB_{name}": OTHER[name], **required})
     field = "data_dir" if name == "MNESIA_DIR" else name.lower()
     assert getattr(bare, field) == getattr(prefixed, field)
     assert bare.sources[field] == f"environment {name}"

@@ -5,6 +5,7 @@ Each test walks the whole table of routes, so that a new one is closed unless it
 
 from __future__ import annotations
 
+import base64
 import hashlib
 import re
 from collections.abc import AsyncIterator
@@ -108,6 +109,8 @@ ACCEPTS: tuple[dict[str, str], ...] = (
     {"Accept": "application/json"},
     {"Accept": ERLANG},
     {"Accept": "text/html"},
+    # The API treats this .netrc login as anonymous instead of rejecting it.
+    {"Authorization": "Basic " + base64.b64encode(b"git+key:wrong").decode()},
 )
 
 
