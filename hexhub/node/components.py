@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import shutil
 from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime, timedelta
@@ -154,8 +153,6 @@ async def open_member_storage(config: Config, node: Node, spool: Spool) -> Stora
         storage = ReplicaBucketStorage(bucket, cache, _cache_spool(config), lambda: node.replica)
     else:
         storage = await open_storage(config)
-        if config.storage_type != "local":  # nothing would erase removed packages from it
-            await asyncio.to_thread(shutil.rmtree, cache_folder, ignore_errors=True)
     if isinstance(storage, S3Storage | HybridStorage):
         bucket = storage.bucket if isinstance(storage, HybridStorage) else storage
         bucket.may_sweep = partial(_may_sweep_bucket, node)

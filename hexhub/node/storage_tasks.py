@@ -7,6 +7,8 @@ from functools import partial
 
 from hexhub.config import Config
 from hexhub.hub import Hub
+from hexhub.storage import replica_cache
+from hexhub.storage.backends import replica_cache_of
 from hexhub.task_runner import Task
 from hexhub.tasks import garbage_collection, replica_objects, storage_integrity
 
@@ -39,5 +41,11 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield Task("storage_probe", integrity.probe, PROBE_INTERVAL_S)
     cache_size = config.replica_cache_size if config.replica_objects == "cache" else None
     yield from replica_objects.tasks(hub.node, hub.storage, cache_size)
+    if replica_cache_of(hub.storage) is None:
+        folder = config.data_dir / replica_cache.DIRECTORY
+        cleanup = partial(
+            replica_objects.remove_former_cache, hub.node, hub.storage, hub.files.spool, folder
+        )
+        yield Task("replica_cleanup", cleanup, None, retry_s=SCAN_RETRY_S)
     if hub.mirror is not None:
         yield Task("upstream_probe", hub.mirror.upstream.probe, PROBE_INTERVAL_S)

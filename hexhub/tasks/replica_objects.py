@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import asyncio
+import shutil
 from collections.abc import Iterator
 from contextlib import suppress
+from pathlib import Path
 
 from cluster import Node
 from hexhub.derived import table_scans
-from hexhub.errors import Unavailable
+from hexhub.errors import NotFound, Unavailable
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of, replica_cache_of
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_cache import ReplicaCache
+from hexhub.storage.spool import Spool
 from hexhub.task_runner import Task
 
 EVICTION_INTERVAL_S = 2.0
@@ -51,3 +55,23 @@ async def sweep(node: Node, cache: ReplicaCache) -> None:
     if cache.size and not (node.cut_off or node.former_member):
         await node.store.barrier()  # stale tables lack the newest references
         await cache.sweep(await table_scans.referenced_objects(node.store), older_than_s=GRACE_S)
+
+
+async def remove_former_cache(node: Node, storage: Storage, spool: Spool, folder: Path) -> None:
+    """Delete a former replica's cache, after storing the objects whose last copy it holds."""
+    if node.former_member or not await asyncio.to_thread(folder.exists):
+        return
+    await node.store.barrier()  # stale tables lack the newest references
+    referenced = await table_scans.referenced_objects(node.store)
+    cache, backend = ReplicaCache(folder), backend_of(storage)
+    try:
+        await cache.load()
+        needed = await asyncio.to_thread(lambda: [each for each in referenced if each in cache])
+        for checksum in await backend.missing(needed):
+            with suppress(NotFound):  # the cached copy is corrupt
+                blob = await cache.open(checksum)
+                async with spool.take(blob.chunks(0, blob.size), blob.size) as spooled:
+                    await backend.put(spooled)
+    finally:
+        await cache.close()
+    await asyncio.to_thread(shutil.rmtree, folder)

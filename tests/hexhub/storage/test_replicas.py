@@ -12,6 +12,7 @@ from hexhub.errors import NotFound, Unavailable
 from hexhub.http import auth
 from hexhub.sites.shared.cluster_roles import copy_to_quorum
 from hexhub.storage import open_referenced, peers, replica_cache
+from hexhub.storage.backends import backend_of
 from hexhub.tasks import replica_objects
 from tests.hexhub.packages import package
 from tests.hexhub.storage.several import several
@@ -240,3 +241,25 @@ async def test_the_sweep_retains_referenced_objects(hub, mara, replica, monkeypa
         await replica.cache.put(replica.spooled(content))
     await replica_objects.sweep(hub.hub.node, replica.cache)
     assert await evict(replica, None) == {package("acorn")}
+
+
+async def test_a_former_cache_is_deleted_only_after_its_last_copies_are_stored(hub, replica):
+    tarball, storage = package("pine"), hub.hub.storage
+    mara = await hub.user("mara")
+    assert (await mara.post("/api/publish", data=tarball)).status == 201
+    await storage.erase(name(tarball))
+    for content in (tarball, A):
+        await replica.cache.put(replica.spooled(content))
+    folder = replica.folder / "cache"
+    arguments = hub.hub.node, storage, hub.hub.files.spool, folder
+
+    with (
+        patch.object(backend_of(storage), "put", side_effect=Unavailable("down")),
+        pytest.raises(Unavailable),
+    ):
+        await replica_objects.remove_former_cache(*arguments)
+    assert await replica.cache.missing([name(tarball)]) == []
+
+    await replica_objects.remove_former_cache(*arguments)
+    assert await storage.missing([name(tarball), name(A)]) == [name(A)]
+    assert not folder.exists()
