@@ -89,6 +89,8 @@ class Backfill:
         self._everything |= time.monotonic() >= self._compare_at
         if not (self._everything or self._new or self._storage.behind > self._left):
             return
+        # A partial run must not postpone the full comparison, or a busy hub would never run one.
+        due_at = float("inf") if self._everything else self._compare_at
         self._compare_at = 0.0  # if this run fails, the next one compares everything
         await self._note_missing()
         before = self._storage.behind
@@ -96,7 +98,9 @@ class Backfill:
         left = self._left = self._storage.behind
         stalled = left and left >= before
         self._retry_s = min(self._retry_s * 2, RETRY_MAX_S) if stalled else RETRY_S
-        self._compare_at = time.monotonic() + (self._retry_s if left else FULL_SCAN_INTERVAL_S)
+        self._compare_at = min(
+            due_at, time.monotonic() + (self._retry_s if left else FULL_SCAN_INTERVAL_S)
+        )
 
     async def _note_missing(self) -> None:
         wanted, self._new = self._new, {}

@@ -9,6 +9,7 @@ from contextlib import asynccontextmanager, suppress
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -100,3 +101,25 @@ async def test_what_no_peer_has_is_counted_and_brought_later(tmp_path: Path) -> 
                     await asyncio.sleep(0.01)
             await one.storage.keep(one.spooled(CONTENT))
             await _until_held(two)
+
+
+async def test_continuous_writes_do_not_postpone_the_full_comparison(tmp_path, monkeypatch):
+    now = 0
+    monkeypatch.setattr(backfill, "time", SimpleNamespace(monotonic=lambda: now))
+    async with several(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
+        await one.storage.keep(one.spooled(CONTENT))
+        await store.transact(_point, NAME)
+        referenced = partial(table_scans.referenced_objects, settle_s=0)
+        task = Backfill(
+            two.storage, store, objects.REFERENCING_TABLES, objects.checksums_of, referenced
+        ).task()
+        async with task.resources():
+            await task.step()
+            await two.storage.erase(NAME)
+            for content in (b"second", b"third"):
+                assert not two.holds(NAME)
+                now += 0.6 * backfill.FULL_SCAN_INTERVAL_S
+                await one.storage.keep(one.spooled(content))
+                await store.transact(_point, hashlib.sha256(content).digest())
+                await task.step()
+        assert two.holds(NAME)
