@@ -37,7 +37,7 @@ T = TypeVar("T")
 
 POLL_EVERY_S = 600.0
 LOOKUP_MAX = 200
-"""Packages compared with the index at a time, so that the event loop runs in between."""
+"""Packages compared with the index at a time."""
 LIMIT_MAX = 50
 KEPT_ITEMS_MAX = 1_000_000
 """Index size at which upstream documentation is no longer added."""
@@ -165,6 +165,7 @@ class DocsSearch:
                     with batch.item("/".join(name)):
                         await self._update(name, known.get(name))
                         self._failed.discard(name)
+                await asyncio.sleep(0)  # a batch without changes may never suspend
 
     async def _mark_all_stale(self) -> None:
         self._indexed = set(await self._run(lambda index: index.sources()))
