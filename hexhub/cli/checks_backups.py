@@ -15,7 +15,10 @@ RUN = "fix the cause, then run `hexhub backup run`"
 def check_backups(options: Options) -> Iterator[Finding]:
     """Report an unreachable or foreign destination, and failed or overdue backups."""
     with options.open("GET", "/backups", check=False) as response:
-        if response.status == 404:  # none are scheduled
+        if response.status == 404:
+            if options.is_remote:  # locally, the settings check reports this
+                fix = "set HEXHUB_BACKUP_DIR on every member (docs/operations/backup.md)"
+                yield Finding("backups", "note", "not scheduled on this node", fix)
             return
         if response.status != 200:
             yield Finding(ABOUT, "bad", str(response.failure()), RUN)

@@ -19,6 +19,8 @@ from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 
 LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
+NOT_FOUND = 3
+PROBE_TIMEOUT_S = 4.0
 MACHINE_CHECKS = "settings, disk, file limit, key files, certificate, DNS, bucket, SMTP, upstream"
 
 
@@ -65,9 +67,18 @@ def _check_hub(options: Options) -> Iterator[Finding]:
         try:
             yield from check(options)
         except Failed as error:
-            # The node check reports an unreachable local node. Remote requests fail individually.
-            if options.is_remote:
+            # A local node lacks the newer routes until it is restarted after an upgrade.
+            if options.is_remote or (error.exit_code != NOT_FOUND and _is_reachable(options)):
                 yield Finding(about, "bad", f"not checked: {error}")
+
+
+def _is_reachable(options: Options) -> bool:
+    """Whether the node accepts commands. Other checks report an unreachable node."""
+    try:
+        options.request("GET", "/public-key", timeout_s=PROBE_TIMEOUT_S)
+    except Failed:
+        return False
+    return True
 
 
 def check_organization_keys(options: Options) -> Iterator[Finding]:

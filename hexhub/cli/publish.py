@@ -9,6 +9,7 @@ from pathlib import Path
 
 import click
 
+from hexhub.cli.failures import AccessDenied
 from hexhub.cli.node import Failed, Options, as_json, quote_segment, show
 from hexhub.cli.transport import Request, Response
 from hexhub.errors import Malformed
@@ -49,6 +50,11 @@ def publish(
     """
     if not organization.strip():
         raise click.BadParameter("must not be empty", param_hint="--organization")
+    if options.hub_client.api_key is None:
+        raise AccessDenied(
+            "set HEXHUB_API_KEY to a key that can publish the package. "
+            "A login only permits administration"
+        )
     with file.open("rb") as opened:
         data = opened.read(tarball.TARBALL_SIZE_MAX + 1)
     try:

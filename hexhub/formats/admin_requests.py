@@ -64,7 +64,7 @@ ROUTES = {
     "POST /storage/sweep": Behavior(Scope.NODE, "storage sweep", stoppable=True),
     "POST /storage/verify": Behavior(Scope.STORAGE, "storage verify", stoppable=True),
     "POST /backup": Behavior(Scope.NODE_STATE),
-    "GET /backups": Behavior(Scope.NODE_STATE),
+    "GET /backups": Behavior(Scope.NODE_STATE, "backup list"),
     "POST /backups": Behavior(Scope.BACKUPS, "backup run", stoppable=True),
     "POST /backups/claim": Behavior(idempotent=True),
     "GET /secret/status": Behavior(Scope.NODE_STATE, "secret status"),

@@ -103,10 +103,11 @@ def rebar3_publish(target: Target) -> str:
 
 def gleam_publish(target: Target) -> str:
     """The commands that publish a Gleam package. `gleam publish` always connects to hex.pm."""
+    hub = target.url + (" --hub-allow-http" if target.url.startswith("http:") else "")
     return (
         "gleam export hex-tarball && gleam docs build && \\\n"
         f"HEXHUB_API_KEY={KEY_PLACEHOLDER} hexhub publish build/{target.package}-{target.version}.tar \\\n"
-        f"  --hub {target.url} --organization {quote_argument(target.repository)}"
+        f"  --hub {hub} --organization {quote_argument(target.repository)}"
         f" --docs build/dev/docs/{target.package}"
     )
 

@@ -14,13 +14,15 @@ from typing import Any
 
 import pytest
 
-from hexhub.cli import checks_local, checks_network
+from hexhub.cli import checks_local, checks_network, doctor
 from hexhub.cli.checks_local import Finding
+from hexhub.cli.failures import ConnectionFailed
 from hexhub.cli.node import Options
 from hexhub.config import Config, load
 from hexhub.formats import signing_key
 from hexhub.storage import s3_client
 from hexhub.tasks.clock_skew import ClockSkew
+from tests.hexhub.cli.commands import operated
 from tests.hexhub.cli.stubs import StubTransport
 from tests.hexhub.http import certificates
 from tests.hexhub.hubs import SIGNING_KEY
@@ -253,3 +255,16 @@ def test_a_bucket_that_cannot_be_used_is_said(
     found = only(checks_network.check_bucket(settings(tmp_path, **environ)), "bucket")
     assert found.level == "bad"
     assert not list(checks_network.check_bucket(settings(tmp_path)))
+
+
+async def test_a_check_that_times_out_on_a_running_node_fails(tmp_path, monkeypatch):
+    def time_out(options):
+        raise ConnectionFailed("timed out")
+
+    monkeypatch.setattr(doctor, "run_checks", doctor._check_hub)
+    monkeypatch.setattr(checks_network, "check_node", lambda options: ())
+    monkeypatch.setattr(doctor, "check_backups", time_out)
+    async with operated(tmp_path) as node:
+        output = await node("doctor")
+    assert "BAD   backups: not checked: timed out" in output.out
+    assert output.code == 1

@@ -7,6 +7,7 @@ import os
 from contextlib import AsyncExitStack
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from types import SimpleNamespace
 
 import msgspec
 import pytest
@@ -14,6 +15,7 @@ import pytest_asyncio
 from structlog.testing import capture_logs
 
 from hexhub.backup import read, write
+from hexhub.backup.incremental.bucket import BucketUnavailable
 from hexhub.cli import job_polling, jobs as job_commands
 from hexhub.cli.failures import ConnectionFailed
 from hexhub.cli.remote import cluster_transport
@@ -26,7 +28,12 @@ from hexhub.http import forwarding
 from hexhub.node import app
 from hexhub.schema import AuditRecord, Job
 from hexhub.sites import operator
-from hexhub.sites.operator import command_jobs, jobs as job_routes, remote_execution
+from hexhub.sites.operator import (
+    command_jobs,
+    jobs as job_routes,
+    remote_execution,
+    scheduled_backups,
+)
 from hexhub.tasks import jobs as job_runner
 from tests.hexhub.cli.commands import run
 from tests.hexhub.hubs import Person, TestHub
@@ -439,3 +446,17 @@ async def test_the_hub_does_not_resolve_a_callers_paths(pair, tmp_path, monkeypa
     query = f"path={file}&at=2026-01-01T00:00:00Z"
     assert (await root.post(f"/api/admin/mirror/bring?{query}", data=b"x")).status in (404, 422)
     assert file.read_text() == os.environ["HOOK_URL"]
+
+
+async def test_a_slow_backup_bucket_is_reported_through_a_job(pair, monkeypatch):
+    async def entries():
+        await asyncio.sleep(0.05)
+        raise BucketUnavailable("the backup bucket is unavailable")
+
+    schedule = SimpleNamespace(entries=entries)
+    monkeypatch.setattr(scheduled_backups, "require_schedule", lambda _: schedule)
+    monkeypatch.setattr(command_jobs, "INLINE_READ_S", 0)
+    result = await pair("backup", "list", key=pair.read_key)
+    assert result.code == 6
+    assert "the backup bucket is unavailable" in result.err
+    assert (await pair.newest_job())["kind"] == "backup list"

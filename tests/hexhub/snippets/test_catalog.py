@@ -171,3 +171,9 @@ def test_the_manual_shows_the_current_snippets():
     assert len(blocks) == manual.count("<!-- snippet:") > 10
     for name, repository, text in blocks:
         assert text == render(name, Target(PRIVATE.url, repository)), name
+
+
+def test_the_publish_command_allows_http_only_for_a_hub_without_tls():
+    assert "--hub-allow-http" not in render("gleam-publish", PRIVATE)
+    unencrypted = replace(PRIVATE, url="http://hub.example.com")
+    assert "--hub-allow-http" in render("gleam-publish", unencrypted)

@@ -21,6 +21,7 @@ from hexhub.schema import Session
 from tests.hexhub import grants, hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.cli.commands import run
+from tests.hexhub.packages import package
 
 PASSWORD = "a good password"
 
@@ -182,3 +183,20 @@ def test_corrupt_credentials_are_named(mock):
     with file.lock():
         file.path.write_bytes(b"\xff{")
     assert f"{file.path} is corrupt" in mock.run("whoami", HEXHUB_API_KEY="").err
+
+
+async def test_publish_requires_a_key_and_does_not_use_the_login(laptop, tmp_path):
+    (tmp_path / "core.tar").write_bytes(package("core"))
+    publish = ("publish", str(tmp_path / "core.tar"), "--organization", "hexpm")
+    logged_out = await laptop(*publish)
+    await laptop.login()
+    stored = laptop.file.read()
+    for output in (await laptop(*publish), logged_out):
+        assert output.code == 4
+        assert "set HEXHUB_API_KEY to a key that can publish" in output.err
+    assert laptop.file.read() == stored
+
+
+async def test_doctor_notes_that_backups_are_not_scheduled(laptop):
+    await laptop.login("--read-only")
+    assert "note  backups: not scheduled on this node" in (await laptop("doctor")).out
