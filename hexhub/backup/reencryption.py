@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
 import secrets
 
-from cluster import Store
+from cluster import Store, View
+from hexhub.derived import table_scans
 from hexhub.domain.operations import secret_rotation
 from hexhub.formats import sealed
 
@@ -23,12 +23,11 @@ async def rotate(store: Store, old: bytes, new: bytes) -> int:
 async def repair(store: Store, old: bytes, current: bytes) -> int:
     """Re-encrypt the values that are still encrypted with `old`. Returns the row count."""
 
-    def plan() -> list[list[secret_rotation.RowKey]]:
-        with store.view() as view:
-            return list(secret_rotation.batches(view, current))
+    def plan(view: View) -> list[list[secret_rotation.RowKey]]:
+        return list(secret_rotation.batches(view, current))
 
     count = 0
-    for batch in await asyncio.to_thread(plan):
+    for batch in await table_scans.read_in_thread(store, plan):
         count += await store.transact_in_thread(
             secret_rotation.reencrypt, batch, old, current, _nonce
         )

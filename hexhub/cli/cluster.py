@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
 from contextlib import suppress
-from dataclasses import asdict
 from typing import Any
 
 import click
@@ -14,14 +12,12 @@ from hexhub.cli.cluster_state import REJOIN, read_any_state, read_state
 from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
-from hexhub.local.ownership import restore_ownership
 
 JOIN_S = 300.0
 """Allows time for a joining node to copy the cluster's data."""
 REOPEN_S = 60.0
 COPY_STALL_S = 120.0
 COPY_POLL_MAX_S = 15.0
-MISSING_SHOWN_MAX = 20
 
 
 @click.group("cluster", cls=CommandGroup)
@@ -305,101 +301,6 @@ def _steps(options: Options, name: str, *, leads: bool) -> list[str]:
         "start it",
         with_hub(f"wait until hexhub cluster status shows {name} reachable with lag 0"),
     ]
-
-
-@cluster.command("recover")
-@click.option(
-    "--discard-others",
-    is_flag=True,
-    required=True,
-    help="Confirm that the other members are permanently lost.",
-)
-@click.option(
-    "--allow-missing-objects", is_flag=True, help="Recover a read replica that lacks some objects."
-)
-@click.argument("names", nargs=-1, required=True, metavar="NAME...")
-@as_json
-@click.pass_obj
-def recover(
-    options: Options,
-    discard_others: bool,
-    allow_missing_objects: bool,
-    names: tuple[str, ...],
-    as_json: bool,
-) -> None:
-    """Recover from permanent quorum loss as a single-node cluster.
-
-    Stop this node first, and list every other voter as NAME. Writes that were not replicated to
-    this node are lost. On a read replica, the objects are checked first.
-
-    Exit code 7: the replica lacks objects, and nothing was changed.
-    """
-    from cluster import ClusterError, members_on_disk, recover as keep, replicas_on_disk
-    from hexhub.backup import copied_tables
-
-    directory, me = options.config.data_dir / "cluster", options.config.node_name
-    if not directory.is_dir():
-        raise Failed(f"{directory} does not exist: set DATA_DIR or NODE_NAME", 3)
-    try:
-        others = sorted(set(members_on_disk(directory)) - {me})
-        replicas = set(replicas_on_disk(directory))
-        voters = [name for name in others if name not in replicas]
-        if sorted(set(names) - replicas) != voters:
-            listed = " ".join(voters) or "none"
-            raise Failed(
-                f"specify exactly the other members recorded in this node's data: {listed}", 5
-            )
-        missing = (
-            _store_replica_objects(options, allow_missing_objects, as_json)
-            if me in replicas
-            else []
-        )
-        copied_tables.mark(directory)
-        index, term = keep(directory, name=me)
-    except ClusterError as error:
-        raise Failed(str(error), 5) from None
-    finally:
-        restore_ownership(options.config.data_dir)
-    show(
-        {"index": index, "term": term, "discarded": others, "missing_objects": missing},
-        as_json,
-        f"Recovered all data up to index {index}, term {term}. Writes that only "
-        f"{', '.join(others)} acknowledged are lost. Start this node, then join new nodes to it. "
-        "With a bucket or a shared STORAGE_PATH, then run `hexhub storage claim`.",
-    )
-
-
-def _store_replica_objects(
-    options: Options, allow_missing: bool, as_json: bool
-) -> list[dict[str, str]]:
-    """Move a replica's objects into its storage, and list the missing ones. Raises Failed."""
-    from hexhub.errors import HubError
-    from hexhub.node.replica_recovery import store_objects
-
-    config = options.config
-    try:
-        missing = asyncio.run(store_objects(config, allow_missing=allow_missing))
-    except (HubError, OSError) as error:
-        advice = ". If the bucket is lost, set a new bucket or STORAGE_TYPE=local"
-        reason = f"{error}{'' if config.storage_type == 'local' else advice}"
-        raise Failed(f"not recovered, because the storage check failed: {reason}", 6) from None
-    finally:
-        if config.storage_path.exists():
-            restore_ownership(config.storage_path)
-    for each in missing[:MISSING_SHOWN_MAX]:
-        click.echo(f"missing  {each.object}  {each.used_by}", err=True)
-    if missing[MISSING_SHOWN_MAX:]:
-        click.echo(f"and {len(missing) - MISSING_SHOWN_MAX} more; --json lists all", err=True)
-    listed = [asdict(each) for each in missing]
-    if missing and not allow_missing:
-        if as_json:
-            show({"missing_objects": listed}, as_json, "")
-        raise Failed(
-            f"this replica lacks {len(missing)} of the hub's objects; nothing was changed. Use "
-            "another replica or a backup, or accept the loss with --allow-missing-objects",
-            7,
-        )
-    return listed
 
 
 COMMANDS = (cluster,)

@@ -21,7 +21,7 @@ COMMAND_MODULES: Mapping[str, tuple[str, ...]] = {
     "backup": ("backup",),
     "check": ("check",),
     "client": ("client",),
-    "cluster": ("cluster",),
+    "cluster": ("cluster", "cluster_recovery"),
     "completion": ("completion",),
     "compact": ("compact",),
     "config": ("config", "config_init"),

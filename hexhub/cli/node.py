@@ -52,8 +52,6 @@ class Options:
     hub_allow_http: bool = False
     node: str | None = None
     """The cluster member that handles the requests to a hub."""
-    headers: dict[str, str] = field(default_factory=dict)
-    """Headers to send with every operator request."""
 
     @property
     def is_remote(self) -> bool:
@@ -175,8 +173,7 @@ class Options:
 
         Raises Failed for a transport error and, with `check`, for an error status.
         """
-        headers = {**self.headers, **(headers or {})}
-        request = Request(method, path, query, body, content, headers, timeout_s)
+        request = Request(method, path, query, body, content, headers or {}, timeout_s)
         with self.transport.open(request) as response:
             response.print_warning()
             if check and response.status >= 400:
@@ -190,7 +187,6 @@ class Options:
         *,
         query: Mapping[str, str] | None = None,
         body: Mapping[str, object] | None = None,
-        headers: Mapping[str, str] | None = None,
         timeout_s: float = TIMEOUT_S,
     ) -> Any:
         """Send a request and return the decoded JSON, with all pages of a list. Raises Failed."""
@@ -198,9 +194,7 @@ class Options:
         visited = set()
         while path not in visited:
             visited.add(path)
-            with self.open(
-                method, path, query=query, body=body, headers=headers, timeout_s=timeout_s
-            ) as response:
+            with self.open(method, path, query=query, body=body, timeout_s=timeout_s) as response:
                 value = response.json()
             if method != "GET" or not isinstance(value, list):
                 return value

@@ -113,9 +113,7 @@ def test(options: Options, id: str, org: str, as_json: bool) -> None:
     if value["state"] != "delivered":
         show(value, as_json, "")
         raise Failed(
-            outcome
-            if value["attempts"]
-            else with_hub("the event is still queued; see `hexhub hook log`")
+            outcome if value["attempts"] else "the event is still queued; see `hexhub hook log`"
         )
     show(value, as_json, f"{outcome} in {value['duration_ms']} ms")
 

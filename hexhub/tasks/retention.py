@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import AsyncIterator, Callable, Iterator
 from datetime import datetime, timedelta
 from itertools import count
@@ -11,12 +10,13 @@ from typing import TYPE_CHECKING, TypeAlias
 import structlog
 
 from cluster import ClusterError, Conflict, TooLarge
+from hexhub.derived import table_scans
 from hexhub.domain.lifecycle import retention
 from hexhub.schema import Package, Retention
 from hexhub.task_runner import Batch, Task
 
 if TYPE_CHECKING:
-    from cluster import Store
+    from cluster import Store, View
 
 LOOK_EVERY_S = 3600.0
 
@@ -29,17 +29,16 @@ BATCH = 250
 async def preview(store: Store, row: Retention, now: datetime) -> Gone:
     """Return the versions that the policy would delete now."""
 
-    def select() -> Gone:
-        with store.view() as view:
-            names = [row.package]
-            if not row.package:
-                overridden = {each.package for each in view.scan(Retention, row.repository)}
-                packages = view.scan(Package, row.repository)
-                names = [each.name for each in packages if each.name not in overridden]
-            selected = {name: retention.releases_to_expire(view, row, name, now) for name in names}
+    def select(view: View) -> Gone:
+        names = [row.package]
+        if not row.package:
+            overridden = {each.package for each in view.scan(Retention, row.repository)}
+            packages = view.scan(Package, row.repository)
+            names = [each.name for each in packages if each.name not in overridden]
+        selected = {name: retention.releases_to_expire(view, row, name, now) for name in names}
         return {name: versions for name, versions in selected.items() if versions}
 
-    return await asyncio.to_thread(select)
+    return await table_scans.read_in_thread(store, select)
 
 
 async def purge(store: Store, now: datetime) -> int:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import hmac
 from collections.abc import AsyncIterator
 from dataclasses import replace
@@ -22,7 +21,7 @@ from hexhub.storage.replica_cache import bulk_reads
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from cluster import Store
+    from cluster import Store, View
     from hexhub.sandbox.secret_scan import Pieces, ScanResult, SecretScanner
     from hexhub.storage import Blob, Storage
     from hexhub.tasks.jobs import Progress, Work
@@ -39,22 +38,17 @@ async def with_live_keys(
     if not scanned.candidates:
         return scanned
 
-    def look_up() -> list[Finding]:
+    def look_up(view: View) -> list[Finding]:
         found = []
-        with store.view() as view:
-            for file, candidates in scanned.candidates.items():
-                for secret, line in candidates.items():
-                    digest = secret_hash(secret)
-                    key = view.get(Key, digest[:32])
-                    if (
-                        key
-                        and hmac.compare_digest(key.verifier, digest[32:])
-                        and not key.revoked(now)
-                    ):
-                        found.append(Finding(file, line, LIVE_KEY, f"{key.owner}/{key.name}"))
+        for file, candidates in scanned.candidates.items():
+            for secret, line in candidates.items():
+                digest = secret_hash(secret)
+                key = view.get(Key, digest[:32])
+                if key and hmac.compare_digest(key.verifier, digest[32:]) and not key.revoked(now):
+                    found.append(Finding(file, line, LIVE_KEY, f"{key.owner}/{key.name}"))
         return found[:LIVE_KEYS_MAX]
 
-    keys = await asyncio.to_thread(look_up)
+    keys = await table_scans.read_in_thread(store, look_up)
     places = {(each.file, each.line) for each in keys}
     others = (each for each in scanned.found if (each.file, each.line) not in places)
     return replace(scanned, found=(*keys, *others), candidates={})

@@ -35,7 +35,7 @@ def wait_for_migration(members):
     )
 
 
-def test_a_rolling_upgrade_from_the_previous_release_fails_no_request(tmp_path):
+def test_a_rolling_upgrade_from_0_1_fails_no_request(tmp_path):
     old = releases.check_out(releases.SECOND, tmp_path / "old")
     expires = (utc_now() + timedelta(days=7)).date()
     new_control = ("advisory", "accept", "acme", "CVE-2026-1", "--reason=x", f"--expires={expires}")

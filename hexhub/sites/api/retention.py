@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-import asyncio
-
 from aiohttp.web import StreamResponse
 
+from cluster import View
+from hexhub.derived import table_scans
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.lifecycle import retention
@@ -44,23 +44,22 @@ async def show(call: Call) -> StreamResponse:
     """Return the policy set here, the effective policy and the restorable releases."""
     _require(call)
 
-    def read() -> dict[str, object]:
-        with call.hub.store.view() as view:
-            row = retention.get_policy(view, *_place(call))
-            return {
-                "rules": retention.serialize(row) if row is not None else None,
-                "effective": retention.describe(view, *_place(call)),
-                "restorable": [
-                    {
-                        "package": each.package,
-                        "version": each.version,
-                        "until": each.expired_at + retention.RESTORABLE_FOR,
-                    }
-                    for each in retention.restorable(view, *_place(call))
-                ],
-            }
+    def read(view: View) -> dict[str, object]:
+        row = retention.get_policy(view, *_place(call))
+        return {
+            "rules": retention.serialize(row) if row is not None else None,
+            "effective": retention.describe(view, *_place(call)),
+            "restorable": [
+                {
+                    "package": each.package,
+                    "version": each.version,
+                    "until": each.expired_at + retention.RESTORABLE_FOR,
+                }
+                for each in retention.restorable(view, *_place(call))
+            ],
+        }
 
-    return responses.resource(call, await asyncio.to_thread(read))
+    return responses.resource(call, await table_scans.read_in_thread(call.hub.store, read))
 
 
 @routes.put(OF_ORGANIZATION, allow=access.ORGANIZATION_ADMIN)

@@ -9,8 +9,9 @@ from collections.abc import AsyncIterator
 import structlog
 from aiohttp.web import StreamResponse
 
-from cluster import Record
+from cluster import Record, View
 from hexhub.backup import reencryption, secret, write
+from hexhub.derived import table_scans
 from hexhub.domain.core import encryption
 from hexhub.domain.hub_config import batches
 from hexhub.domain.operations import secret_rotation
@@ -126,11 +127,10 @@ def _given_secret(call: Call) -> bytes:
 
 
 async def _unreadable(call: Call, root: bytes) -> list[dict[str, str]]:
-    def read() -> list[dict[str, str]]:
-        with call.hub.store.view() as view:
-            return [_describe(row) for _, row in secret_rotation.unreadable(view, root)]
+    def read(view: View) -> list[dict[str, str]]:
+        return [_describe(row) for _, row in secret_rotation.unreadable(view, root)]
 
-    return await asyncio.to_thread(read)
+    return await table_scans.read_in_thread(call.hub.store, read)
 
 
 def _describe(row: Record) -> dict[str, str]:

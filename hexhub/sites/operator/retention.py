@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import asyncio
-
 import msgspec
 from aiohttp.web import StreamResponse
 
+from cluster import View
+from hexhub.derived import table_scans
 from hexhub.domain.lifecycle import retention
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -33,19 +33,16 @@ def _place(call: Call) -> tuple[str, str]:
 @routes.get("/retention", allow=READ)
 async def index(call: Call) -> StreamResponse:
     """List every policy and every restorable release."""
-    return await asyncio.to_thread(_index, call)
+    return await table_scans.read_in_thread(call.hub.store, _index)
 
 
-def _index(call: Call) -> StreamResponse:
-    with call.hub.store.view() as view:
-        rules = list(view.scan(Retention))
-        back = list(view.scan(ExpiredRelease))
+def _index(view: View) -> StreamResponse:
     return json_response(
         {
             "rules": [
                 {"repository": row.repository, "package": row.package or None, "ran_at": row.ran_at}
                 | retention.serialize(row)
-                for row in rules
+                for row in view.scan(Retention)
             ],
             "restorable": [
                 {
@@ -54,7 +51,7 @@ def _index(call: Call) -> StreamResponse:
                     "version": row.version,
                     "until": row.expired_at + retention.RESTORABLE_FOR,
                 }
-                for row in back
+                for row in view.scan(ExpiredRelease)
             ],
         }
     )
