@@ -37,8 +37,12 @@ class Progress:
         self._draw(said, f"[{'#' * filled}{'-' * (WIDTH - filled)}] ")
 
     def count(self, done: int) -> None:
-        """Report the progress of a transfer that has no known total and cannot be resumed."""
-        self._draw(f"{done} {self._what}")
+        """Report the progress of a transfer that has no known total and cannot be resumed.
+
+        Only a terminal shows it, because cron would email the output of every backup.
+        """
+        if self._terminal:
+            self._draw(f"{done} {self._what}")
 
     def _draw(self, said: str, bar: str = "") -> None:
         now = self._clock()

@@ -63,3 +63,12 @@ def test_who_interrupts_long_work_hears_how_far_it_came(monkeypatch: pytest.Monk
     assert (output.code, output.err) == (130, said)
     assert list(progress.track(["a"], "tarballs")) == ["a"]
     assert Progress.reached == ""
+
+
+@pytest.mark.parametrize(("stream", "shown"), [(Screen, True), (io.StringIO, False)])
+def test_transfer_progress_appears_only_on_a_terminal(stream, shown):
+    out, clock = stream(), Clock()
+    progress = Progress("MB received", out, clock)
+    clock.now += LINE_EVERY_S
+    progress.count(7)
+    assert ("7 MB received" in out.getvalue()) is shown
