@@ -482,3 +482,12 @@ async def test_an_incomplete_file_restores_with_exit_code_0_as_in_earlier_releas
         environ = secret | {"DATA_DIR": str(tmp_path / str(code))}
         done = await asyncio.to_thread(run, "backup", "restore", *map(str, words), environ=environ)
         assert (done.code, "1 objects are missing" in done.err) == (code, code != 3)
+
+
+async def test_the_backups_page_reports_an_unresponsive_bucket(site, monkeypatch):
+    monkeypatch.setattr("hexhub.sites.web.admin.backups.LISTING_TIMEOUT_S", 0.01)
+    monkeypatch.setattr(site.schedule, "entries", asyncio.Event().wait)
+    await site.node.hub.user("root", password="a good password", admin=True)
+    browser = Browser(site.node.hub)
+    await browser.sign_in("root", "a good password")
+    assert "did not respond in time" in (await browser.get("/admin/backups")).text

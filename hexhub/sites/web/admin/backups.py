@@ -26,6 +26,8 @@ from hexhub.sites.web.common.formatting import pluralize, size
 from hexhub.task_runner import describe
 from hexhub.tasks.jobs import Progress, Work
 
+LISTING_TIMEOUT_S = 4.0
+"""Below the read timeouts of the generated proxy configurations, which would blame the node."""
 LISTED_MAX = 50
 CHUNK_SIZE = 1 << 20
 COMPRESSION_RATIO = 3
@@ -42,9 +44,12 @@ def routes(used: usage.Usage) -> Routes:
         hub, schedule = call.hub, call.hub.backups
         files, problem = [], None
         try:
-            files = await schedule.entries() if schedule else []
-            if isinstance(schedule, BucketSchedule):
-                problem = describe_problem(await schedule.read_ownership(hub.backup_source()))
+            async with asyncio.timeout(LISTING_TIMEOUT_S):
+                files = await schedule.entries() if schedule else []
+                if isinstance(schedule, BucketSchedule):
+                    problem = describe_problem(await schedule.read_ownership(hub.backup_source()))
+        except TimeoutError:
+            problem = "the backup destination did not respond in time"
         except (HubError, OSError) as error:
             problem = describe(error)
         with hub.store.view() as view:
