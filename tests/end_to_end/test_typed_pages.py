@@ -134,6 +134,8 @@ def test_a_block_is_taken_as_it_stands(lab: Lab, block: str) -> None:
     text = text.replace("SHA256:…", lab.upstream.fingerprint())
     text = re.sub(r" \[(--[\w-]+)\]", r" \1", text)  # an option that may be left out
     text = text.replace("CLIENT_ID", "$(hexhub client list | grep Build | cut -d ' ' -f 1)")
+    if "--permission admin" in text:  # the page states this prerequisite
+        lab.hub.operator("POST", f"/users/mara{number}/admin", admin=True)
     if "key grant ci" in text:  # made in the block before
         lab.hub.command("key", "create", "ci", "--org", f"acme{number}")
     # It ends with 5 where rules refuse something, as those of the lines before may.
