@@ -28,6 +28,7 @@ def run(work: Handlers) -> None:
     resource.setrlimit(resource.RLIMIT_AS, (ADDRESS_SPACE_MAX, ADDRESS_SPACE_MAX))
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     signal.signal(signal.SIGPROF, _interrupt_task)
+    signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # exit silently if the node was killed
     source, sink = sys.stdin.buffer, sys.stdout.buffer
     sink.write(b"\n")
     sink.flush()
@@ -66,7 +67,10 @@ def _read_task(source: BinaryIO) -> dict[str, Any] | None:
     head = source.read(4)
     if len(head) < 4:
         return None
-    task = dict(msgspec.msgpack.decode(source.read(int.from_bytes(head, "big"))))
+    length = int.from_bytes(head, "big")
+    if len(body := source.read(length)) < length:
+        return None
+    task = dict(msgspec.msgpack.decode(body))
     if (size := task.pop("attached", None)) is not None:
         task["data"] = source.read(size)
     return task

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import subprocess
 import sys
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from hexhub.sandbox.worker import TaskTimeout, Worker
@@ -53,3 +55,16 @@ async def test_an_import_is_never_left_half_way(
     finally:
         await worker.close()
     assert "takes_long" not in sys.modules
+
+
+@pytest.mark.parametrize("sent", [6, None], ids=["partial task", "whole task"])
+def test_a_worker_exits_silently_when_its_node_is_killed(sent):
+    task = msgspec.msgpack.encode({"kind": "empty", "seconds": 10})
+    program = "from hexhub.sandbox import task_loop; task_loop.run({'empty': dict})"
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    with subprocess.Popen([sys.executable, "-c", program], **pipes) as worker:
+        assert worker.stdout.readline() == b"\n"
+        worker.stdout.close()
+        worker.stdin.write((len(task).to_bytes(4, "big") + task)[:sent])
+        worker.stdin.close()
+        assert worker.stderr.read() == b""
