@@ -15,7 +15,7 @@ import msgspec
 
 from cluster import Record, Schema
 
-schema = Schema(number=3)
+schema = Schema(number=4)
 
 PUBLIC = "hexpm"
 """The name of the public repository. Every other repository is an organization's."""

@@ -10,8 +10,10 @@ SECOND = "f7dc888b0a8bf9e3565c932434600454bb37b7bb"
 """Like FIRST, this build reports version 0.1.0."""
 THIRD = "ec30c8d1f03683240efe275e115a7cf692198e6e"
 """Version 0.2.0."""
+FOURTH = "93f07a44085fbc9339dc9045cdc820dc7a84141a"
+"""Version 0.3.0."""
 PREVIOUS = (ROOT / "tests/upgrade/BASE").read_text().strip()
-ALL = {"first": FIRST, "second": SECOND, "previous": PREVIOUS}
+ALL = {"first": FIRST, "second": SECOND, "third": THIRD, "previous": PREVIOUS}
 
 
 def check_out(commit, folder):

@@ -9,7 +9,7 @@ from __future__ import annotations
 from cluster import View
 from hexhub.errors import MemberTooOld
 
-SCHEMA_OF_RELEASE = {"0.2.0": 2, "0.3.0": 3}
+SCHEMA_OF_RELEASE = {"0.2.0": 2, "0.3.0": 3, "0.4.0": 4}
 
 
 def all_members_run(view: View, release: str) -> bool:
