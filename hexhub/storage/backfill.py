@@ -5,10 +5,12 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import suppress
 
+import msgspec
 import structlog
 
-from cluster import Change, Record, Store
+from cluster import Change, ClusterError, Record, Store
 from hexhub.errors import HubError
 from hexhub.storage.backends import fetches_on_demand
 from hexhub.storage.peers import PeerStorage
@@ -22,6 +24,24 @@ RETRY_S = 2.0
 RETRY_MAX_S = 60.0
 FULL_SCAN_INTERVAL_S = 600.0
 """Interval of the full comparison, which detects objects that were lost locally."""
+BARRIER_S = 1.0
+"""How long a count waits for the newest entries. Without them, it covers an older log index."""
+
+
+class Backlog(msgspec.Struct, frozen=True, kw_only=True):
+    """The objects that one member is missing. The defaults describe an unknown backlog."""
+
+    missing: int | None = None
+    """The number of referenced objects that are missing or damaged; None if it is unknown."""
+    index: int = 0
+    """The count includes every object that is referenced at this log index."""
+    complete_index: int = 0
+    """The member stores every object that is referenced at this log index.
+
+    Unlike `missing == 0`, a given index is also reached while objects are published continuously.
+    """
+    on_demand: bool = False
+    """The member is a caching read replica. It needs no objects, and is no durable copy of any."""
 
 
 class Backfill:
@@ -44,26 +64,73 @@ class Backfill:
         self._carriers = carriers
         self._of = of
         self._pointed_to = pointed_to
-        self._new: dict[bytes, None] = {}
-        self._everything = True
+        self._queue = storage.queue
+        self._queue.known = False
+        self._scan_due = True
+        self._index = 0
+        """The changes up to this log index are in the queue, or a scan is due."""
+        self._complete_index = 0
         self._left = 0
         self._retry_s = RETRY_S
         self._compare_at = 0.0
-        self._wake = asyncio.Event()
         store.subscribe(self._changed)
 
     def _changed(self, change: Change) -> None:
+        self._index = max(self._index, change.index)
         if change.keys is None:
-            self._everything = True
-            self._wake.set()
+            self._index = change.index  # a member that resynchronizes can move backward
+            self._require_scan()
+            self._queue.wake.set()
             return
         carried = [(kind, key) for kind, key in change.keys if kind in self._carriers]
         if not carried:
             return
+        if fetches_on_demand(self._storage):
+            self._require_scan()
+            return
         with self._store.view() as view:
             for kind, key in carried:
-                self._new |= dict.fromkeys(self._of(view.get(kind, *key)))
-        self._wake.set()
+                for checksum in self._of(view.get(kind, *key)):
+                    if not self._storage.stored_recently(checksum):
+                        self._queue.unchecked[checksum] = None
+        self._queue.wake.set()
+
+    def _require_scan(self) -> None:
+        self._scan_due = True
+        self._queue.known = False
+        self._complete_index = 0
+
+    async def backlog(self) -> Backlog:
+        """Count the objects that this node is missing now, without waiting for a scan."""
+        applied = self._store.applied
+        # An entry is applied before its change is delivered. The barrier returns after both.
+        with suppress(ClusterError, TimeoutError):
+            async with asyncio.timeout(BARRIER_S):
+                await self._store.barrier()
+            self._store.notify_subscribers()
+            self._index = max(self._index, applied)
+        index = self._index
+        if fetches_on_demand(self._storage):
+            return Backlog(missing=0, index=index, complete_index=index, on_demand=True)
+        try:
+            await self._check_new()
+        except OSError:
+            return Backlog()
+        if not self._queue.known:
+            return Backlog()
+        missing = self._count_missing(index)
+        return Backlog(missing=missing, index=index, complete_index=self._complete_index)
+
+    def _count_missing(self, index: int) -> int:
+        """Count missing and damaged objects, after those referenced up to `index` were checked."""
+        wanted = self._queue.wanted
+        damaged = self._storage.damage.snapshot() if isinstance(self._storage, PeerStorage) else {}
+        missing = len(wanted) + sum(each not in wanted for each in damaged)
+        if damaged:
+            self._complete_index = 0
+        elif not missing and self._queue.known:
+            self._complete_index = max(self._complete_index, min(index, self._index))
+        return missing
 
     def task(self) -> Task:
         """Return the task that fetches this node's missing objects from peers."""
@@ -72,48 +139,69 @@ class Backfill:
             self._step,
             RETRY_S,
             initial_delay_s=0,
-            wake=self._wake,
+            wake=self._queue.wake,
             debounce_s=SETTLE_S,
         )
 
     async def _step(self) -> None:
         """Fetch missing objects. Objects that no peer has are requested again with backoff."""
+        queue = self._queue
         if fetches_on_demand(self._storage):
-            self._new.clear()
-            self._everything = True  # for the first run after a promotion
-            requested = list(self._storage.wanted)  # by a pending promotion, which repeats it
+            queue.unchecked.clear()
+            self._require_scan()  # for the first run after a promotion
+            requested = list(queue.wanted)  # by a pending promotion, which repeats it
             await self._fetch()
             for checksum in requested:
-                self._storage.wanted.pop(checksum, None)
+                queue.discard(checksum)
             return
-        self._everything |= time.monotonic() >= self._compare_at
-        if not (self._everything or self._new or self._storage.behind > self._left):
+        scan = self._scan_due or time.monotonic() >= self._compare_at
+        if not (scan or queue.unchecked or len(queue.wanted) != self._left):
             return
         # A partial run must not postpone the full comparison, or a busy hub would never run one.
-        due_at = float("inf") if self._everything else self._compare_at
+        due_at = float("inf") if scan else self._compare_at
         self._compare_at = 0.0  # if this run fails, the next one compares everything
-        await self._note_missing()
-        before = self._storage.behind
+        if scan:
+            await self._scan()
+        index = self._index
+        await self._check_new()
+        before = len(queue.wanted)
         await self._fetch()
-        left = self._left = self._storage.behind
+        self._count_missing(index)
+        left = self._left = len(queue.wanted)
         stalled = left and left >= before
         self._retry_s = min(self._retry_s * 2, RETRY_MAX_S) if stalled else RETRY_S
         self._compare_at = min(
             due_at, time.monotonic() + (self._retry_s if left else FULL_SCAN_INTERVAL_S)
         )
 
-    async def _note_missing(self) -> None:
-        wanted, self._new = self._new, {}
-        if self._everything:
-            self._everything = False
-            wanted = dict.fromkeys(await self._pointed_to(self._store))
-            self._storage.wanted.clear()
-        self._storage.wanted |= dict.fromkeys(await self._storage.missing_locally(wanted))
+    async def _scan(self) -> None:
+        """Compare all references with the disk. The previous count stays valid meanwhile."""
+        self._store.notify_subscribers()  # this scan covers them
+        self._scan_due = False
+        wanted = self._queue.wanted
+        earlier = list(wanted)
+        missing = await self._storage.missing_locally(await self._pointed_to(self._store))
+        for checksum in earlier:
+            wanted.pop(checksum, None)
+        if any(checksum not in self._queue.unchecked for checksum in missing):
+            self._complete_index = 0  # an older object may have been lost
+        wanted.update(dict.fromkeys(missing))
+        self._queue.known = not self._scan_due
+
+    async def _check_new(self) -> None:
+        """Look up the newly referenced objects. Each stays counted until its result is known."""
+        queue = self._queue
+        if not (checksums := list(queue.unchecked)):
+            return
+        missing = await self._storage.missing_locally(checksums)
+        queue.wanted.update({each: None for each in missing if each in queue.unchecked})
+        for checksum in checksums:
+            queue.unchecked.pop(checksum, None)
 
     async def _fetch(self) -> None:
-        queue = iter(list(self._storage.wanted))
+        queue = iter(list(self._queue.wanted))
         async with asyncio.TaskGroup() as group:
-            for _ in range(min(CONCURRENCY, self._storage.behind)):
+            for _ in range(min(CONCURRENCY, len(self._queue.wanted))):
                 group.create_task(self._fetch_each(queue))
 
     async def _fetch_each(self, queue: Iterator[bytes]) -> None:
@@ -121,7 +209,7 @@ class Backfill:
             try:
                 if await self._storage.missing_locally([checksum]):
                     await self._storage.fetch(checksum)
-                self._storage.wanted.pop(checksum, None)
+                self._queue.discard(checksum)
             except HubError as error:
                 structlog.get_logger().info(
                     "object still missing", object=checksum.hex(), reason=str(error)

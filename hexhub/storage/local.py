@@ -46,6 +46,8 @@ ARRIVING = ".arriving"
 FREE_BYTES_MIN = 1 << 20
 VERIFIED_MAX = 100_000
 """How many checksums are remembered as verified by this process."""
+RECENT_MAX = 2000
+"""How many stored objects are remembered. A row references its object within seconds."""
 
 
 class _Run(Protocol):
@@ -77,11 +79,11 @@ class LocalBlob:
             os.close(descriptor)
 
 
-class _VerifiedChecksums:
+class _ChecksumCache:
     """A bounded set that the storage threads share. cachetools itself is not thread-safe."""
 
-    def __init__(self) -> None:
-        self._cache: FIFOCache[bytes, None] = FIFOCache(VERIFIED_MAX)
+    def __init__(self, size_max: int) -> None:
+        self._cache: FIFOCache[bytes, None] = FIFOCache(size_max)
         self._lock = threading.Lock()
 
     def __contains__(self, checksum: bytes) -> bool:
@@ -107,7 +109,8 @@ class LocalStorage:
     def __init__(self, folder: Path, *, threads: int = 12, journals: Path | None = None) -> None:
         self._folder = folder
         self._executor = ThreadPoolExecutor(threads, "storage")
-        self._verified = _VerifiedChecksums()
+        self._verified = _ChecksumCache(VERIFIED_MAX)
+        self._recent = _ChecksumCache(RECENT_MAX)
         # Keeps garbage collection from deleting an old object that a put has just reused.
         self._lock = threading.Lock()
         self.damage = Damage()
@@ -148,6 +151,11 @@ class LocalStorage:
                 await together.put(spooled.checksum, data)
         except OSError as error:
             raise translate_write_error(error) from error
+        self._recent.add(spooled.checksum)
+
+    def stored_recently(self, checksum: bytes) -> bool:
+        """Whether this process stored the object recently and has not deleted it. Does no I/O."""
+        return checksum in self._recent
 
     async def keep(self, spooled: Spooled) -> None:
         """Store an object. The same as `put`, because this backend has no quorum."""
@@ -244,6 +252,7 @@ class LocalStorage:
                 self._verify(path, checksum)
         except FileNotFoundError:
             self._verified.discard(checksum)
+            self._recent.discard(checksum)
             raise NotFound from None
         self.damage.mark_present(checksum)
         return LocalBlob(path, size, self._run)
@@ -287,8 +296,7 @@ class LocalStorage:
             with self._lock, suppress(FileNotFoundError):
                 if path.stat().st_mtime < oldest:
                     path.unlink()
-                    self._verified.discard(bytes.fromhex(name))
-                    self.damage.discard(bytes.fromhex(name))
+                    self._discard_state(bytes.fromhex(name))
                     deleted += 1
         return deleted
 
@@ -364,8 +372,12 @@ class LocalStorage:
     def _drop(self, checksum: bytes) -> None:
         with self._lock:
             self._path(checksum).unlink(missing_ok=True)
-            self._verified.discard(checksum)
-            self.damage.discard(checksum)
+            self._discard_state(checksum)
+
+    def _discard_state(self, checksum: bytes) -> None:
+        self._verified.discard(checksum)
+        self._recent.discard(checksum)
+        self.damage.discard(checksum)
 
     async def writable(self) -> bool:
         """Whether the local disk is neither read-only nor full."""

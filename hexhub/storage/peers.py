@@ -25,6 +25,7 @@ import structlog
 from cluster import ClusterError, Member, NoQuorum
 from hexhub.errors import HubError, Malformed, NotFound, StorageFull, Unavailable
 from hexhub.storage import Spooled
+from hexhub.storage.fetch_queue import FetchQueue
 from hexhub.storage.inventory import Inventory
 from hexhub.storage.local import Damaged, LocalBlob, LocalStorage
 from hexhub.storage.replica_cache import ReplicaCache, bulk_reads
@@ -105,8 +106,8 @@ class PeerStorage:
         self._sending: set[asyncio.Task[bool]] = set()
         self._serving: set[asyncio.Task[object]] = set()
         self._closed = False
-        self.wanted: dict[bytes, None] = {}
-        """Referenced objects that have not been fetched yet."""
+        self.queue = FetchQueue()
+        self.wanted = self.queue.wanted
         self._log = structlog.get_logger()
         self._pool = StreamPool(streams, SERVICE)
         self.inventory = Inventory(streams, me, local, self.wanted)
@@ -142,8 +143,8 @@ class PeerStorage:
 
     @property
     def behind(self) -> int:
-        """The number of referenced objects that this node has not yet replicated."""
-        return len(self.wanted)
+        """The number of referenced objects that this node has not yet replicated; see FetchQueue."""
+        return len(self.wanted) if self.on_demand else self.queue.behind
 
     # writing
 
@@ -352,6 +353,10 @@ class PeerStorage:
 
     missing_locally = missing
 
+    def stored_recently(self, checksum: bytes) -> bool:
+        """Whether the object is known to be on this node's disk. Does no I/O."""
+        return self._local.stored_recently(checksum)
+
     def names(self) -> AsyncIterator[tuple[bytes, int, datetime]]:
         """List this node's objects."""
         return self._local.names()
@@ -454,7 +459,7 @@ class PeerStorage:
                 pass
             await _with_timeout(writer.write(FULL))
             return
-        self.wanted.pop(request.checksum, None)
+        self.queue.discard(request.checksum)
         await _with_timeout(writer.write(KEPT))
 
     async def _serve_inline_put(self, request: Put, writer: FrameWriter) -> None:
@@ -467,7 +472,7 @@ class PeerStorage:
         except StorageFull:
             await _with_timeout(writer.write(FULL))
             return
-        self.wanted.pop(request.checksum, None)
+        self.queue.discard(request.checksum)
         await _with_timeout(writer.write(KEPT))
 
     def _voters(self) -> list[str]:

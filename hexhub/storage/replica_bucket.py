@@ -5,6 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterable
 
+from hexhub.storage.fetch_queue import FetchQueue
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.s3 import S3Storage
@@ -20,13 +21,12 @@ class ReplicaBucketStorage(HybridStorage):
         super().__init__(bucket, cache, spool, sys.maxsize)
         self.cache = cache
         self._is_replica = is_replica
-        self.wanted: dict[bytes, None] = {}
-        """Referenced objects that have not been prefetched yet."""
+        self.queue = FetchQueue()
 
     @property
     def behind(self) -> int:
         """The number of objects awaiting prefetch."""
-        return len(self.wanted)
+        return self.queue.behind
 
     @property
     def cached_bytes(self) -> int:
@@ -39,6 +39,10 @@ class ReplicaBucketStorage(HybridStorage):
     async def missing_locally(self, checksums: Iterable[bytes]) -> list[bytes]:
         """Return the checksums that are not on this node's disk."""
         return await self.cache.missing(checksums)
+
+    def stored_recently(self, checksum: bytes) -> bool:
+        """Whether the object is known to be on this node's disk. Does no I/O."""
+        return checksum in self.cache
 
     async def fetch(self, checksum: bytes) -> None:
         """Copy an object from the bucket. Raises NotFound, StorageFull, Unavailable."""

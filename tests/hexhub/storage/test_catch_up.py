@@ -18,7 +18,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.core import objects
 from hexhub.schema import CachedFile, schema
 from hexhub.storage import backfill
-from hexhub.storage.backfill import Backfill
+from hexhub.storage.backfill import Backfill, Backlog
 from hexhub.task_runner import TaskRunner
 from tests.hexhub.storage.several import One, several
 
@@ -123,3 +123,72 @@ async def test_continuous_writes_do_not_postpone_the_full_comparison(tmp_path, m
                 await store.transact(_point, hashlib.sha256(content).digest())
                 await task.step()
         assert two.holds(NAME)
+
+
+def _backfill(node: One, store: Store) -> Backfill:
+    referenced = partial(table_scans.referenced_objects, settle_s=0)
+    return Backfill(
+        node.storage, store, objects.REFERENCING_TABLES, objects.checksums_of, referenced
+    )
+
+
+async def test_the_count_is_unknown_before_the_first_scan_and_after_a_snapshot(tmp_path):
+    async with several(tmp_path, 2) as (_, two), _tables(tmp_path) as store:
+        work = _backfill(two, store)
+        for _ in range(2):
+            assert (await work.backlog(), two.storage.behind) == (Backlog(), 1)
+            await work.task().step()
+            index = store.applied
+            assert await work.backlog() == Backlog(missing=0, index=index, complete_index=index)
+            assert two.storage.behind == 0
+            store.invalidate_all(index)
+            store.notify_subscribers()
+
+
+async def test_a_snapshot_during_a_scan_leaves_the_count_unknown(tmp_path):
+    async def interrupted(store: Store) -> list[bytes]:
+        store.invalidate_all(store.applied)
+        store.notify_subscribers()
+        return []
+
+    async with several(tmp_path, 2) as (_, two), _tables(tmp_path) as store:
+        work = Backfill(two.storage, store, (), objects.checksums_of, interrupted)
+        await work.task().step()
+        assert await work.backlog() == Backlog()
+
+
+async def test_a_new_reference_is_counted_before_the_backfill_runs(tmp_path):
+    async with several(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
+        has, lacks = _backfill(one, store), _backfill(two, store)
+        await has.task().step()
+        await lacks.task().step()
+        before = (await lacks.backlog()).complete_index
+        await one.storage.keep(one.spooled(CONTENT))
+        await store.transact(_point, NAME)
+        index = store.applied
+        assert (one.storage.behind, two.storage.behind) == (0, 1)
+        assert await lacks.backlog() == Backlog(missing=1, index=index, complete_index=before)
+        await lacks.task().step()
+        assert await lacks.backlog() == Backlog(missing=0, index=index, complete_index=index)
+
+
+async def test_a_damaged_object_is_counted(tmp_path):
+    async with several(tmp_path, 2) as (_, two), _tables(tmp_path) as store:
+        work = _backfill(two, store)
+        await work.task().step()
+        two.storage.damage.record(NAME, "corrupt")
+        assert await work.backlog() == Backlog(missing=1, index=store.applied)
+
+
+async def test_the_count_of_a_promoted_replica_is_unknown_until_its_scan(tmp_path):
+    async with several(tmp_path, 2) as (_, two), _tables(tmp_path) as store:
+        work = _backfill(two, store)
+        await work.task().step()
+        two.role = "replica"
+        await store.transact(_point, NAME)
+        cached = await work.backlog()
+        assert (cached.missing, cached.on_demand, two.storage.behind) == (0, True, 0)
+        two.role = "follower"
+        assert (await work.backlog(), two.storage.behind) == (Backlog(), 1)
+        await work.task().step()
+        assert (await work.backlog()).missing == 1

@@ -1,0 +1,72 @@
+"""Reports how many referenced objects each member is missing, over the cluster port."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from cluster import ClusterError, Node
+from hexhub.storage.backfill import Backfill, Backlog
+
+if TYPE_CHECKING:
+    from cluster.streams import FrameReader, FrameWriter, StreamPeer
+
+SERVICE = "backlog"
+TIMEOUT_S = 3.0
+FIRST_SCHEMA = 4
+"""The schema of the first release that has this service."""
+
+_backlog = msgspec.msgpack.Decoder(Backlog)
+
+
+class Backlogs:
+    """Client and server of the query. `backfill` is None on a node that never copies objects."""
+
+    def __init__(self, node: Node, backfill: Backfill | None) -> None:
+        self._node = node
+        self.backfill = backfill
+        if node.clustered:
+            node.streams.serve(SERVICE, self._serve)
+
+    async def local(self) -> Backlog:
+        """Return this node's backlog."""
+        if self.backfill is not None:
+            return await self.backfill.backlog()
+        applied = self._node.store.applied
+        return Backlog(missing=0, index=applied, complete_index=applied)
+
+    async def of_members(self, names: Iterable[str] | None = None) -> dict[str, Backlog]:
+        """Return the backlog of each named member, or of all members. Takes at most TIMEOUT_S.
+
+        It is unknown for a member that does not respond, or that runs a release before 0.4.0.
+        """
+        names = [each.name for each in self._node.members()] if names is None else list(names)
+        return dict(zip(names, await asyncio.gather(*map(self._query, names)), strict=True))
+
+    async def _query(self, name: str) -> Backlog:
+        try:
+            async with asyncio.timeout(TIMEOUT_S):
+                if name == self._node.settings.name:
+                    return await self.local()
+                if not self._responds(name):
+                    return Backlog()
+                async with self._node.streams.meet(name, SERVICE) as (peer, reader, _):
+                    frame = await reader.read()
+            # Another member may have taken over the address.
+            return _backlog.decode(frame or b"") if peer.name == name else Backlog()
+        except (OSError, TimeoutError, ClusterError, msgspec.DecodeError, UnicodeDecodeError):
+            return Backlog()
+
+    def _responds(self, name: str) -> bool:
+        """An older member would reject the stream, which both ends report as a fault."""
+        return any(
+            each.name == name and each.reachable and not 0 < each.schema < FIRST_SCHEMA
+            for each in self._node.members()
+        )
+
+    async def _serve(self, peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:
+        async with asyncio.timeout(TIMEOUT_S):
+            await writer.write(msgspec.msgpack.encode(await self.local()))
