@@ -42,6 +42,7 @@ from hexhub.sandbox.rendering import Renderer
 from hexhub.sandbox.secret_scan import SecretScanner
 from hexhub.search import Catalogue, DocsSearch
 from hexhub.storage import Storage
+from hexhub.storage.backlog import Backlogs
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
@@ -247,6 +248,7 @@ class Hub:
     backups: Schedule | None = None
     """None: BACKUP_DIR is not set."""
     counters: UsageCounters
+    backlogs: Backlogs
     clocks: ClockSkew | None = None
     """None without other members."""
     sender: Sender

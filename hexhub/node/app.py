@@ -80,6 +80,8 @@ from hexhub.search import Catalogue, DocsSearch
 from hexhub.sites import api, git, hexdocs, mcp, operator, ops, repo, scim, web
 from hexhub.sites.shared import hub_config
 from hexhub.storage import Storage
+from hexhub.storage.backfill import Backfill
+from hexhub.storage.backlog import Backlogs
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_bucket import ReplicaBucketStorage
@@ -232,6 +234,7 @@ async def open_hub(
             mirror=mirror,
             jobs=Jobs(store, config.node_name, now),
             backups=backup_schedule(config),
+            backlogs=Backlogs(node, _backfill(config, files.storage, store)),
             clocks=ClockSkew(node.streams, config.node_name, node.members, now)
             if node.clustered
             else None,
@@ -329,15 +332,21 @@ def _open_mirror(
     return mirror
 
 
+def _backfill(config: Config, storage: Storage, store: Store) -> Backfill | None:
+    if isinstance(storage, PeerStorage) or (
+        isinstance(storage, ReplicaBucketStorage) and config.replica_objects == "all"
+    ):
+        return create_backfill(storage, store)
+    return None
+
+
 async def _start_services(stack: AsyncExitStack, config: Config, hub: Hub) -> None:
     """Start indexing and backfill, create the first administrator, and resume a hub.yaml apply."""
     stack.push_async_callback(_last_flush, hub)
     stack.push_async_callback(hub.jobs.close)
     tasks = [hub.search.docs.task()]
-    if isinstance(hub.storage, PeerStorage) or (
-        isinstance(hub.storage, ReplicaBucketStorage) and config.replica_objects == "all"
-    ):
-        tasks.append(create_backfill(hub.storage, hub.store).task())
+    if hub.backlogs.backfill is not None:
+        tasks.append(hub.backlogs.backfill.task())
     await stack.enter_async_context(hub.tasks.running(tasks))
     if hub.node.former_member:
         return  # its tables stay blank, so that it can join a cluster without --force
