@@ -185,6 +185,19 @@ async def test_a_lagging_node_catches_up_before_it_refuses(hub, mara, monkeypatc
     assert b"PACK" in (await mara.post(UPLOAD, data=want(commit(late)))).body
 
 
+async def test_a_node_without_a_lease_applies_revocations_first(hub, mara, monkeypatch):
+    key = await hub.key("mara", "repositories")
+    assert (await key.get(REFS)).status == 200
+
+    async def catch_up():
+        monkeypatch.undo()
+        assert (await mara.delete("/api/keys")).status == 200
+
+    monkeypatch.setattr(type(hub.hub.node), "lease_valid", lambda node: False)
+    monkeypatch.setattr(hub.hub.store, "barrier", catch_up)
+    assert (await key.get(REFS)).status == 401
+
+
 async def test_a_storage_failure_is_never_a_partial_result(hub, mara, monkeypatch):
     damaged = AsyncMock(read=AsyncMock(return_value=b"damaged"))
     for result in (Unavailable("outage"), NotFound(), OSError(5, "I/O error"), lambda _: damaged):
