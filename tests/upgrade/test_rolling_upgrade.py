@@ -83,6 +83,43 @@ def test_a_rolling_upgrade_from_0_1_fails_no_request(tmp_path):
         members.stop()
 
 
+@pytest.mark.parametrize(
+    ("release", "old_schema"), [(releases.THIRD, 2), (releases.FOURTH, 3)], ids=["0.2.0", "0.3.0"]
+)
+def test_a_rolling_upgrade_fails_no_request(tmp_path, release, old_schema):
+    old = releases.check_out(release, tmp_path / "old")
+    members = start(tmp_path, 3, root=old, HEXHUB_README_PICTURES="false")
+    try:
+        members.wait_until_healthy()
+        last = members.leader
+        first, second = members.others(last)
+        fill(last)
+        key = last.create_key("mara", "api")
+        with balancers.in_front_of("haproxy", members.nodes, tmp_path / "haproxy") as front:
+            traffic = Traffic(front, key, "rolling")
+            with traffic:
+                upgrade(first, members)
+                traffic.wait_for_more(traffic.published + 6)
+                first.command("cluster", "transfer", first.name)  # new code leads old code
+                for node in (second, last):
+                    traffic.wait_for_more(traffic.published + 6)
+                    upgrade(node, members)
+                wait_for_migration(members)
+                traffic.wait_for_more(traffic.published + 6)
+        assert (traffic.failed_writes, traffic.failed_reads) == ([], [])
+        for node in members:
+            for name, checksum in traffic.seen.items():
+                assert sha256(node.request("GET", f"/tarballs/{name}-1.0.0.tar").body) == checksum
+        check(last)
+
+        assert last.stop() == 0
+        last.root = old
+        refusal = last.try_command("serve").text
+        assert f"schema {schema.number}, this program knows {old_schema}" in refusal
+    finally:
+        members.stop()
+
+
 def test_approvals_are_refused_while_a_member_runs_the_first_release(tmp_path):
     old = releases.check_out(releases.FIRST, tmp_path / "old")
     approvals = ("package", "publishing", "hexpm/decimal", "--approvals", "1")

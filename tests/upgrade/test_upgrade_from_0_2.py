@@ -1,16 +1,12 @@
-"""A rolling upgrade from the real code of 0.2.0, and the features that must wait for it."""
+"""Features that must wait until no member runs the real code of 0.2.0."""
 
 from contextlib import ExitStack
 
 import pytest
 
-from hexhub.schema import schema
-from tests.end_to_end import balancers
-from tests.end_to_end.traffic import Traffic, sha256
 from tests.support.members import MemberNode, start, until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
-from tests.upgrade.test_upgrade import check
 from tests.upgrade.write import fill
 
 pytestmark = pytest.mark.release
@@ -42,33 +38,6 @@ def start_old_cluster(stack, folder, count, code):
 def join_command(target):
     address = f"{target.name}@127.0.0.1:{target.environment['CLUSTER_PORT']}"
     return ("cluster", "join", address, "--replica")
-
-
-def test_a_rolling_upgrade_fails_no_request(stack, tmp_path, old_code):
-    members = start_old_cluster(stack, tmp_path, 3, old_code)
-    last = members.leader
-    first, second = members.others(last)
-    key = last.create_key("mara", "api")
-    with balancers.in_front_of("haproxy", members.nodes, tmp_path / "haproxy") as front:
-        traffic = Traffic(front, key, "rolling")
-        with traffic:
-            upgrade(first, members)
-            traffic.wait_for_more(traffic.published + 6)
-            first.command("cluster", "transfer", first.name)  # new code leads old code
-            for node in (second, last):
-                traffic.wait_for_more(traffic.published + 6)
-                upgrade(node, members)
-            wait_for_migration(members)
-            traffic.wait_for_more(traffic.published + 6)
-    assert (traffic.failed_writes, traffic.failed_reads) == ([], [])
-    for node in members:
-        for name, checksum in traffic.seen.items():
-            assert sha256(node.request("GET", f"/tarballs/{name}-1.0.0.tar").body) == checksum
-    check(last)
-
-    assert last.stop() == 0
-    last.root = old_code
-    assert f"schema {schema.number}, this program knows 2" in last.try_command("serve").text
 
 
 def test_new_features_are_refused_until_the_upgrade_completes(stack, tmp_path, old_code):
