@@ -457,8 +457,8 @@ class Config:
     package_size: int = _setting(
         v.size(1 << 20, 128 << 20),
         16 << 20,
-        "Maximum size of a package or documentation archive; mix itself is limited to "
-        "16 MiB. Must be the same on all nodes",
+        "Maximum size of a package or documentation archive; mix cannot publish or "
+        "download more than 16 MiB. Must be the same on all nodes",
         unit="bytes",
         bare=False,
         live=True,
@@ -592,7 +592,8 @@ class Config:
         v.rate_limits,
         _unless_testing(RateLimits(), RateLimits(enabled=False)),
         "API requests per minute by caller type, optionally per route group (read, write, publish, "
-        "auth), such as ip=100 user=500 organization=500 auth.ip=20; false disables rate limits",
+        "auth, exchange), such as ip=100 user=500 organization=500 auth.ip=20; false disables rate "
+        "limits",
         shown="true: ip=100 user=500 organization=500 (false in test mode)",
         live=True,
     )

@@ -22,7 +22,14 @@ GROUPS = (READ, WRITE, PUBLISH, AUTH)
 or verify a credential (OAuth, sign-up, passwords and API keys).
 """
 
-_PAIR = re.compile(rf"(?:({'|'.join(GROUPS)})\.)?(ip|user|organization)=(\d{{1,7}})")
+EXCHANGE = "exchange"
+"""Valid repository checks and token exchanges. They always have their own count."""
+EXCHANGE_FACTOR = 4
+"""The default `exchange` limit, as a multiple of the general one. A CI job sends up to three."""
+
+_PAIR = re.compile(
+    rf"(?:({'|'.join(GROUPS)}|{EXCHANGE}(?!\.ip))\.)?(ip|user|organization)=(\d{{1,7}})"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +47,10 @@ class RateLimits:
 
     def group_limit(self, group: str, kind: str) -> int | None:
         """Return a route group's limit for a kind of caller, or None if it has no separate one."""
-        return self.of_groups.get(f"{group}.{kind}")
+        limit = self.of_groups.get(f"{group}.{kind}")
+        if limit is None and group == EXCHANGE:
+            return EXCHANGE_FACTOR * (self.user if kind == "user" else self.organization)
+        return limit
 
     def __bool__(self) -> bool:
         return self.enabled

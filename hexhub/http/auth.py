@@ -23,7 +23,7 @@ from hexhub.errors import (
     Unauthenticated,
 )
 from hexhub.formats.git_names import NETRC_LOGIN
-from hexhub.http import otp, stale_permissions
+from hexhub.http import client_workarounds, otp, stale_permissions
 from hexhub.http.call import Call
 from hexhub.http.response_cache.cache import Grant
 from hexhub.hub import Hub
@@ -40,6 +40,13 @@ PASSWORDS_OFF = "Password sign-in is disabled on this hub."
 
 class RevokedKey(Unauthenticated):
     """A revoked key, sent by its holder."""
+
+
+class RejectedToken(Unauthenticated):
+    """A rejected bearer token, from a client that can renew it or ask for a new sign-in."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message, 'Bearer realm="hex", error="invalid_token"')
 
 
 def header(call: Call) -> str | None:
@@ -69,6 +76,7 @@ def use_stale_permissions(call: Call) -> bool:
     """Mark the request as unconfirmed and return True, if it may proceed without a leader."""
     call.unconfirmed = call.hub.node.allows_stale_reads() and (
         stale_permissions.may_read(call.route.pattern)
+        or stale_permissions.is_repository_check(call)
         if _is_read(call)
         else stale_permissions.is_key_exchange(call)
     )
@@ -143,20 +151,30 @@ async def authenticate(call: Call) -> Actor:
         return NOBODY
     if value.startswith("Basic "):
         return await _basic(call, value.removeprefix("Basic "))
-    return await _look_up(call, _secret_actor, value)
+    return await _key_or_token_actor(call, value)
 
 
 async def repository_actor(call: Call) -> Actor:
     """The actor on a repository path: a raw key, `Bearer` with a key, or Basic with one.
 
-    Raises Unauthenticated, which repository paths never show.
+    Raises Unauthenticated. Repository paths show only a RejectedToken.
     """
     value = header(call)
     if value is None:
         return NOBODY
     if value.startswith("Basic "):
         return await _look_up(call, key_actor, _credentials(value.removeprefix("Basic "))[1])
-    return await _look_up(call, _secret_actor, value)
+    return await _key_or_token_actor(call, value)
+
+
+async def _key_or_token_actor(call: Call, value: str) -> Actor:
+    try:
+        return await _look_up(call, _secret_actor, value)
+    except Unauthenticated as error:
+        # Hex sends API keys without the prefix, and a CI job's key with it.
+        if value.startswith("Bearer ") and client_workarounds.handles_auth_errors(call.user_agent):
+            raise RejectedToken(str(error)) from None
+        raise
 
 
 async def _look_up(call: Call, resolve: Callable[[Call, str], Actor], secret: str) -> Actor:
@@ -198,14 +216,6 @@ def token_actor(call: Call, token: str) -> Actor:
     if actor.token.session is not None:
         hub.counters.session_use(actor.token.session, call.now, call.ip, call.user_agent)
     return actor
-
-
-def find_active_key(call: Call, secret: str) -> Key | None:
-    """Return the key with this secret for a token exchange, or None if it is invalid."""
-    try:
-        return key_actor(call, secret).key
-    except Unauthenticated:
-        return None
 
 
 def key_actor(call: Call, secret: str) -> Actor:

@@ -9,6 +9,16 @@ READS_AS_SUCCESS = frozenset({400, 406, 408, 411, 413, 429, 503, 504})
 
 _MESSAGE_CRASHES = re.compile(r"(?<![\w/.-])hex/2\.(?:[1-4]\.|5\.0-)", re.IGNORECASE)
 """`Hex/2.2.2 (Elixir/1.18.0)` up to 2.2, `hex_core/0.15.0 hex/2.4.2` since."""
+_HEX_VERSION = re.compile(r"(?<![\w/.-])hex/([0-9]{1,4})\.([0-9]{1,4})\.", re.IGNORECASE)
+
+
+def handles_auth_errors(agent: str) -> bool:
+    """Whether this is Hex 2.6 or later, which renews a rejected token and reports a failed exchange.
+
+    Earlier clients may respond to a 401 with an interactive sign-in, which hangs CI.
+    """
+    found = _HEX_VERSION.search(agent)
+    return found is not None and (int(found[1]), int(found[2])) >= (2, 6)
 
 
 def crashes_on_message(agent: str) -> bool:

@@ -47,6 +47,11 @@ def is_key_exchange(call: Call) -> bool:
     )
 
 
+def is_repository_check(call: Call) -> bool:
+    """Whether this request checks a key for a repository, as `mix hex.organization auth` does."""
+    return call.route.pattern == "/api/auth" and call.parameter("domain") == "repository"
+
+
 def is_git_fetch(call: Call) -> bool:
     """Whether this request is a Git fetch, which is a POST but only reads."""
     return call.route.pattern.endswith("/git-upload-pack")

@@ -103,10 +103,12 @@ class Limits:
         now: datetime,
         *,
         group: str = READ,
+        cost: int = 1,
     ) -> RateLimitStatus | None:
         """Count a request to a group of routes. Returns None for a caller without a limit.
 
-        A group with its own limit has its own count; all others share one.
+        A group with its own limit has its own count; all others share one. With a `cost` of 0,
+        this only reports the status.
         """
         address = ip_addresses.parse(ip)
         if not self._limits or self._exempt(address):
@@ -126,7 +128,7 @@ class Limits:
         caller = f"{kind} {who}{apart}"
         if caller not in self._counts and len(self._counts) >= COUNTED_MAX:
             caller = f"{kind} others{apart}"
-        self._counts[caller] += 1
+        self._counts[caller] += cost
         used = self._counts[caller] + sum(
             peer.counts.get(caller, 0) for peer in self._of_peers.values() if peer.window == window
         )

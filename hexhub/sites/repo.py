@@ -1,7 +1,8 @@
 """The repository that Hex clients resolve against and fetch from.
 
 Served at the root and under `/repo`, with each organization under `/repos/R` of both. Unauthorized
-requests get a 404, because a 401 would start an interactive login that hangs CI.
+requests get a 404, because a 401 would start an interactive login that hangs CI. Hex 2.6 gets a 401
+for a rejected token and a 403 without a credential. No status depends on whether a name exists.
 """
 
 from __future__ import annotations
@@ -14,9 +15,9 @@ from aiohttp.web import Response, StreamResponse
 from cluster import ClusterError
 from hexhub.domain.accounts import permissions
 from hexhub.domain.core.actors import Actor
-from hexhub.errors import HubError, NotFound, Unauthenticated
+from hexhub.errors import Forbidden, HubError, NotFound, Unauthenticated
 from hexhub.formats import resource_path
-from hexhub.http import auth, responses
+from hexhub.http import auth, client_workarounds, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Route, Routes
 from hexhub.schema import PUBLIC, Policy
@@ -78,6 +79,8 @@ async def _require_fetch(call: Call) -> None:
             else permissions.may_fetch(view, actor, archives.repository(call))
         )
     if not allowed:
+        if actor.anonymous and client_workarounds.handles_auth_errors(call.user_agent):
+            raise Forbidden(permissions.MISSING)  # a 404 would hide a failed workload identity
         raise NotFound
     call.actor = actor
     call.cache_grant = auth.cache_grant(call, actor, "fetch", archives.repository(call))
@@ -88,6 +91,8 @@ async def _actor(call: Call) -> Actor:
         if auth.header(call) is not None:
             await auth.sync_permissions(call)
         return await auth.repository_actor(call)
+    except auth.RejectedToken:
+        raise
     except auth.RevokedKey as error:
         # Only the key's holder receives this message; others get a plain 404.
         call.message = responses.quoted_message(str(error))

@@ -20,6 +20,9 @@ REFRESH = "refresh_token"
 KEY = "client_credentials"
 CODE = "authorization_code"
 GRANTS = (DEVICE, REFRESH, KEY, CODE)
+# The grants of CI jobs, which are not registered clients.
+TOKEN_EXCHANGE = "urn:ietf:params:oauth:grant-type:token-exchange"
+JWT_BEARER = "urn:ietf:params:oauth:grant-type:jwt-bearer"
 
 SCOPES = ("api", "api:read", "api:write", "repositories", scopes.ASSISTANT)
 

@@ -23,7 +23,7 @@ from hexhub.domain.core import audit, audit_params, cluster_version, validation
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.projects import projects
-from hexhub.domain.trusted_publishing import ci_claims, issuers
+from hexhub.domain.trusted_publishing import ci_claims, issuers, job_scopes
 from hexhub.domain.trusted_publishing.ci_claims import ExpectedClaims
 from hexhub.errors import Forbidden, Invalid, NotFound, Unauthenticated
 from hexhub.schema import (
@@ -33,6 +33,7 @@ from hexhub.schema import (
     Organization,
     Owner,
     Package,
+    Permission,
     Provenance,
     Publisher,
     SpentToken,
@@ -184,10 +185,12 @@ def exchange(
     secret_hash: str,
     now: datetime,
     repository: str | None = None,
+    only: Permission | None = None,
 ) -> Granted | NotGranted:
     """Issue a key for all publishers that match a job, or those of one `repository`.
 
-    `claims` come from a token that `issuer` signed for this hub. Raises AlreadyUsed.
+    `claims` come from a token that `issuer` signed for this hub. With `only`, the key has that
+    permission and no other. Raises AlreadyUsed.
     """
     # This read makes concurrent exchanges of one token conflict, so only one succeeds.
     if tx.get(SpentToken, token.id) is not None:
@@ -196,6 +199,7 @@ def exchange(
         row
         for row in _candidate_publishers(tx, issuer, claims)
         if repository in (None, row.repository)
+        and (only is None or job_scopes.is_named_by(row, only))
     )
     matches: list[Publisher] = []
     problems: list[str] = []
@@ -205,13 +209,15 @@ def exchange(
         why = ci_claims.mismatch_reason(issuer.kind, expected, claims) or job_keys.owner_problem(
             tx, row
         )
+        if why is None and only is not None and only.domain == "repository":
+            why = job_keys.fetch_problem(tx, row, only.resource or "")
         if why is None:
             matches.append(row)
         elif len(problems) < REFUSALS_MAX:
             problems.append(f"{row.repository}/{row.package}: {why}")
             _audit(tx, origin, "publisher.refuse", row, now, why=why)
     if not matches:
-        return NotGranted("; ".join(problems) or _no_match_message(issuer, claims))
+        return NotGranted("; ".join(problems) or _no_match_message(issuer, claims, only))
     tx.put(token)
     by_owner: dict[str, list[Publisher]] = {}
     for row in matches[:MATCHES_MAX]:
@@ -219,7 +225,7 @@ def exchange(
             by_owner.setdefault(row.acts_for, []).append(row)
             _pin(tx, row, ci_claims.pins(issuer.kind, claims))
     issued = [
-        _key(tx, rows, issuer, claims, secret_hash, position, now)
+        _key(tx, rows, issuer, claims, secret_hash, position, now, only)
         for position, rows in enumerate(by_owner.values())
     ]
     for key in issued:
@@ -308,10 +314,11 @@ def _candidate_publishers(
     yield from list(view.find(Publisher, "job", issuer.name, about or ""))
 
 
-def _no_match_message(issuer: Issuer, claims: Mapping[str, Any]) -> str:
+def _no_match_message(issuer: Issuer, claims: Mapping[str, Any], only: Permission | None) -> str:
     """Return a refusal that does not reveal whether any package exists."""
     about = ci_claims.parse_job(issuer.kind, claims).repository
-    return f"no publisher for {about or 'this job'}"
+    purpose = f" to {job_scopes.describe(only)}" if only else ""
+    return f"no publisher for {about or 'this job'}{purpose}"
 
 
 def _key(
@@ -322,6 +329,7 @@ def _key(
     secret_hash: str,
     position: int,
     now: datetime,
+    only: Permission | None,
 ) -> Key:
     """The key row for the matching publishers of one owner."""
     granted = (each for row in rows for each in job_keys.permissions_of(view, row))
@@ -333,7 +341,7 @@ def _key(
         name=f"{source.repository or issuer.name} job {source.run or secret_hash[:6]}"[
             :TEXT_LENGTH_MAX
         ],
-        permissions=tuple(dict.fromkeys(granted)),
+        permissions=tuple(each for each in dict.fromkeys(granted) if only in (None, each)),
         made_by=rows[0].created_by,
         publishers=tuple(map(job_keys.reference, rows)),
         provenance=source,

@@ -13,7 +13,7 @@ from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Organization, Package
-from hexhub.sites.api import access
+from hexhub.sites.api import access, rate_limiting
 from hexhub.sites.api.pipeline import api
 
 routes = Routes(api, group=AUTH)
@@ -42,6 +42,8 @@ async def test(call: Call) -> StreamResponse:
     with call.hub.store.view() as view:
         if not _has_access(view, call.actor, domain, resource):
             raise Forbidden(permissions.NOT_ALLOWED)
+    if rate_limiting.is_exchange(call):
+        rate_limiting.count_exchange(call, call.actor)
     key = call.actor.key
     if key is None:
         return responses.empty()

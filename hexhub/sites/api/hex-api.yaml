@@ -807,6 +807,8 @@ paths:
                   type: string
                 code_verifier:
                   type: string
+                assertion:
+                  type: string
                 scope:
                   type: string
                 name:
@@ -833,6 +835,8 @@ paths:
                 redirect_uri:
                   type: string
                 code_verifier:
+                  type: string
+                assertion:
                   type: string
                 scope:
                   type: string
@@ -5080,6 +5084,41 @@ paths:
       - key: []
       - bearer: []
       - basic: []
+  /oidc/audience:
+    get:
+      tags:
+      - trusted publishing
+      summary: Get the OIDC audience for Hex's workload identity
+      operationId: get_oidc_audience
+      responses:
+        '200':
+          description: The audience.
+          content:
+            application/json:
+              schema:
+                type: object
+                properties:
+                  audience:
+                    type: string
+            application/vnd.hex+erlang: {}
+        '400':
+          $ref: '#/components/responses/BadRequest'
+        '401':
+          $ref: '#/components/responses/Unauthenticated'
+        '403':
+          $ref: '#/components/responses/Forbidden'
+        '404':
+          $ref: '#/components/responses/NotFound'
+        '406':
+          $ref: '#/components/responses/Unacceptable'
+        '422':
+          $ref: '#/components/responses/Invalid'
+        '429':
+          $ref: '#/components/responses/TooManyRequests'
+        '503':
+          $ref: '#/components/responses/Unavailable'
+      security:
+      - {}
   /trusted-publishing/audience:
     get:
       tags:

@@ -15,7 +15,7 @@ from hexhub.domain.accounts import scopes, sessions
 from hexhub.domain.auth import authorization_codes, device_codes, oauth_clients, tokens
 from hexhub.domain.auth.device_codes import Codes
 from hexhub.domain.auth.tokens import IssuedTokens
-from hexhub.errors import OauthRefused
+from hexhub.errors import OauthRefused, Unauthenticated
 from hexhub.formats import sealed
 from hexhub.formats.rate_limits import AUTH
 from hexhub.http import auth, responses
@@ -23,7 +23,7 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
 from hexhub.hub import Hub
 from hexhub.schema import OauthClient, Session
-from hexhub.sites.api import access, trusted_publishing
+from hexhub.sites.api import access, rate_limiting, trusted_publishing
 from hexhub.sites.api.pipeline import api
 
 routes = Routes(api, group=AUTH)
@@ -134,8 +134,10 @@ def _new_user_code() -> str:
 async def token(call: Call) -> StreamResponse:
     """Issue tokens for the requested grant type."""
     name = _text(call, "grant_type") or ""
-    if name == trusted_publishing.GRANT:  # a CI job is not a registered client, and has no id
+    if name == oauth_clients.TOKEN_EXCHANGE:
         return await trusted_publishing.handle_token_exchange(call)
+    if name == oauth_clients.JWT_BEARER:
+        return await trusted_publishing.handle_jwt_bearer(call)
     grant = GRANTS.get(name)
     if grant is None:
         raise OauthRefused("unsupported_grant_type", "Unsupported grant type")
@@ -174,10 +176,13 @@ async def _by_key(call: Call, client: OauthClient) -> IssuedTokens:
     if secret is None:
         raise OauthRefused("invalid_request", "Missing or invalid client_secret")
     wanted = scopes.split(call.parameter("scope"))
-    key = auth.find_active_key(call, secret)
-    if key is None:
-        raise OauthRefused("invalid_client", "Invalid API key")
-    arguments = (call.hub.new_mint(), client, key.lookup, wanted, call.now)
+    try:
+        owner = auth.key_actor(call, secret)
+    except Unauthenticated:
+        raise OauthRefused("invalid_client", "Invalid API key") from None
+    assert owner.key is not None
+    rate_limiting.count_exchange(call, owner)
+    arguments = (call.hub.new_mint(), client, owner.key.lookup, wanted, call.now)
     if not call.unconfirmed:
         try:
             return await call.hub.store.transact(tokens.exchange, *arguments)

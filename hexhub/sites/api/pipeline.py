@@ -13,10 +13,7 @@ from hexhub.http import auth, bodies, negotiation, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
 from hexhub.schema import PUBLIC, Organization, Package
-from hexhub.sites.api import access, deprecations
-
-INDEX = "/api"
-"""The one path of the API without a rate limit."""
+from hexhub.sites.api import access, deprecations, rate_limiting
 
 
 async def api(call: Call, handler: Handler) -> StreamResponse:
@@ -27,6 +24,16 @@ async def api(call: Call, handler: Handler) -> StreamResponse:
     call.format = negotiation.choose_format(
         call.request.headers.get("Accept"), call.body.get("_format") or call.query.get("_format")
     )
+    response = await _respond(call, handler)
+    if 400 <= response.status < 500 and response.status != 429 and rate_limiting.is_exchange(call):
+        try:
+            rate_limiting.count_failed_exchange(call)
+        except TooManyRequests as error:
+            return _error_response(call, error)
+    return response
+
+
+async def _respond(call: Call, handler: Handler) -> StreamResponse:
     try:
         if "User-Agent" not in call.request.headers:
             raise BadRequest("User-Agent header is required")
@@ -40,18 +47,20 @@ async def api(call: Call, handler: Handler) -> StreamResponse:
             raise BadRequest("Bad request")
         if "Origin" in call.request.headers and not _is_upload(call):
             call.headers["Access-Control-Allow-Origin"] = "*"
-        _enforce_rate_limit(call)
+        rate_limiting.count_request(call)
         _set_client_message(call)
         await _authorize(call)
         parameters.reject_unsupported_dry_run(call)
         return await handler(call)
     except (HubError, ClusterError) as error:
-        response = responses.error_object(
-            call, error, call.format, publishing=_is_package_write(call)
-        )
-        if bodies.expects_continue(call.request):
-            response.force_close()
-        return response
+        return _error_response(call, error)
+
+
+def _error_response(call: Call, error: Exception) -> StreamResponse:
+    response = responses.error_object(call, error, call.format, publishing=_is_package_write(call))
+    if bodies.expects_continue(call.request):
+        response.force_close()
+    return response
 
 
 def _set_client_message(call: Call) -> None:
@@ -70,25 +79,6 @@ def _set_client_message(call: Call) -> None:
             text = deprecations.deprecation_notice(call)
     if text is not None:
         call.message = responses.quoted_message(text, level)
-
-
-def _enforce_rate_limit(call: Call) -> None:
-    """Enforce the rate limit and set its response headers."""
-    if call.route.pattern == INDEX:
-        return
-    call.rate_limited = True
-    actor = call.actor
-    user = actor.user.username if actor.user else None
-    counted = call.hub.limits.count(
-        call.ip, user, actor.organization, call.now, group=call.route.group
-    )
-    if counted is None:
-        return
-    call.headers["X-RateLimit-Limit"] = str(counted.limit)
-    call.headers["X-RateLimit-Remaining"] = str(counted.remaining)
-    call.headers["X-RateLimit-Reset"] = str(counted.reset)
-    if counted.exceeded:
-        raise TooManyRequests(counted.message)
 
 
 async def _authorize(call: Call) -> None:

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 from aiohttp.web import Response, StreamResponse
 
-from hexhub.domain.trusted_publishing import issuers, publishers
+from hexhub.domain.trusted_publishing import ci_claims, issuers, job_scopes, publishers
 from hexhub.domain.trusted_publishing.publishers import Granted, NotGranted
 from hexhub.errors import BadRequest, Forbidden, NotFound, OauthRefused
 from hexhub.formats.rate_limits import AUTH
@@ -16,13 +16,12 @@ from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.oidc import openid
 from hexhub.oidc.openid import BadToken, IssuerUnavailable
-from hexhub.schema import SpentToken
-from hexhub.sites.api import access
+from hexhub.schema import Permission, SpentToken
+from hexhub.sites.api import access, rate_limiting
 from hexhub.sites.api.pipeline import api
 
 routes = Routes(api, group=AUTH)
 
-GRANT = "urn:ietf:params:oauth:grant-type:token-exchange"
 TOKEN_TYPES = (
     "urn:ietf:params:oauth:token-type:jwt",
     "urn:ietf:params:oauth:token-type:id_token",
@@ -31,9 +30,13 @@ ACCESS_TOKEN = "urn:ietf:params:oauth:token-type:access_token"
 NO_STORE = {"Cache-Control": "no-store", "Pragma": "no-cache"}
 
 
+@routes.get("/oidc/audience", allow=access.OPEN)
 @routes.get("/trusted-publishing/audience", allow=access.OPEN)
 async def audience(call: Call) -> StreamResponse:
-    """Return the audience that a job's OIDC token must have."""
+    """Return the audience that a job's OIDC token must have.
+
+    Hex expects `hexpm` by default, but a token for that audience would also be valid at hex.pm.
+    """
     return responses.plain(call, {"audience": call.hub.url})
 
 
@@ -71,8 +74,20 @@ async def handle_token_exchange(call: Call) -> Response:
     presented, kind = call.parameter("subject_token"), call.parameter("subject_token_type")
     if not isinstance(presented, str) or kind not in TOKEN_TYPES:
         raise OauthRefused("invalid_request", "subject_token must be the token (JWT) of a CI job")
+    return await _oauth_response(call, presented)
+
+
+async def handle_jwt_bearer(call: Call) -> Response:
+    """Issue a key for one scope (RFC 7523), for Hex's workload identity. Raises OauthRefused."""
+    presented = call.parameter("assertion")
+    if not isinstance(presented, str) or not presented:
+        raise OauthRefused("invalid_request", "assertion must be the token (JWT) of a CI job")
+    return await _oauth_response(call, presented, job_scopes.parse(call.parameter("scope")))
+
+
+async def _oauth_response(call: Call, presented: str, only: Permission | None = None) -> Response:
     try:
-        secret, _ = await _exchange(call, presented)
+        secret, _ = await _exchange(call, presented, only)
     except (BadRequest, Forbidden) as error:
         raise OauthRefused("invalid_grant", str(error)) from None
     response = responses.plain(
@@ -88,8 +103,12 @@ async def handle_token_exchange(call: Call) -> Response:
     return response
 
 
-async def _exchange(call: Call, presented: str) -> tuple[str, Granted]:
-    """Verify the token and issue a key. Raises BadRequest, Forbidden, Unavailable."""
+async def _exchange(
+    call: Call, presented: str, only: Permission | None = None
+) -> tuple[str, Granted]:
+    """Verify the token and issue a key. Raises BadRequest, Forbidden, TooManyRequests, Unavailable."""
+    # A refusal is audited, so it must be limited before it is known to be one.
+    rate_limiting.require_address_allowance(call)
     hub, repository = call.hub, call.parameter("repository")
     if repository is not None and not isinstance(repository, str):
         raise BadRequest("repository must be the name of an organization, or hexpm")
@@ -107,6 +126,8 @@ async def _exchange(call: Call, presented: str) -> tuple[str, Granted]:
         raise IssuerUnavailable(
             f"the issuer {issuer.name if issuer else ''} is unavailable"
         ) from error
+    source = ci_claims.identity(issuer.kind, claims) or ""
+    rate_limiting.count_job_exchange(call, f"{issuer.name}:{source}")
     secret = hub.new_secret()
     try:
         outcome = await hub.store.transact(
@@ -118,6 +139,7 @@ async def _exchange(call: Call, presented: str) -> tuple[str, Granted]:
             hub.secret_hash(secret),
             call.now,
             repository,
+            only,
         )
     except publishers.AlreadyUsed as error:
         raise BadRequest(str(error)) from None

@@ -111,6 +111,7 @@ def test_every_route_of_the_api_is_in_a_group_that_fits() -> None:
         "POST /api/oauth/token",
         "POST /api/oauth/revoke",
         "POST /api/oauth/revoke_by_hash",
+        "GET /api/oidc/audience",
         "GET /api/trusted-publishing/audience",
         "POST /api/trusted-publishing/token",
         "DELETE /api/trusted-publishing/token",

@@ -268,6 +268,7 @@ API = (
         "GET /users/{who}/test": ask(account),
         "POST /users": ask(no_one, {"username": "new"}),
         "POST /users/{who}/reset": ask(anyone, path={"who": "nobody_by_this_name"}),
+        "GET /oidc/audience": ask(anyone),
         "GET /trusted-publishing/audience": ask(anyone),
         "POST /trusted-publishing/token": ask(anyone, {}),
         "DELETE /trusted-publishing/token": ask(

@@ -309,7 +309,7 @@ ELSEWHERE = {
 """Routes of the API that other tests walk, and why."""
 
 IN_THE_MATRIX = (
-    *("/hooks", "/invitations", "/publishers", "/trusted-publishing/", "/provenance"),
+    *("/hooks", "/invitations", "/publishers", "/trusted-publishing/", "/oidc/", "/provenance"),
     *("/projects", "/accepted-advisories", "/check", "/admin/configuration"),
     *("/publishing", "/secrets", "/staged", "/approve", "/reject", "/retention", "/restore"),
 )

@@ -155,3 +155,13 @@ async def test_other_requests_fail_when_a_partition_begins(hub, mara):
     for request in (mara.get, mara.delete):
         with partitioned_during(hub, "barrier", NoLeader):
             assert (await request("/api/keys")).status == 503
+
+
+async def test_only_the_repository_check_uses_stale_permissions(hub, secret):
+    client, check = Person(hub, None, secret), "/api/auth?domain=repository&resource=acme"
+    with disconnected(hub):
+        assert (await client.get(check)).status == 200
+        assert (await client.get("/api/auth?domain=api")).status == 503
+        assert (await Person(hub, None, "0" * 32).get(check)).status == 503
+    with disconnected(hub, stale_reads=False):
+        assert (await client.get(check)).status == 503

@@ -1,0 +1,36 @@
+"""The OAuth scopes that a CI job requests with Hex's workload identity."""
+
+from __future__ import annotations
+
+import re
+
+from hexhub.domain.accounts import permissions
+from hexhub.errors import OauthRefused
+from hexhub.schema import Permission, Publisher
+
+_SCOPE = re.compile(r"repository:([\w.-]{1,255})|package:([\w.-]{1,255}/\w{1,255})", re.ASCII)
+
+
+def parse(scope: object) -> Permission:
+    """Convert a scope to the one permission that the job's key gets. Raises OauthRefused."""
+    match = _SCOPE.fullmatch(scope) if isinstance(scope, str) else None
+    if match is None:
+        raise OauthRefused(
+            "invalid_scope", "scope must be repository:ORGANIZATION or package:REPOSITORY/NAME"
+        )
+    if match[1]:
+        return Permission(domain="repository", resource=match[1])
+    return Permission(domain=permissions.PUBLISH, resource=match[2])
+
+
+def is_named_by(row: Publisher, wanted: Permission) -> bool:
+    """Whether a publisher is configured to give its jobs this permission."""
+    if wanted.domain == permissions.PUBLISH:
+        return wanted.resource == f"{row.repository}/{row.package}"
+    return wanted.resource in row.fetches
+
+
+def describe(wanted: Permission) -> str:
+    """Describe the permission for a refusal, as in `publish acme/core`."""
+    action = "publish" if wanted.domain == permissions.PUBLISH else "fetch from"
+    return f"{action} {wanted.resource}"
