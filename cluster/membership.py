@@ -17,8 +17,16 @@ from typing import Any, Final, Protocol
 import msgspec
 
 from cluster import log_entries, recovery, roles
-from cluster.configuration import ADD, ADD_REPLICA, EXPIRE, REMOVE, MemberChange, name_of
-from cluster.errors import DECODE_ERRORS, LinkRefused, NoLeader, NotJoined
+from cluster.configuration import (
+    ADD,
+    ADD_REPLICA,
+    EXPIRE,
+    REMOVE,
+    Configuration,
+    MemberChange,
+    name_of,
+)
+from cluster.errors import DECODE_ERRORS, LinkRefused, NoLeader, NotJoined, OutcomeUnknown
 from cluster.handshake import Address, Hello
 from cluster.membership_messages import (
     AddReplica,
@@ -62,7 +70,11 @@ REQUEST_SECONDS: Final = 2.0
 RETRY_SECONDS: Final = 0.25
 STALLED_COPY_SECONDS: Final = 300.0
 """The leader abandons the copy for a joining node that makes no progress for this long."""
-CHANGE_IN_PROGRESS: Final = No("another membership change is in progress", again=True)
+CHANGE_IN_PROGRESS: Final = No(
+    "another membership change is in progress", again=True, uncertain=False
+)
+NOT_COMMITTED: Final = No("the change is not committed yet", again=True, uncertain=True)
+VOTERS_CHANGED: Final = No("the voters changed during this operation: run it again")
 
 
 class LocalNode(Protocol):
@@ -177,34 +189,69 @@ class Membership:
             done(None, 0)
 
         await _await(lambda done: raft.call(lambda: record(done)))
-        if isinstance(reply := await self._send_request(target, AddReplica()), No):
+        if isinstance(reply := await self._send_request(target, AddReplica(), []), No):
             raise NotJoined(reply.why)
 
-    async def set_role(self, name: str, *, replica: bool) -> None:
-        """Promote or demote a member. Raises NotJoined, NoLeader."""
-        await self._send_to_leader(SetRole(name, replica))
+    async def set_role(
+        self, name: str, *, replica: bool, voters: frozenset[str] | None = None
+    ) -> None:
+        """Promote or demote a member. Raises NotJoined, NoLeader, OutcomeUnknown."""
+        await self._request_change(SetRole(name, replica, voters))
 
-    async def remove(self, name: str) -> None:
-        """Remove a member. Raises NotJoined, NoLeader."""
-        await self._send_to_leader(Remove(name))
+    async def remove(self, name: str, *, voters: frozenset[str] | None = None) -> None:
+        """Remove a member. Raises NotJoined, NoLeader, OutcomeUnknown."""
+        raft = self._here.raft
+        if raft is not None and raft.standing:
+            await self.check_departure(raft, name, "remove")  # older leaders do not check this
+        await self._request_change(Remove(name, voters))
+
+    async def check_departure(self, raft: Raft, name: str, action: str) -> None:
+        """Raise NotJoined or NoLeader unless a majority of the other voters responds to this node."""
+        for member in _named(raft.voters, name):
+            try:
+                await roles.check_departure(raft, member, action)
+            except NotJoined as error:
+                if raft.quorum:
+                    raise
+                raise NoLeader(str(error)) from error
+
+    async def _request_change(self, request: Remove | SetRole) -> None:
+        """Send a change to the leader. Only OutcomeUnknown leaves open whether it took effect."""
+        raft = self._here.raft
+        if raft is not None and _is_outdated(request, raft.configuration):
+            raise NotJoined(VOTERS_CHANGED.why)
+        replies: list[Reply | None] = []
+        try:
+            await self._send_to_leader(request, replies)
+        except (NotJoined, NoLeader) as error:
+            if any(map(_may_take_effect, replies)):
+                raise OutcomeUnknown(f"the leader did not confirm the change: {error}") from error
+            raise
 
     async def transfer(self, name: str | None) -> None:
         """Transfer leadership. Raises NotJoined, NoLeader."""
         await self._send_to_leader(Transfer(name))
 
-    async def _send_to_leader(self, request: Request) -> None:
-        """Send a request to the current leader, and retry until success, rejection or timeout."""
+    async def _send_to_leader(
+        self, request: Request, replies: list[Reply | None] | None = None
+    ) -> None:
+        """Send a request to the current leader, and retry until success, rejection or timeout.
+
+        `replies` collects the reply to each attempt that was sent, or None if it was lost.
+        """
         loop = asyncio.get_running_loop()
         deadline = loop.time() + DEADLINE_SECONDS
+        replies = [] if replies is None else replies
         while loop.time() < deadline:
             raft = self._here.raft
             reply: Reply | None = None
             if raft is not None and raft.leading:
                 reply = await self._handle(request, None)
+                replies.append(reply)
             else:
                 for target in self._leader_first():
                     with suppress(OSError, TimeoutError, LinkRefused):
-                        reply = await self._send_request(target, request)
+                        reply = await self._send_request(target, request, replies)
                         break
             if isinstance(reply, Done):
                 return
@@ -213,17 +260,23 @@ class Membership:
             await asyncio.sleep(RETRY_SECONDS)
         raise NoLeader("timed out waiting for a leader")
 
-    async def _send_request(self, target: Address, request: Request) -> Reply | None:
+    async def _send_request(
+        self, target: Address, request: Request, replies: list[Reply | None]
+    ) -> Reply:
         async with asyncio.timeout(DEADLINE_SECONDS):
-            reply = await self._exchange(target, request)
+            reply = await self._exchange(target, request, replies)
             if isinstance(reply, No) and reply.leader is not None and reply.leader != target:
-                reply = await self._exchange(reply.leader, request)
+                reply = await self._exchange(reply.leader, request, replies)
         return reply
 
-    async def _exchange(self, target: Address, request: Request) -> Reply:
+    async def _exchange(
+        self, target: Address, request: Request, replies: list[Reply | None]
+    ) -> Reply:
         async with self._here.streams.meet(target, SERVICE) as (peer, reader, writer):
             _check_supported(request, peer)
-            return await send_request(reader, writer, request)
+            replies.append(None)
+            reply = replies[-1] = await send_request(reader, writer, request)
+            return reply
 
     def _leader_first(self) -> list[Address]:
         raft, book = self._here.raft, self._here.addresses
@@ -284,6 +337,8 @@ class Membership:
             return await self._handle_as_leader(request, peer)
         except (NotJoined, NoLeader) as error:
             return No(str(error), again=isinstance(error, NoLeader))
+        except TimeoutError:
+            return No("the leader is too busy to respond", again=True)
 
     async def _handle_as_leader(self, request: Request, peer: Hello | None) -> Reply:
         raft = self._here.raft
@@ -296,12 +351,12 @@ class Membership:
                 return Done()
             case AddReplica() if peer is not None:
                 return await self._add_replica(raft, peer)
-            case SetRole(name, replica):
-                return await self._set_role(raft, name, replica=replica)
+            case SetRole():
+                return await self._set_role(raft, request)
             case Knock(index) if peer is not None:
                 return await self._add_member(peer, index)
-            case Remove(name):
-                return await self._remove(name)
+            case Remove():
+                return await self._remove(raft, request)
             case Transfer(name):
                 return await self._transfer(name)
         return No("unexpected request")
@@ -439,11 +494,9 @@ class Membership:
             log.info("adding %s as a replica at %s:%d", peer.member, *peer.address)
             return await self._change(raft, MemberChange(ADD_REPLICA, peer.member, *peer.address))
 
-    async def _set_role(self, raft: Raft, name: str, *, replica: bool) -> Reply:
-        # Only a committed role is reported as done.
-        configuration = raft.configuration
-        changing, _ = await _await(lambda done: raft.call(lambda: done(raft.changing, 0)))
-        if changing or configuration is not raft.configuration:
+    async def _set_role(self, raft: Raft, request: SetRole) -> Reply:
+        name, replica = request.name, request.replica
+        if (configuration := await _committed_configuration(raft)) is None:
             return CHANGE_IN_PROGRESS
         found = _named(configuration.members, name)
         if not found:
@@ -451,8 +504,10 @@ class Membership:
         member = found[0]
         if (member in configuration.replicas) == replica:
             return Done()
+        if _is_outdated(request, configuration):
+            return VOTERS_CHANGED
         if replica:
-            await roles.check_demotion(raft, member)
+            await roles.check_departure(raft, member, "demote")
             await self._versions.enable_replicas(raft)
         else:
             await roles.check_promotion(raft, member)
@@ -466,20 +521,28 @@ class Membership:
             kind = ADD_REPLICA if replica else ADD
             return await self._change(raft, MemberChange(kind, member, *address))
 
-    async def _remove(self, name: str) -> Reply:
-        raft = self._here.raft
-        assert raft is not None
-        found = _named(raft.configuration.tracked, name)
-        if raft.member in found:
-            if raft.alone:
-                return No(f"{name} is the only member of its cluster")
-            return await self._step_down()
-        for member in found:
-            log.info("%s was removed", member)
-            reply = await self._change(raft, MemberChange(REMOVE, member, "", 0))
-            if isinstance(reply, No):
+    async def _remove(self, raft: Raft, request: Remove) -> Reply:
+        # An expired replica may share the name of a member.
+        while (configuration := await _committed_configuration(raft)) is not None:
+            found = _named(configuration.tracked, request.name)
+            if not found:
+                return Done()
+            member = min(found, key=lambda each: each in configuration.voters)
+            if raft.alone and member == raft.member:
+                return No(f"{request.name} is the only member of its cluster")
+            if _is_outdated(request, configuration):
+                return VOTERS_CHANGED
+            await roles.check_departure(raft, member, "remove")
+            if member == raft.member:
+                return await self._step_down()
+            async with self._versions.lock:
+                if configuration is not raft.configuration:  # the checks are outdated
+                    break
+                log.info("removing %s", member)
+                reply = await self._change(raft, MemberChange(REMOVE, member, "", 0))
+            if isinstance(reply, No) or len(found) == 1:
                 return reply
-        return Done()
+        return CHANGE_IN_PROGRESS
 
     async def _step_down(self) -> No:
         """Transfer leadership. A leader cannot remove or demote itself; its successor does."""
@@ -487,8 +550,15 @@ class Membership:
         return reply if isinstance(reply, No) else No("leadership is transferred first", again=True)
 
     async def _change(self, raft: Raft, change: MemberChange) -> Reply:
-        done, _ = await _await(lambda done: raft.change(change, lambda ok: done(ok, 0)))
-        return Done() if done else CHANGE_IN_PROGRESS
+        term = raft.term
+        try:
+            done, _ = await _await(lambda done: raft.change(change, lambda ok: done(ok, 0)))
+        except TimeoutError:
+            return NOT_COMMITTED
+        if done:
+            return Done()
+        # A leader that was deposed may have appended the entry, and its successor may commit it.
+        return CHANGE_IN_PROGRESS if raft.ready and raft.term == term else NOT_COMMITTED
 
     async def _transfer(self, name: str | None) -> Reply:
         raft = self._here.raft
@@ -513,6 +583,25 @@ class Membership:
 
 def _named(members: frozenset[str], name: str | None) -> list[str]:
     return sorted(member for member in members if name_of(member) == name)
+
+
+async def _committed_configuration(raft: Raft) -> Configuration | None:
+    """Return the configuration, or None during a change, which must not be reported as done."""
+    configuration = raft.configuration
+    changing, _ = await _await(lambda done: raft.call(lambda: done(raft.changing, 0)))
+    return None if changing or configuration is not raft.configuration else configuration
+
+
+def _is_outdated(request: Remove | SetRole, configuration: Configuration) -> bool:
+    return request.voters is not None and request.voters != configuration.voters
+
+
+def _may_take_effect(reply: Reply | None) -> bool:
+    """Whether a change may commit after this reply. None stands for a lost reply."""
+    if not isinstance(reply, No):
+        return True
+    # Older leaders also send this text when they lose leadership after appending the change.
+    return reply.why == CHANGE_IN_PROGRESS.why if reply.uncertain is None else reply.uncertain
 
 
 def _may_be_replica(raft: Raft, peer: Hello) -> bool:

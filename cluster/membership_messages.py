@@ -68,14 +68,18 @@ class AddReplica(msgspec.Struct, frozen=True, tag=True):
 
 
 class SetRole(msgspec.Struct, frozen=True, tag=True):
-    """Requests the promotion or demotion of a member."""
+    """Requests the promotion or demotion of a member. See `Remove` for `voters`."""
 
     name: str
     replica: bool
+    voters: frozenset[str] | None = None
 
 
 class Remove(msgspec.Struct, frozen=True, tag=True):
+    """Requests a removal, if the voter IDs still equal `voters`. Older leaders ignore that field."""
+
     name: str
+    voters: frozenset[str] | None = None
 
 
 class Transfer(msgspec.Struct, frozen=True, tag=True):
@@ -94,6 +98,8 @@ class No(msgspec.Struct, frozen=True, tag=True):
     why: str
     leader: Address | None = None
     again: bool = False
+    uncertain: bool | None = None
+    """Whether the change may take effect nevertheless. Older leaders do not report this."""
 
 
 Request = (

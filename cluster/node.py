@@ -13,7 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from cluster import log_entries, markers, recovery
+from cluster import log_entries, markers, recovery, roles
 from cluster.configuration import EXPIRE, FORGET, REMOVE, MemberChange, name_of
 from cluster.connection_manager import ADDRESSES, POLL_SECONDS, AddressBook, ConnectionManager
 from cluster.discovery import Peer
@@ -297,15 +297,30 @@ class Node:
         expired = () if self._raft is None else self._raft.configuration.expired
         return tuple(sorted({name_of(member) for member in expired}))
 
-    async def promote(self, name: str) -> None:
-        """Turn a replica that has caught up into a voter. Raises NotJoined, NoLeader."""
-        await self._require_membership().set_role(name, replica=False)
-        await self.store.barrier()
+    @property
+    def voter_ids(self) -> frozenset[str]:
+        """The voters' IDs. Pass them as `voters` to have a change rejected once they differ."""
+        return frozenset() if self._raft is None else self._raft.voters
 
-    async def demote(self, name: str) -> None:
-        """Turn a voter into a replica. A leader steps down first. Raises NotJoined, NoLeader."""
-        await self._require_membership().set_role(name, replica=True)
-        await self.store.barrier()
+    async def unresponsive_voters(self) -> list[str]:
+        """Ping the voters, and return the names of those that do not respond. Raises NoLeader."""
+        return sorted(map(name_of, await roles.unresponsive_voters(self.raft)))
+
+    async def check_departure(self, name: str, action: str = "remove") -> None:
+        """Raise NotJoined or NoLeader unless a majority of the other voters responds."""
+        await self._require_membership().check_departure(self.raft, name, action)
+
+    async def promote(self, name: str, *, voters: frozenset[str] | None = None) -> None:
+        """Turn a replica that has caught up into a voter. Raises the errors of `remove`."""
+        await self._require_membership().set_role(name, replica=False, voters=voters)
+        with suppress(NoLeader):  # the change is committed
+            await self.store.barrier()
+
+    async def demote(self, name: str, *, voters: frozenset[str] | None = None) -> None:
+        """Turn a voter into a replica. A leader steps down first. Raises the errors of `remove`."""
+        await self._require_membership().set_role(name, replica=True, voters=voters)
+        with suppress(NoLeader):  # the change is committed
+            await self.store.barrier()
 
     async def join(self, target: Address | Peer, replica: bool | None = None) -> None:
         """Copy the data of the cluster at this address; the next open starts with it.
@@ -329,15 +344,15 @@ class Node:
         if raft is None:
             await self.begin()
 
-    async def leave(self) -> None:
+    async def leave(self, *, voters: frozenset[str] | None = None) -> None:
         """Leave the cluster. The data is moved to `left/` when the node is closed.
 
-        Raises NotJoined when it is the only voter, NoLeader.
+        Raises the errors of `remove`.
         """
         if self.raft.alone:
             raise NotJoined(f"{self.settings.name} is the only member of its cluster")
         if not self.removed:
-            await self._require_membership().remove(self.settings.name)
+            await self._require_membership().remove(self.settings.name, voters=voters)
         self._left = True
         self._mark_removed()
 
@@ -393,11 +408,14 @@ class Node:
             log.error("cannot record that this node is no longer a member: %s", error)
         self.store.invalidate_all(self.store.applied)  # subscribers drop what they have cached
 
-    async def remove(self, name: str) -> None:
-        """Remove another member. Raises NotJoined, NoLeader."""
+    async def remove(self, name: str, *, voters: frozenset[str] | None = None) -> None:
+        """Remove another member, if a majority of the remaining voters responds.
+
+        Raises NotJoined or NoLeader if nothing was changed, and otherwise OutcomeUnknown.
+        """
         if name == self.settings.name:
             raise NotJoined(f"{name} is this node: use leave")
-        await self._require_membership().remove(name)
+        await self._require_membership().remove(name, voters=voters)
 
     async def transfer(self, name: str | None = None) -> None:
         """Transfer leadership to `name`, or to the most up-to-date other member.

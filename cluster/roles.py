@@ -1,4 +1,4 @@
-"""The leader's availability checks before it changes a member's role."""
+"""The availability checks that precede a change of the voter set."""
 
 from __future__ import annotations
 
@@ -29,9 +29,15 @@ async def check_promotion(raft: Raft, member: str) -> None:
     await _wait_until_clear(obstacle, f"cannot promote {name_of(member)}")
 
 
-async def check_demotion(raft: Raft, member: str) -> None:
-    """Raise NotJoined unless a majority of the remaining voters responds."""
-    since, failure = time.monotonic(), f"cannot demote {name_of(member)}"
+async def check_departure(raft: Raft, member: str, action: str) -> None:
+    """Raise NotJoined unless a majority of the voters other than `member` responds.
+
+    Raft adopts a configuration before it is committed. Without that majority, the change could
+    neither commit nor be undone.
+    """
+    if member not in raft.voters:
+        return
+    since, failure = time.monotonic(), f"cannot {action} {name_of(member)}"
     remaining = raft.voters - {member}
     if not remaining:
         raise NotJoined(f"{failure}: it is the only voter. Add or promote another member first")
@@ -44,6 +50,16 @@ async def check_demotion(raft: Raft, member: str) -> None:
         return f"the remaining voters would have no quorum. Start or remove {names} first"
 
     await _wait_until_clear(obstacle, failure)
+
+
+async def unresponsive_voters(raft: Raft) -> frozenset[str]:
+    """Return the voters that do not respond to a new ping within RESPONSE_SECONDS."""
+    since = time.monotonic()
+    while True:
+        missing = raft.voters - raft.peers.responded_since(since) - {raft.member}
+        if not missing or time.monotonic() > since + RESPONSE_SECONDS:
+            return missing
+        await asyncio.sleep(POLL_SECONDS)
 
 
 async def _wait_until_clear(obstacle: Callable[[], str], failure: str) -> None:

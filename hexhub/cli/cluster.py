@@ -9,6 +9,7 @@ from typing import Any
 import click
 
 from hexhub.cli.cluster_state import REJOIN, read_any_state, read_state
+from hexhub.cli.cluster_waiting import print_lost, request_change, wait_until_safe
 from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
@@ -16,8 +17,13 @@ from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segmen
 JOIN_S = 300.0
 """Allows time for a joining node to copy the cluster's data."""
 REOPEN_S = 60.0
-COPY_STALL_S = 120.0
-COPY_POLL_MAX_S = 15.0
+WAIT_S = 3600
+
+skip_copy = click.option(
+    "--skip-copy",
+    is_flag=True,
+    help="Do not copy objects to the remaining voters first. Releases may be lost.",
+)
 
 
 @click.group("cluster", cls=CommandGroup)
@@ -26,14 +32,29 @@ def cluster() -> None:
 
 
 @cluster.command("status")
+@click.option("--wait", is_flag=True, help="Wait until it is safe to stop or remove a voter.")
+@click.option(
+    "--timeout",
+    type=click.IntRange(min=0),
+    metavar="SECONDS",
+    help=f"How long --wait waits. The default is {WAIT_S}.",
+)
 @as_json
 @click.pass_obj
-def status(options: Options, as_json: bool) -> None:
+def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> None:
     """Show the cluster's members, leader and quorum.
 
-    Exit code 6: this node does not accept writes.
+    With --wait, return once every voter responds and has all earlier writes and their objects.
+
+    Exit code 6: this node does not accept writes, or --wait timed out. Exit code 7: --wait found
+    releases that no member stores.
     """
+    if timeout is not None and not wait:
+        raise click.UsageError("--timeout requires --wait")
+    safety = wait_until_safe(options, WAIT_S if timeout is None else timeout) if wait else None
     value = read_any_state(options)
+    if safety is not None:
+        value["lost"] = safety["lost"]
     rows = [
         (
             member["name"],
@@ -69,6 +90,8 @@ def status(options: Options, as_json: bool) -> None:
     )
     if not value["quorum"] or value.get("former_member"):
         raise click.exceptions.Exit(6)
+    if print_lost(value):
+        raise click.exceptions.Exit(7)
 
 
 @cluster.command("join")
@@ -111,11 +134,16 @@ def _wait_for_membership(options: Options) -> None:
 
 
 @cluster.command("leave")
+@skip_copy
 @as_json
 @click.pass_obj
-def leave(options: Options, as_json: bool) -> None:
-    """Leave the cluster. This node then serves no clients until `join` or `init`."""
-    value = options.request("POST", "/cluster/leave", timeout_s=JOIN_S)
+def leave(options: Options, skip_copy: bool, as_json: bool) -> None:
+    """Leave the cluster. This node then serves no clients until `join` or `init`.
+
+    Objects are first copied to a majority of the remaining voters, which must respond.
+    """
+    value = request_change(options, "/cluster/leave", skip_copy=skip_copy)
+    print_lost(value)
     # A former member cannot be reached through the hub.
     if not options.is_remote and not _reopens(options, cleared="removed"):
         click.echo("The node left, but does not accept commands yet. Check its log.", err=True)
@@ -175,18 +203,24 @@ def undrain(options: Options, as_json: bool) -> None:
 
 @cluster.command("remove")
 @click.argument("name")
+@skip_copy
 @as_json
 @click.pass_obj
-def remove(options: Options, name: str, as_json: bool) -> None:
-    """Remove a permanently failed member."""
-    value = options.request(
-        "POST", f"/cluster/members/{quote_segment(name)}/remove", timeout_s=JOIN_S
-    )
-    show_removal(value, as_json, name)
+def remove(options: Options, name: str, skip_copy: bool, as_json: bool) -> None:
+    """Remove another member, such as a permanently failed one.
+
+    Objects are first copied to a majority of the remaining voters, which must respond. Releases
+    that no remaining member stores are listed.
+    """
+    path = f"/cluster/members/{quote_segment(name)}/remove"
+    show_removal(request_change(options, path, skip_copy=skip_copy), as_json, name)
 
 
 def show_removal(value: dict[str, Any], as_json: bool, name: str) -> None:
-    """Print the result of `cluster remove`."""
+    """Print the result of `cluster remove`. Raises Failed if the member remains."""
+    if pending := value.get("pending_objects"):
+        raise Failed(f"{name} is still a member, with {pending} objects to copy: run it again", 6)
+    print_lost(value)
     show(value, as_json, f"{name} is no longer a member")
 
 
@@ -196,45 +230,27 @@ def show_removal(value: dict[str, Any], as_json: bool, name: str) -> None:
 @click.pass_obj
 def promote(options: Options, name: str, as_json: bool) -> None:
     """Make a read replica a voter."""
-    show_role(_change_role(options, name, "promote"), as_json, name, "voter")
+    path = f"/cluster/members/{quote_segment(name)}/promote"
+    show_role(request_change(options, path), as_json, name, "voter")
 
 
 @cluster.command("demote")
 @click.argument("name")
+@skip_copy
 @as_json
 @click.pass_obj
-def demote(options: Options, name: str, as_json: bool) -> None:
+def demote(options: Options, name: str, skip_copy: bool, as_json: bool) -> None:
     """Make a voter a read replica."""
-    show_role(_change_role(options, name, "demote"), as_json, name, "read replica")
+    path = f"/cluster/members/{quote_segment(name)}/demote"
+    show_role(request_change(options, path, skip_copy=skip_copy), as_json, name, "read replica")
 
 
 def show_role(value: Any, as_json: bool, name: str, role: str) -> None:
     """Print the result of `cluster promote` or `demote`. Raises Failed if the role is unchanged."""
     if pending := value["pending_objects"]:
         raise Failed(f"the role is unchanged, with {pending} objects to copy: run it again", 6)
+    print_lost(value)
     show(value, as_json, f"{name} is a {role}")
-
-
-def _change_role(options: Options, name: str, action: str) -> object:
-    """Repeat the request while objects are being copied to the new quorum."""
-    path = f"/cluster/members/{quote_segment(name)}/{action}"
-    fewest, deadline, pause_s = float("inf"), 0.0, 1.0
-    while True:
-        value = options.request("POST", path, timeout_s=JOIN_S)
-        pending = value["pending_objects"]
-        if not pending:
-            return value
-        if pending < fewest:
-            fewest, deadline = pending, time.monotonic() + COPY_STALL_S
-            click.echo(f"Copying objects to the voters: {pending} left", err=True)
-        elif time.monotonic() > deadline:
-            raise Failed(
-                f"the role is unchanged, because {pending} objects could not be copied to the "
-                "voters: check their disk space and logs, then run this command again",
-                6,
-            )
-        time.sleep(pause_s)
-        pause_s = min(2 * pause_s, COPY_POLL_MAX_S)
 
 
 @cluster.command("transfer")
@@ -299,7 +315,7 @@ def _steps(options: Options, name: str, *, leads: bool) -> list[str]:
         "remove it from the load balancer, or let its health checks do so",
         "stop it gracefully with SIGTERM",
         "start it",
-        with_hub(f"wait until hexhub cluster status shows {name} reachable with lag 0"),
+        with_hub("run hexhub cluster status --wait"),
     ]
 
 

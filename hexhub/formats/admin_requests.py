@@ -45,6 +45,7 @@ class Behavior:
 
 ROUTES = {
     "GET /cluster": Behavior(Scope.NODE_STATE),
+    "GET /cluster/safety": Behavior(job="cluster status"),
     "GET /cluster/clocks": Behavior(Scope.NODE_STATE),
     "POST /cluster/leave": Behavior(Scope.NODE),
     "POST /cluster/drain": Behavior(Scope.NODE, idempotent=True),

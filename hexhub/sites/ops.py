@@ -10,11 +10,12 @@ from hexhub.domain.accounts import permissions
 from hexhub.domain.core.actors import Actor
 from hexhub.errors import Forbidden, HubError, Unauthenticated
 from hexhub.formats import ip_addresses
-from hexhub.http import auth, otp, parameters, responses
+from hexhub.formats.admin_requests import NODE_HEADER
+from hexhub.http import auth, forwarding, otp, parameters, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.metrics.page import CONTENT_TYPE, Metrics
-from hexhub.sites.shared import admin_networks, cluster_members, health_checks
+from hexhub.sites.shared import admin_networks, cluster_members, cluster_requests, health_checks
 
 ANYONE = Access("anyone")
 ADMINISTRATOR = Access("an administrator", credentials=True, permission="write")
@@ -94,9 +95,12 @@ async def join(call: Call) -> StreamResponse:
 
 @routes.post("/api/cluster/leave", allow=ADMINISTRATOR)
 async def leave(call: Call) -> StreamResponse:
-    """Remove this node from its cluster."""
+    """Remove this node, or the member in the `Hexhub-Node` header, from its cluster."""
     await _require_administrator(call)
-    return _json(await cluster_members.leave(call.hub))
+    me = call.hub.node.settings.name
+    if (name := call.request.headers.get(NODE_HEADER, me)) != me:
+        return await forwarding.forward(call, name)
+    return _json(*await cluster_requests.run(call, call.origin, "leave", me))
 
 
 async def _require_administrator(call: Call) -> None:
@@ -107,7 +111,8 @@ async def _require_administrator(call: Call) -> None:
     permissions.require_credentials(actor)
     if not (actor.user and actor.user.admin):
         raise Forbidden("only an administrator may change the cluster")
-    permissions.require_write(actor, None)
+    if not permissions.allows(actor, "admin", None):
+        permissions.require_write(actor, None)
     otp.check_write(call)
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+import time
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
@@ -12,6 +13,7 @@ import msgspec
 from cluster import ClusterError
 from hexhub.errors import Unavailable
 from hexhub.storage.local import LocalStorage
+from hexhub.storage.replica_cache import ReplicaCache
 
 if TYPE_CHECKING:
     from cluster.streams import FrameReader, FrameWriter, StreamPeer, Streams
@@ -19,6 +21,8 @@ if TYPE_CHECKING:
 SERVICE = "inventory"
 BATCH = 5000
 TIMEOUT_S = 8.0
+DEPARTURE_S = 120.0
+"""How long an announced departure lasts. An abandoned one must not slow the mirror forever."""
 
 
 class Missing(msgspec.Struct, frozen=True, tag=True):
@@ -27,13 +31,20 @@ class Missing(msgspec.Struct, frozen=True, tag=True):
     checksums: Sequence[bytes]
     fetch: bool = False
     """Whether the member should also start fetching them."""
+    cached: bool = False
+    """Whether a copy in a replica's cache counts. Members before 0.4.0 ignore this."""
 
 
 class Wanted(msgspec.Struct, frozen=True, tag=True):
     """Requests a sample of the objects that a member needs. The class name is its wire tag."""
 
 
-_request: msgspec.msgpack.Decoder[Missing | Wanted] = msgspec.msgpack.Decoder(Missing | Wanted)
+class Departing(msgspec.Struct, frozen=True, tag=True):
+    """Announces the recipient's removal. Members before 0.4.0 close the stream."""
+
+
+Request = Missing | Wanted | Departing
+_request: msgspec.msgpack.Decoder[Request] = msgspec.msgpack.Decoder(Request)
 _checksums = msgspec.msgpack.Decoder(list[bytes])
 
 
@@ -41,21 +52,44 @@ class Inventory:
     """Client and server of the queries. `wanted` is this node's backfill queue."""
 
     def __init__(
-        self, streams: Streams, me: str, local: LocalStorage, wanted: dict[bytes, None]
+        self,
+        streams: Streams,
+        me: str,
+        local: LocalStorage,
+        wanted: dict[bytes, None],
+        cache: ReplicaCache | None = None,
     ) -> None:
         self._streams = streams
         self._me = me
         self._local = local
         self._wanted = wanted
+        self._cache = cache
+        self._departing_until = 0.0
         streams.serve(SERVICE, self._serve)
 
+    @property
+    def is_departing(self) -> bool:
+        """Whether this node is about to be removed, and must not store the only copy of an object."""
+        return time.monotonic() < self._departing_until
+
+    async def announce_departure(self, name: str) -> None:
+        """Set `is_departing` on a member, if it responds."""
+        await self._query(name, [Departing()])
+
     async def missing_on(
-        self, names: Sequence[str], checksums: Iterable[bytes], *, fetch: bool = False
+        self,
+        names: Sequence[str],
+        checksums: Iterable[bytes],
+        *,
+        fetch: bool = False,
+        cached: bool = False,
     ) -> dict[str, set[bytes]]:
-        """Map each member that responds to the objects that it lacks. A cached copy is no copy."""
+        """Map each member that responds to the objects that it lacks. See `Missing` for the flags."""
         listed = list(checksums)
         starts = range(0, len(listed) or 1, BATCH)
-        return await self._query_all(names, [Missing(listed[n : n + BATCH], fetch) for n in starts])
+        return await self._query_all(
+            names, [Missing(listed[n : n + BATCH], fetch, cached) for n in starts]
+        )
 
     async def wanted_by(self, names: Sequence[str]) -> dict[str, set[bytes]]:
         """Map each member that responds to a sample of its missing and corrupt objects."""
@@ -74,12 +108,12 @@ class Inventory:
         return await asyncio.to_thread(scarce, missing, min(copies, len(missing)))
 
     async def _query_all(
-        self, names: Sequence[str], requests: Sequence[Missing | Wanted]
+        self, names: Sequence[str], requests: Sequence[Request]
     ) -> dict[str, set[bytes]]:
         results = await asyncio.gather(*(self._query(name, requests) for name in names))
         return {name: each for name, each in zip(names, results, strict=True) if each is not None}
 
-    async def _query(self, name: str, requests: Sequence[Missing | Wanted]) -> set[bytes] | None:
+    async def _query(self, name: str, requests: Sequence[Request]) -> set[bytes] | None:
         found: set[bytes] = set()
         try:
             if name == self._me:
@@ -102,14 +136,20 @@ class Inventory:
         except (TimeoutError, msgspec.DecodeError, UnicodeDecodeError):
             return
 
-    async def _evaluate(self, request: Missing | Wanted) -> list[bytes]:
+    async def _evaluate(self, request: Request) -> list[bytes]:
+        if isinstance(request, Departing):
+            self._departing_until = time.monotonic() + DEPARTURE_S
+            return []
         if isinstance(request, Wanted):
             needed = [*self._wanted, *self._local.damage.snapshot()]
             return random.sample(needed, min(BATCH, len(needed)))
         missing = await self._local.missing(request.checksums)
         if request.fetch:
             self._wanted.update(dict.fromkeys(missing))
-        return missing + [each for each in request.checksums if each in self._local.damage]
+        missing += [each for each in request.checksums if each in self._local.damage]
+        if request.cached and self._cache is not None:
+            return [each for each in missing if each not in self._cache]
+        return missing
 
 
 def scarce(missing: Sequence[set[bytes]], copies: int) -> set[bytes]:

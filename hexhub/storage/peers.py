@@ -110,7 +110,7 @@ class PeerStorage:
         self.wanted = self.queue.wanted
         self._log = structlog.get_logger()
         self._pool = StreamPool(streams, SERVICE)
-        self.inventory = Inventory(streams, me, local, self.wanted)
+        self.inventory = Inventory(streams, me, local, self.wanted, cache)
         streams.serve(SERVICE, self._serve)
 
     @property
@@ -182,10 +182,11 @@ class PeerStorage:
     async def keep(self, spooled: Spooled) -> None:
         """Store an object locally. Peers fetch it later through backfill.
 
-        Voters do not fetch from a replica, so a replica also sends the object to one of them.
+        Voters do not fetch from a replica, so a replica also sends the object to one of them. So
+        does a voter that is about to be removed.
         """
         await self._destination.put(spooled)
-        if self._is_replica and (voters := self._others()):
+        if (self._is_replica or self.inventory.is_departing) and (voters := self._others()):
             with suppress(StorageFull):  # `supply_voters` sends it later
                 await self._send(random.choice(voters), spooled)
 

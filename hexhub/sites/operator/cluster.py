@@ -13,12 +13,25 @@ from hexhub.sites.operator.pipeline import (
     READ,
     WRITE,
     json_response,
+    operator_origin,
     operator_pipeline,
 )
 from hexhub.sites.operator.specs import Spec
-from hexhub.sites.shared import cluster_members, cluster_roles, task_status
+from hexhub.sites.shared import (
+    cluster_changes,
+    cluster_members,
+    cluster_requests,
+    cluster_safety,
+    task_status,
+)
 
 routes = Routes(operator_pipeline)
+
+CHANGE = Spec(query=cluster_requests.QUERY, audit=True)
+
+
+async def _change(call: Call, action: cluster_changes.Action, name: str) -> StreamResponse:
+    return json_response(*await cluster_requests.run(call, operator_origin(call), action, name))
 
 
 @routes.get("/cluster", allow=READ)
@@ -26,6 +39,13 @@ async def show(call: Call) -> StreamResponse:
     """The members as this node sees them."""
     value = cluster_members.state(call.hub.node, call.hub.storage.behind, insider=True)
     return json_response(value, 200 if value["quorum"] else 503)
+
+
+@routes.get("/cluster/safety", allow=READ)
+@Spec(query={"wait": str | None})
+async def safety(call: Call) -> StreamResponse:
+    """Check whether a voter can be stopped or removed. Allow `wait` seconds for replication."""
+    return json_response(await cluster_safety.check(call.hub, cluster_requests.wait_of(call) or 0))
 
 
 @routes.get("/cluster/clocks", allow=READ)
@@ -49,10 +69,14 @@ async def join(call: Call) -> StreamResponse:
 
 
 @routes.post("/cluster/leave", allow=WRITE)
-@Spec(audit=True)
+@CHANGE
 async def leave(call: Call) -> StreamResponse:
-    """Leave the cluster."""
-    return json_response(await cluster_members.leave(call.hub))
+    """Copy this node's objects to the other voters, and leave the cluster.
+
+    With `wait` (seconds), an unfinished copy returns 202 and `pending_objects`: repeat the request
+    with the returned `sources`. `skip_copy` accepts the loss of objects.
+    """
+    return await _change(call, "leave", call.hub.node.settings.name)
 
 
 @routes.post("/cluster/init", allow=LOCAL)
@@ -82,26 +106,24 @@ async def tasks(call: Call) -> StreamResponse:
 
 
 @routes.post("/cluster/members/{name}/remove", allow=WRITE)
-@Spec(audit=True)
+@CHANGE
 async def remove(call: Call) -> StreamResponse:
-    """Remove a permanently failed member."""
-    return json_response(await cluster_members.remove(call.hub, call.path["name"]))
+    """Remove another member. The parameters are those of `/cluster/leave`."""
+    return await _change(call, "remove", call.path["name"])
 
 
 @routes.post("/cluster/members/{name}/promote", allow=WRITE)
-@Spec(audit=True)
+@CHANGE
 async def promote(call: Call) -> StreamResponse:
     """Make a read replica a voter. Repeat the request until `pending_objects` is 0."""
-    return json_response(
-        await cluster_roles.change_role(call.hub, call.path["name"], replica=False)
-    )
+    return await _change(call, "promote", call.path["name"])
 
 
 @routes.post("/cluster/members/{name}/demote", allow=WRITE)
-@Spec(audit=True)
+@CHANGE
 async def demote(call: Call) -> StreamResponse:
     """Make a voter a read replica. Repeat the request until `pending_objects` is 0."""
-    return json_response(await cluster_roles.change_role(call.hub, call.path["name"], replica=True))
+    return await _change(call, "demote", call.path["name"])
 
 
 @routes.post("/cluster/transfer", allow=WRITE)

@@ -4,6 +4,8 @@
 # [T] is an array, {"*": T} is a map, `a|b` is either type, and a field `name~` may be absent.
 
 shared:
+  voter_change: &voter_change {pending_objects: int, sources: [str], lost: [{used_by: str,
+    object: str, mirror: bool}]}
   user: &user {username: str, email: str|null, email_verified: bool, admin: bool, disabled: bool,
     suspended_by: [str], password: bool, created_at: time}
   key: &key {name: str, permissions: [str], made_by: str|null, revoke_at: time|null,
@@ -90,15 +92,17 @@ routes:
     role: str, replica: bool, reachable: bool, applied: int, lag: int, address: str, version: str}],
     blobs_behind: int, version: str, disk_free: int|null, removed: bool, former_member: bool,
     drained: bool, schema: int, waits_for: str, refused: {"*": str}}
+  GET /cluster/safety: {safe: bool, waits_for: str, voters: int, lost: [{used_by: str, object: str,
+    mirror: bool}]}
   GET /cluster/clocks: {"*": float|null}
-  POST /cluster/leave: {left: str}
+  POST /cluster/leave: {<<: *voter_change, left~: str}
   POST /cluster/drain: {node: str, drained: bool, leader: str|null}
   POST /cluster/undrain: {node: str, drained: bool, leader: str|null}
   GET /tasks: [{name: str, state: str, last_success: time|null, failures: int,
     consecutive_failures: int, last_error: str|null}]
-  POST /cluster/members/{name}/remove: {removed: str}
-  POST /cluster/members/{name}/promote: {member: str, role: str, pending_objects: int}
-  POST /cluster/members/{name}/demote: {member: str, role: str, pending_objects: int}
+  POST /cluster/members/{name}/remove: {<<: *voter_change, removed~: str}
+  POST /cluster/members/{name}/promote: {<<: *voter_change, member: str, role: str}
+  POST /cluster/members/{name}/demote: {<<: *voter_change, member: str, role: str}
   POST /cluster/transfer: {leader: str|null}
   POST /cluster/snapshot: {folder: str}
   GET /hooks: [*hook]

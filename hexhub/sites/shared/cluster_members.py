@@ -1,4 +1,4 @@
-"""Cluster status and membership operations, shared by the API, CLI and web UI."""
+"""Cluster status and node operations, shared by the API, CLI and web UI."""
 
 from __future__ import annotations
 
@@ -121,26 +121,6 @@ async def join(
     return {"joined": str(peer)}
 
 
-async def leave(hub: Hub) -> dict[str, object]:
-    """Remove this node from its cluster.
-
-    Raises StateConflict when it is the only member, NoLeader, NoQuorum.
-    """
-    me = hub.node.settings.name
-    if len(hub.node.status().members) == 1:
-        raise StateConflict(f"{me} is the only member of its cluster: stop it, and delete its data")
-    _require_other_voter(hub, me)
-    await hub.node.leave()
-    structlog.get_logger().warning("left the cluster")
-    hub.reopen.set()
-    return {"left": me}
-
-
-def _require_other_voter(hub: Hub, name: str) -> None:
-    if [member.name for member in hub.node.voters()] == [name]:
-        raise StateConflict(f"{name} is the only voter: promote a replica first")
-
-
 def start_new_hub(hub: Hub) -> dict[str, object]:
     """Return a former member to service as a separate hub. Raises StateConflict."""
     try:
@@ -162,18 +142,6 @@ async def set_drained(hub: Hub, *, drained: bool) -> dict[str, object]:
         raise Unavailable(f"cannot write to the data directory: {error.strerror}") from error
     structlog.get_logger().warning("node drained" if drained else "node undrained")
     return {"node": hub.node.settings.name, "drained": drained, "leader": hub.node.status().leader}
-
-
-async def remove(hub: Hub, name: str) -> dict[str, object]:
-    """Remove another member. Raises NotFound, StateConflict."""
-    if name not in [*(member.name for member in hub.node.members()), *hub.node.expired_replicas()]:
-        raise NotFound(f"no cluster member named {name}")
-    if name == hub.node.settings.name:
-        raise StateConflict(f"{name} is this node: use hexhub cluster leave to remove it")
-    _require_other_voter(hub, name)
-    await hub.node.remove(name)
-    structlog.get_logger().warning("removed a member", member=name)
-    return {"removed": name}
 
 
 async def transfer(hub: Hub, to: str | None) -> dict[str, object]:

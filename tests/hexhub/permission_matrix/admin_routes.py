@@ -10,6 +10,7 @@ READ = (
     "GET /backups",
     "GET /cluster",
     "GET /cluster/clocks",
+    "GET /cluster/safety",
     "GET /grants/review",
     "GET /health/{check}",
     "GET /hooks",

@@ -10,7 +10,8 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.errors import NotFound, Unavailable
 from hexhub.http import auth
-from hexhub.sites.shared.cluster_roles import copy_to_quorum
+from hexhub.sites.shared import cluster_objects
+from hexhub.sites.shared.cluster_objects import ObjectCopy
 from hexhub.storage import open_referenced, peers, replica_cache
 from hexhub.storage.backends import backend_of
 from hexhub.tasks import replica_objects
@@ -177,20 +178,26 @@ async def test_a_promoted_replica_moves_its_cache_into_storage(replica):
 @pytest.mark.parametrize(
     "after", [{"n2", "n3"}, {"n1", "n2", "n3", "n4"}], ids=["demote", "promote"]
 )
-async def test_a_role_change_waits_for_the_new_quorum(nodes, replica, after):
+async def test_a_role_change_waits_for_the_new_quorum(nodes, replica, after, monkeypatch):
     await store(nodes[:2], A)
     await replica.read(name(A))  # a cached copy does not count
-    members = sorted(after | {"n1"})
-    arguments = (nodes[0].storage.inventory, {name(A), name(b"lost")}, members, after)
-    assert await copy_to_quorum(*arguments) == 1
-    last = nodes[len(members) - 1]
+    copy = ObjectCopy(
+        inventory=nodes[0].storage.inventory,
+        members=nodes[0].storage._members,
+        targets=sorted(after),
+        copies=len(after) // 2 + 1,
+    )
+    await copy.run({name(A), name(b"lost")}, 0)
+    assert (copy.pending, copy.lost) == ({name(A)}, {name(b"lost")})
+    last = nodes[len(after | {"n1"}) - 1]
     assert list(last.storage.wanted) == [name(A)]
     await last.storage.fetch(name(A))
-    assert await copy_to_quorum(*arguments) == 0
+    assert await copy.run({name(A)}, 0)
     for node in nodes[2:]:
         node.stop_answering()
-    with pytest.raises(Unavailable, match="cannot reach n3"):
-        await copy_to_quorum(*arguments)
+    monkeypatch.setattr(cluster_objects, "NO_RESPONSE_S", 0)
+    with pytest.raises(Unavailable, match="cannot list the objects on n3"):
+        await copy.run({name(A)}, 0)
 
 
 async def test_the_cache_shrinks_on_a_nearly_full_disk(voters, replica):
