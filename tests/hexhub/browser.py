@@ -129,7 +129,7 @@ class Browser:
         return page
 
     async def _request(self, method: str, address: str, data: bytes | None) -> Page:
-        headers = {"User-Agent": AGENT, "Accept": "text/html"}
+        headers = {"User-Agent": AGENT, "Accept": "text/html", "Sec-Fetch-Dest": "document"}
         if self.cookies:
             headers["Cookie"] = "; ".join(f"{name}={value}" for name, value in self.cookies.items())
         if data is not None:

@@ -1,8 +1,8 @@
 """HexDocs: serves uploaded package documentation.
 
-These pages contain untrusted HTML and scripts, so they never share an origin with a session. On a
-separate host (`DOCS_HOST`) they need no sandbox. On the hub's host they run in a sandbox with an
-opaque origin, which receives no cookies and cannot read other pages.
+These pages contain untrusted HTML and scripts. They always run in a sandbox with an opaque origin,
+which receives no cookies and cannot read other pages. That includes `DOCS_HOST`, where all packages
+would otherwise share one origin.
 """
 
 from __future__ import annotations

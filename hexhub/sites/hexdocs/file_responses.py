@@ -67,7 +67,9 @@ def redirect(address: str) -> Response:
 
 def isolation_headers(call: Call, place: DocsTarget) -> dict[str, str]:
     """The headers that isolate uploaded content."""
+    forms = docs_urls.origin(call) + docs_urls.base_path(call, place.repository, place.name)
     headers = {
+        "Content-Security-Policy": SANDBOX.format(forms=forms),
         "X-Content-Type-Options": "nosniff",
         # pages without an origin need this for fonts and modules; cookies are never read here
         "Access-Control-Allow-Origin": "*",
@@ -75,9 +77,6 @@ def isolation_headers(call: Call, place: DocsTarget) -> dict[str, str]:
         "Vary": "Accept-Encoding",
         "Referrer-Policy": "same-origin",
     }
-    if docs_urls.is_hub(call):
-        forms = docs_urls.origin(call) + docs_urls.base_path(call, place.repository, place.name)
-        headers["Content-Security-Policy"] = SANDBOX.format(forms=forms)
     if not access_tokens.is_open(call, place.repository):
         headers["X-Robots-Tag"] = "noindex, nofollow"
         headers["Referrer-Policy"] = "no-referrer"
@@ -93,7 +92,7 @@ def cache_scope(call: Call, place: DocsTarget) -> str:
 async def serve_file(
     call: Call, place: DocsTarget, pack: Pack, entry: PackedFile, release: Release
 ) -> StreamResponse:
-    """Serve a docs archive's file, or 304. Pages get rewritten links and any storage shim."""
+    """Serve a docs archive's file, or 304. Pages get rewritten links and the storage shim."""
     suffix = PurePosixPath(entry.path).suffix.lower().lstrip(".")
     content_type = TYPES.get(suffix, OCTETS)
     is_page = content_type.startswith("text/html")
@@ -138,10 +137,9 @@ def serve_markdown(call: Call, place: DocsTarget, text: str) -> Response:
 
 def _storage_shim(call: Call, place: DocsTarget) -> bytes:
     """Return the script that replaces the browser's storage in a sandboxed page."""
-    if not docs_urls.is_hub(call):
-        return b""
     base = docs_urls.base_path(call, place.repository, place.name)
-    return storage_shim.script(base, theme(call.request.headers.get("Cookie", "")))
+    private = not access_tokens.is_open(call, place.repository)
+    return storage_shim.script(base, theme(call.request.headers.get("Cookie", "")), private=private)
 
 
 def _body(

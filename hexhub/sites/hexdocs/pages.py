@@ -16,7 +16,7 @@ from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.http.routes import Access, Handler, Routes
 from hexhub.schema import PUBLIC, Release
-from hexhub.sites.hexdocs import access_tokens, file_responses, generated, not_found
+from hexhub.sites.hexdocs import access_tokens, file_responses, generated, navigation, not_found
 from hexhub.sites.hexdocs.access_tokens import SessionLoader
 from hexhub.sites.repo_mirror import SHORT_TTL_S
 from hexhub.sites.shared import docs_markdown, docs_urls, package_links, upstream_docs
@@ -99,7 +99,7 @@ async def show(call: Call) -> StreamResponse:
 async def _admit(
     call: Call, place: DocsTarget, token: str | None, path: str
 ) -> StreamResponse | None:
-    """Return None if access is granted, or a redirect to a token URL or the sign-in page."""
+    """Return None if access is granted, or else send the browser to a token URL or to sign in."""
     path = _with_trailing_slash(call, path)
     if token is not None:
         await auth.sync_permissions(call)  # the session may have been revoked on another node
@@ -117,10 +117,12 @@ async def _admit(
     if call.actor.anonymous:
         back = docs_urls.page_url(call, place, None, path, here=True).removeprefix(call.hub.url)
         return file_responses.redirect(f"{call.hub.url}/login?return={quote(back)}")
+    call.cache_terms = None  # the response depends on the cookie
+    navigation.reject_embedding(call)
     if call.session is None or not access_tokens.may_read(call, call.actor, place.repository):
         raise NotFound
     made = access_tokens.issue_token(call, place, call.session)
-    return file_responses.redirect(docs_urls.page_url(call, place, made, path))
+    return navigation.send_to(call, docs_urls.page_url(call, place, made, path))
 
 
 def _with_trailing_slash(call: Call, path: str) -> str:

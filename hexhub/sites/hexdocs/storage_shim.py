@@ -2,11 +2,13 @@
 
 Accessing `localStorage` in a sandbox throws, which stops ExDoc's scripts. The shim runs before them
 and stores values in the tab's `window.name`, so that a theme or an open menu survives navigation.
-Another package's pages cannot read the values, because their own shim clears them first.
+A page that the tab visits later may be able to read that name. For private documentation, only
+short values are therefore saved: ExDoc also stores its search index, which contains the text.
 """
 
 from __future__ import annotations
 
+import hashlib
 from functools import lru_cache
 
 import msgspec
@@ -14,6 +16,8 @@ import msgspec
 THEMES = ("light", "dark")
 SETTINGS = "ex_doc:settings"
 """The key under which ExDoc stores its reader's settings."""
+NAME_LENGTH_MAX = 65536
+PRIVATE_ENTRY_LENGTH_MAX = 256
 
 _SCRIPT = (
     "<script>(()=>{try{localStorage;return}catch{}"
@@ -21,8 +25,9 @@ _SCRIPT = (
     'const was=String(window.name);if(was.startsWith("hexhub "))window.name="";'
     "if(was.startsWith(mark))try{JSON.parse(was.slice(mark.length)).forEach((all,at)=>"
     "all.forEach(([name,value])=>kept[at].set(String(name),String(value))))}catch{}"
-    "const save=()=>{const text=mark+JSON.stringify(kept.map(each=>[...each]));"
-    "if(text.length<65536)window.name=text};"
+    "const save=()=>{const text=mark+JSON.stringify(kept.map(each=>"
+    "[...each].filter(([name,value])=>name.length+value.length<=%d)));"
+    "if(text.length<%d)window.name=text};"
     "if(was.startsWith(mark))save();"
     '["localStorage","sessionStorage"].forEach((which,at)=>{const map=kept[at],own={'
     "getItem:name=>map.get(String(name))??null,"
@@ -38,22 +43,23 @@ _SCRIPT = (
 )
 
 
-def script(base: str, theme: str) -> bytes:
+def script(base: str, theme: str, *, private: bool) -> bytes:
     """Return the script that replaces `localStorage` in sandboxed pages under `base`.
 
     It is initialized with the hub's color theme.
     """
-    return _script(base, theme if theme in THEMES else "")
+    return _script(base, theme if theme in THEMES else "", private)
 
 
 @lru_cache(256)
-def _script(base: str, theme: str) -> bytes:
+def _script(base: str, theme: str, private: bool) -> bytes:
     first: list[tuple[str, str]] = []
     if theme:
         settings = msgspec.json.encode({"theme": theme, "tooltips": True}).decode()
         first = [(SETTINGS, settings), ("night-mode", "true" if theme == "dark" else "false")]
-    mark = _quoted(f"hexhub {base} ")
-    return (_SCRIPT % (mark, _quoted(first))).encode()
+    mark = _quoted(f"hexhub {hashlib.sha256(base.encode()).hexdigest()[:16]} ")
+    entry_max = PRIVATE_ENTRY_LENGTH_MAX if private else NAME_LENGTH_MAX
+    return (_SCRIPT % (mark, _quoted(first), entry_max, NAME_LENGTH_MAX)).encode()
 
 
 def _quoted(value: object) -> str:

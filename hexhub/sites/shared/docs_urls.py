@@ -21,7 +21,7 @@ class DocsTarget:
 
 
 def is_hub(call: Call) -> bool:
-    """Whether this request came to the hub's own host, where uploaded pages need a sandbox."""
+    """Whether this request came to the hub's own host, which receives the session cookie."""
     return call.hub.docs_host is None or not _is_docs_host(call)
 
 

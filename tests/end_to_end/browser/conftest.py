@@ -23,6 +23,8 @@ FLAGS = [
     "--disable-background-networking",
     "--disable-component-update",
     "--disable-sync",
+    "--no-proxy-server",
+    "--host-resolver-rules=MAP *.test 127.0.0.1",
 ]
 PATIENCE_MS = 120_000
 """Long, since waiting ends when what is waited for is there: a busy machine is no fault of a page."""

@@ -153,7 +153,7 @@ def test_a_key_is_made_and_shown_once(node: RunningNode, page: Page) -> None:
 def test_documentation_on_a_host_of_its_own_keeps_what_it_stores(
     node: RunningNode, page: Page
 ) -> None:
-    """It has an origin there, which is not the hub's."""
+    """It is sandboxed there too, because all packages share that host."""
     hub = Filled(node, node.create_key("mara", "api", name="docs"), "")
     node.create_organization("acme", "mara")
     node.must_publish(tarball("ledger", "1.0.0", {"README.md": b"# Ledger"}), hub.mara, "acme")
@@ -161,11 +161,7 @@ def test_documentation_on_a_host_of_its_own_keeps_what_it_stores(
     page.goto("/repos/acme/docs/ledger/")
     expect(page.locator("#out")).to_contain_text("imported")
     assert page.url.startswith(f"http://localhost:{node.port}/repos/acme/ledger/~")
-    assert page.evaluate("[origin, localStorage.theme, document.cookie]") == [
-        f"http://localhost:{node.port}",
-        "night",
-        "",
-    ]
+    assert page.evaluate("[origin, localStorage.theme]") == ["null", "night"]
     page.reload()
     expect(page.locator("#out")).to_contain_text('"before":"night"')
 

@@ -67,6 +67,7 @@ async def _badge(call: Call, repository: str, file: str, kind: str) -> StreamRes
         raise NotFound
     body = svg(*_label_and_value(listed, kind)).encode()
     etag = f'"{hashlib.sha256(body).hexdigest()[:32]}"'
+    embeddable = not subscription_urls.needs_session(call, repository)
     headers = {
         "Content-Type": "image/svg+xml",
         "Cache-Control": subscription_urls.cache_control(call, repository),
@@ -74,7 +75,7 @@ async def _badge(call: Call, repository: str, file: str, kind: str) -> StreamRes
         "ETag": etag,
         "X-Content-Type-Options": "nosniff",
         "Content-Security-Policy": "default-src 'none'; style-src 'unsafe-inline'; sandbox",
-        "Cross-Origin-Resource-Policy": "cross-origin",
+        "Cross-Origin-Resource-Policy": "cross-origin" if embeddable else "same-origin",
     }
     if is_fresh(call.request, etag):
         return Response(status=304, headers=headers)

@@ -46,6 +46,12 @@ def cache_control(call: Call, repository: str) -> str:
     return f"{'public' if everybody else 'private'}, max-age=300"
 
 
+def needs_session(call: Call, repository: str) -> bool:
+    """Whether only the session cookie authorizes this request."""
+    public = repository == PUBLIC and call.hub.anonymous_read == "true"
+    return not public and "key" not in call.query
+
+
 @routes.get(PATH, allow=RECENTLY_AUTHENTICATED)
 async def return_to_package(call: Call) -> StreamResponse:
     """Redirect to the package after reauthentication."""

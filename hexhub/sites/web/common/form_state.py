@@ -22,6 +22,16 @@ UNPACKED_MAX = 64 * 1024
 SECRETS = frozenset({"csrf", "password", "current", "code", "ticket", "token"})
 
 
+def cookie_name(call: Call) -> str:
+    """Over HTTPS, the prefix keeps a sibling host from setting the cookie to prefill a form."""
+    return f"__Host-{COOKIE}" if call.hub.url.startswith("https://") else COOKIE
+
+
+def is_saved(call: Call | None) -> bool:
+    """Whether the browser holds saved form values."""
+    return call is not None and cookie_name(call) in call.request.cookies
+
+
 def save(call: Call, response: StreamResponse) -> None:
     """Save the submitted values in a cookie, if they fit."""
     fields = {
@@ -33,7 +43,7 @@ def save(call: Call, response: StreamResponse) -> None:
     packed = base64.urlsafe_b64encode(zlib.compress(text)).decode()
     if len(packed) <= SIZE_MAX:
         response.set_cookie(
-            COOKIE,
+            cookie_name(call),
             packed,
             max_age=MAX_AGE_S,
             path="/",
@@ -63,10 +73,12 @@ def values_for(call: Call | None, action: str) -> FormValues:
 
 def clear_if_restored(call: Call | None, response: StreamResponse, text: str) -> None:
     """Delete the cookie once a rendered page contains its form."""
-    if call is not None and COOKIE in call.request.cookies and call.request.method == "GET":
+    if call is not None and is_saved(call) and call.request.method == "GET":
         path, _ = _read_cookie(call)
         if not path or f'action="{path}"' in text:
-            response.del_cookie(COOKIE, path="/")
+            response.del_cookie(
+                cookie_name(call), path="/", secure=call.hub.url.startswith("https://")
+            )
 
 
 def _path(call: Call) -> str:
@@ -76,7 +88,8 @@ def _path(call: Call) -> str:
 def _read_cookie(call: Call) -> tuple[str, dict[str, str]]:
     """Decode the form's path and fields from the cookie, which is untrusted input."""
     try:
-        packed = base64.urlsafe_b64decode(call.request.cookies.get(COOKIE, "")[: SIZE_MAX + 1])
+        cookie = call.request.cookies.get(cookie_name(call), "")
+        packed = base64.urlsafe_b64decode(cookie[: SIZE_MAX + 1])
         path, fields = json.loads(zlib.decompressobj().decompress(packed, UNPACKED_MAX))
         if isinstance(path, str) and all(isinstance(each, str) for each in fields.values()):
             return path, fields

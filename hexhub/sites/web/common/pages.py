@@ -150,7 +150,7 @@ def _context(nonce: str, values: Mapping[str, object]) -> dict[str, object]:
         "flash": flash.read(call),
         "now": call.now if call else None,
         "query": str(call.query.get("search", "")) if call else "",
-        "cookies": call.request.cookies if call else {},
+        "form_saved": form_state.is_saved(call),
         "typed": partial(form_state.values_for, call),
         **values,
     }
@@ -252,6 +252,15 @@ async def not_found(call: Call) -> StreamResponse:
 
 async def web(call: Call, handler: Handler) -> StreamResponse:
     """Authenticate the session, run a page handler and render errors as HTML."""
+    response = await _handle(call, handler)
+    if call.session is not None:
+        # A sibling host's images and scripts are requested with the cookie too. Whether they load
+        # would reveal private names.
+        response.headers.setdefault("Cross-Origin-Resource-Policy", "same-origin")
+    return response
+
+
+async def _handle(call: Call, handler: Handler) -> StreamResponse:
     token = _CALL.set(call)
     try:
         await browser_sessions.authenticate_session(call)

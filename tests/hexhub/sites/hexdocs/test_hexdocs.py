@@ -224,6 +224,55 @@ async def test_a_member_reads_by_an_address_that_needs_no_cookie(acme: TestHub) 
         assert answer.headers["Referrer-Policy"] == "no-referrer"
 
 
+async def _with_cookie(hub: TestHub, name: str, path: str, **headers: str) -> Answer:
+    browser = await signed_in(hub, name)
+    return await hub.nobody.get(path, Cookie=f"hexhub={browser.cookies['hexhub']}", **headers)
+
+
+@pytest.mark.parametrize(
+    "headers",
+    [
+        {"Accept": "*/*"},
+        {"Accept": "image/*"},
+        *(
+            {"Accept": "text/html", "Sec_Fetch_Dest": each}
+            for each in ("iframe", "script", "empty")
+        ),
+    ],
+)
+async def test_an_embedded_request_gets_no_token(acme: TestHub, headers: dict[str, str]) -> None:
+    for name in ("tomas", "eve"):
+        answer = await _with_cookie(acme, name, "/repos/acme/docs/ledger/docs_config.js", **headers)
+        assert answer.status == 403
+        assert "Location" not in answer.headers
+
+
+async def test_without_fetch_metadata_the_token_is_in_an_unframable_page(acme: TestHub) -> None:
+    path = "/repos/acme/docs/ledger/?q=<b>"
+    answer = await _with_cookie(acme, "tomas", path, Accept="text/html")
+    assert answer.status == 200
+    assert b"/repos/acme/docs/ledger/~" in answer.body
+    assert b"<b>" not in answer.body
+    assert "frame-ancestors 'none'" in answer.headers["Content-Security-Policy"]
+    assert "Access-Control-Allow-Origin" not in answer.headers
+    assert answer.headers["Cache-Control"] == "no-store"
+    assert _refused(await acme.nobody.get(path, Accept="text/html")), "it is not cached"
+
+
+async def test_other_hosts_cannot_embed_what_the_cookie_authorizes(
+    acme: TestHub, ecto: Person
+) -> None:
+    for path, policy in {
+        "/packages/acme/ledger/badge.svg": "same-origin",
+        "/packages/acme/missing/badge.svg": "same-origin",
+        "/feeds/packages/acme/ledger.xml": "same-origin",
+        "/packages/acme/ledger": "same-origin",
+        "/packages/ecto/badge.svg": "cross-origin",
+    }.items():
+        answer = await _with_cookie(acme, "tomas", path, Accept="text/html")
+        assert answer.headers["Cross-Origin-Resource-Policy"] == policy, path
+
+
 async def _token(hub: TestHub) -> str:
     tomas = await signed_in(hub, "tomas")
     location = (await tomas.get("/repos/acme/docs/ledger/1.0.0/")).location
@@ -325,7 +374,7 @@ def _docs(**more: str) -> dict[str, Any]:
     return {"headers": {"Host": "docs.example.org"} | more}
 
 
-async def test_a_host_of_its_own_needs_no_sandbox(elsewhere: TestHub) -> None:
+async def test_the_docs_host_sandboxes_pages_too(elsewhere: TestHub) -> None:
     mara = await elsewhere.user("mara")
     await publish(mara, "ecto", "1.0.0")
     nobody = elsewhere.nobody
@@ -333,8 +382,9 @@ async def test_a_host_of_its_own_needs_no_sandbox(elsewhere: TestHub) -> None:
     assert there.headers["Location"] == "http://docs.example.org/ecto/1.0.0/sub/?q=1"
     page = await nobody.request("GET", "/ecto/1.0.0/", **_docs())
     assert page.status == 200
-    assert page.body == PAGES["index.html"]
-    assert "Content-Security-Policy" not in page.headers
+    assert page.body.endswith(PAGES["index.html"])
+    assert page.headers["Content-Security-Policy"].startswith("sandbox ")
+    assert "allow-same-origin" not in page.headers["Content-Security-Policy"]
     config = await nobody.request("GET", "/ecto/docs_config.js", **_docs())
     assert b'"url":"/ecto/1.0.0"' in config.body
 
@@ -358,7 +408,7 @@ async def test_private_docs_on_their_host_go_by_the_hub_s_session(elsewhere: Tes
     assert sent.location.startswith("http://docs.example.org/repos/acme/ledger/1.0.0/~")
     path = sent.location.removeprefix("http://docs.example.org")
     page = await elsewhere.nobody.request("GET", path, **_docs())
-    assert (page.status, page.body) == (200, PAGES["index.html"])
+    assert page.body.endswith(PAGES["index.html"])
 
 
 async def test_where_only_members_read_public_docs_need_a_reader(tmp_path: Path) -> None:

@@ -154,6 +154,6 @@ async def test_a_host_of_its_own_leads_to_the_hub(tmp_path: Path) -> None:
             assert f'"{hub.hub.url}/packages/ledger/1.0.0"'.encode() in body
             other = await hub.nobody.request("GET", "/ledger/plain.html", headers=host | takes)
             body = gzip.decompress(other.body) if takes else other.body
-            assert body == b"<p>no link" * 100
+            assert body.endswith(b"</script>" + b"<p>no link" * 100)
         top = await hub.nobody.request("GET", "/", headers=host)
         assert top.headers["Location"] == f"{hub.hub.url}/docs"
