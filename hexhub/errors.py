@@ -24,6 +24,14 @@ class BadRequest(HubError):
     """A malformed request (400)."""
 
 
+class BadParameter(BadRequest):
+    """A parameter with an unreadable value (400). `errors` has the same form as in `Invalid`."""
+
+    def __init__(self, name: str, problem: str) -> None:
+        super().__init__(f"{name} {problem}.")
+        self.errors = {name: problem}
+
+
 class Unauthenticated(HubError):
     """Credentials are missing, wrong or insufficient (401).
 

@@ -145,7 +145,7 @@ async def _verify_saved(fetch: Fetch, saved: bytes, current: dict[str, Any]) -> 
     """Verify a saved attestation and return its key's fingerprint. Raises Malformed.
 
     A retired key may be compromised, and a signature has no trusted time. The saved statement must
-    therefore equal `current`, the statement that the current key signed.
+    therefore match `current`, the statement that the current key signed.
     """
     signer = attestation.key_id(saved)
     status, pem = await fetch(f"/public_key?fingerprint={quote_segment(signer)}")
@@ -154,7 +154,7 @@ async def _verify_saved(fetch: Fetch, saved: bytes, current: dict[str, Any]) -> 
     key = signing_key.load_public_key(pem) if status == 200 else None
     if key is None or signing_key.fingerprint(key) != signer:
         raise Malformed("provenance: the saved attestation names a key that this hub never used")
-    if attestation.verify(saved, key) != current:
+    if not attestation.is_equivalent(attestation.verify(saved, key), current):
         raise Malformed("provenance: the saved attestation differs from the hub's current one")
     return signer
 

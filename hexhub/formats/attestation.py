@@ -10,6 +10,7 @@ import base64
 import binascii
 import hashlib
 from typing import Any
+from urllib.parse import unquote
 
 import msgspec
 from cryptography.exceptions import InvalidSignature
@@ -95,6 +96,28 @@ def has_subject(found: dict[str, Any], checksum: bytes) -> bool:
         isinstance(each, dict) and each.get("digest") == {"sha256": checksum.hex()}
         for each in subjects
     )
+
+
+def is_equivalent(first: dict[str, Any], second: dict[str, Any]) -> bool:
+    """Whether two statements attest the same facts.
+
+    Users archive statements, so this must accept the form that every earlier release signed.
+    """
+    return _normalize(first) == _normalize(second)
+
+
+def _normalize(statement: dict[str, Any]) -> dict[str, Any]:
+    """Decode the subjects' package URLs, in which 0.1.0 escaped more characters."""
+    subjects = statement.get("subject")
+    if not isinstance(subjects, list):
+        return statement
+    decoded = [
+        each | {"name": unquote(each["name"])}
+        if isinstance(each, dict) and isinstance(each.get("name"), str)
+        else each
+        for each in subjects
+    ]
+    return statement | {"subject": decoded}
 
 
 def file_checksum(data: bytes) -> bytes:

@@ -10,6 +10,7 @@ from urllib.parse import unquote, urlsplit
 NETRC_LOGIN = "git+key"
 """The login name for .netrc. It is neither a valid username nor an email address."""
 REF_LENGTH_MAX = 100
+_TAG = re.compile(r"v[0-9_][0-9A-Za-z._+-]{0,100}")
 _USERINFO = re.compile(r'(https?://)[^/?#\\\s"]*@', re.IGNORECASE)
 
 
@@ -22,6 +23,11 @@ def tag(version: str) -> str:
     if len(name) > REF_LENGTH_MAX:
         name = f"_{hashlib.sha256(version.encode()).hexdigest()}"
     return f"v{name}_" if name.endswith(".lock") else f"v{name}"
+
+
+def is_tag(ref: str) -> bool:
+    """Whether a ref has the form of a release's tag, rather than of a branch or commit."""
+    return _TAG.fullmatch(ref) is not None
 
 
 def remote_url(hub_url: str, repository: str, package: str) -> str:

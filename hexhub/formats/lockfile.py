@@ -47,6 +47,8 @@ class LockedRelease:
     direct: bool | None = field(default=None, compare=False)
     commit: str | None = field(default=None, compare=False)
     """Set if the release is locked as a Git dependency on the hub."""
+    ref: str | None = field(default=None, compare=False)
+    """The Git ref that the project requests, if the lock file records it."""
 
     @property
     def organization(self) -> str:
@@ -66,6 +68,7 @@ class ExternalDependency:
     requires: tuple[str, ...] | None = None
     direct: bool | None = None
     line: int = field(default=1, compare=False)
+    ref: str | None = field(default=None, compare=False)
 
     def __str__(self) -> str:
         return f"{self.name} ({self.source})"
@@ -278,6 +281,8 @@ def _gleam(text: str) -> Iterator[LockedRelease | ExternalDependency]:
             )
         else:
             url, commit = _string(package.get("repo")), _string(package.get("commit"))
+            requested = required.get(name) if isinstance(required, dict) else None
+            ref = _string(requested.get("ref")) if isinstance(requested, dict) else None
             yield ExternalDependency(
-                name, source, url, commit, version, requires, direct, lines.get(name, 1)
+                name, source, url, commit, version, requires, direct, lines.get(name, 1), ref
             )

@@ -194,6 +194,11 @@ def _check_inner(declared: bytes, parts: tuple[memoryview, ...]) -> bytes:
 def _metadata(config: bytes) -> dict[str, object]:
     try:
         metadata = parse_config(config, unique=True)
+        if isinstance(files := metadata.get("files"), list):
+            # Gleam before 1.16 writes an accented file name without `/utf8`, which means Latin-1.
+            metadata["files"] = [
+                each.decode("latin-1") if isinstance(each, bytes) else each for each in files
+            ]
         _check_strings(metadata)
     except Malformed as error:
         raise Malformed(f"error reading package metadata: {error}") from None
@@ -204,7 +209,7 @@ def _check_strings(value: object) -> None:
     """Require UTF-8 without NUL in all strings, so that any format can represent them."""
     match value:
         case bytes():
-            raise Malformed("a string is not UTF-8")
+            raise Malformed(f"a string is not UTF-8: {value[:100].decode('latin-1')!a}")
         case str():
             if "\0" in value:
                 raise Malformed("a string contains a NUL")

@@ -8,7 +8,7 @@ from __future__ import annotations
 import difflib
 from collections.abc import Iterator
 
-from hexhub.errors import BadRequest
+from hexhub.errors import BadParameter, BadRequest
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler
 
@@ -90,7 +90,7 @@ def _boolean(name: str, value: object) -> bool:
         return bool(value)
     parsed = _BOOLEANS.get(value.strip().lower()) if isinstance(value, str) else None
     if parsed is None:
-        raise BadRequest(f"{name} must be true or false.")
+        raise BadParameter(name, "must be true or false")
     return parsed
 
 

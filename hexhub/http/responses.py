@@ -103,7 +103,7 @@ def error_object(
     if isinstance(error, errors.NotFound) and message == errors.NO_PAGE:
         message = not_found_messages.describe(call) or message
     value: dict[str, object] = {"status": status, "message": _with_client_message(call, message)}
-    if isinstance(error, errors.Invalid):
+    if isinstance(error, errors.Invalid | errors.BadParameter):
         value["errors"] = error.text if isinstance(error, errors.InvalidAsText) else error.errors
     misread = publishing and status in client_workarounds.READS_AS_SUCCESS
     if misread and client_workarounds.misreads_errors(call.user_agent):

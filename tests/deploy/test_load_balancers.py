@@ -129,3 +129,20 @@ def test_a_write_with_an_unknown_outcome_is_not_repeated(balancer, nodes):
             node.statuses[path] = status
         assert balancer.request("POST", path, body=b"x").status == status
         assert sum(node.received.count(path) for node in nodes) == 1
+
+
+def test_an_undelivered_rebar3_publish_fails_with_500(balancer, nodes):
+    """rebar3 prints "Published" after a 502, 503 or 504."""
+
+    def publish(agent):
+        path = "/api/repos/acme/packages/core/releases?replace=false"
+        return balancer.request("POST", path, body=b"tarball", headers={"user-agent": agent}).status
+
+    rebar3, mix = "hex_core/0.18.0 (rebar3/3.27.0) (httpc) (OTP/27)", "hex_core/0.21.1 hex/2.6.0"
+    assert publish(rebar3) == 200
+    for node in nodes:
+        node.shutdown()
+        node.server_close()
+    for _ in range(2):
+        assert publish(rebar3) == 500
+        assert publish(mix) in (502, 503)

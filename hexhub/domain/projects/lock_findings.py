@@ -13,6 +13,7 @@ from hexhub.domain.projects import accepted_advisories
 from hexhub.domain.rules import license_rules
 from hexhub.domain.rules.release_rules import SEVERITIES, Verdict
 from hexhub.errors import Malformed
+from hexhub.formats import git_names
 from hexhub.formats.lockfile import LockedRelease
 from hexhub.formats.registry_values import (
     Advisory,
@@ -106,11 +107,15 @@ def of_release(
 
 
 def of_commit(locked: LockedRelease) -> list[Finding]:
-    """Return the finding for an unverified commit. Unknown code must fail every threshold."""
-    if locked.checksum != UNVERIFIED_COMMIT:
-        return []
-    text = "the locked Git commit could not be matched to a release"
-    return [Finding("checksum", "critical", "commit", text)]
+    """Return the finding for a commit that is unverified, or is not the requested release."""
+    if locked.checksum == UNVERIFIED_COMMIT:  # unknown code must fail every threshold
+        text = "the locked Git commit could not be matched to a release"
+        return [Finding("checksum", "critical", "commit", text)]
+    # After a ref is changed, Gleam keeps the old commit while another dependency requires it.
+    if locked.ref and git_names.is_tag(locked.ref) and locked.ref != git_names.tag(locked.version):
+        text = f"the locked Git commit is not {locked.ref}: run `gleam update {locked.name}`"
+        return [Finding("checksum", "medium", "ref", text)]
+    return []
 
 
 def checksum_differs(locked: LockedRelease, release: RegistryRelease) -> bool:

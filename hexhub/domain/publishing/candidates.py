@@ -6,6 +6,7 @@ docs/protocol/api.md#publishing. Checks that read tables are in `admission`.
 
 from __future__ import annotations
 
+import re
 from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
@@ -19,6 +20,7 @@ from hexhub.schema import PUBLIC, PackageMeta, Requirement
 
 NUMBER_MAX = 99_999_999_999_999
 PRE_LENGTH_MAX = 64
+_APP_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")
 REQUIREMENTS_MAX = 1000
 TEXT_LENGTH_MAX = 65_536
 LINK_LENGTH_MAX = 4_096
@@ -227,6 +229,8 @@ def _requirement(name: object, fields: object, repository: str) -> Requirement |
         return f'package does not exist in repository "{str(source)[:200]}"'
     if app in (None, "") or not isinstance(app, str) or len(app) > validation.NAME_LENGTH_MAX:
         return validation.BLANK if app in (None, "") else "expected type string"
+    if not _APP_NAME.fullmatch(app):  # clients use it as a directory name
+        return "app must start with a letter, and contain only letters, digits, _ and -"
     if optional not in (None, True, False):
         return "expected type boolean"
     if problem := _requirement_problem(fields.get("requirement")):

@@ -28,6 +28,7 @@ async def split(hub: Hub, lock: Lock) -> tuple[list[LockedRelease], tuple[Extern
             line=each.line,
             direct=each.direct,
             commit=(each.commit or "").lower(),
+            ref=each.ref,
         )
 
     entries = await time_slices.gather(map(convert, lock.external))

@@ -185,7 +185,7 @@ def test_the_outer_tar_is_exactly_four_plain_files(data: bytes, text: str) -> No
     ("pair", "text"),
     [
         (b'{<<"name">>,<<"other">>}.', '"name" appears twice'),
-        (b'{<<"x">>,<<255>>}.', "not UTF-8"),
+        (b'{<<"x">>,<<97,255>>}.', "not UTF-8: 'a\\xff'"),
         (b'{<<"x">>,[{<<"y">>,[<<255>>]}]}.', "not UTF-8"),
         (b'{<<"x">>,<<97,0>>}.', "NUL"),
         (b'{<<"x">>,#{<<"y">> => {<<0>>}}}.', "NUL"),
@@ -316,3 +316,9 @@ def test_a_changed_tarball_is_another_one_or_malformed(data: st.DataObject) -> N
         changed[data.draw(st.integers(0, len(changed) - 1))] ^= data.draw(st.integers(1, 255))
     with contextlib.suppress(Malformed):
         assert read(bytes(changed)).outer_checksum == hashlib.sha256(changed).digest()
+
+
+def test_a_latin1_name_in_the_list_of_files_is_accepted() -> None:
+    """Gleam 1.14 writes it for an accented file name."""
+    metadata = b'{<<"name">>,<<"a">>}.{<<"files">>,[<<"priv/caf\xc3\xa9">>]}.'
+    assert read_metadata(package(metadata=metadata)).metadata["files"] == ["priv/caf\xe9"]

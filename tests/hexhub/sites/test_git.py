@@ -323,6 +323,18 @@ async def test_a_lock_is_identified_by_commit_and_stored_without_credentials(hub
     assert (finding["version"], finding["clean_version"]) == ("1.0.0", "1.1.0")
 
 
+async def test_a_ref_that_disagrees_with_its_commit_is_a_finding(hub, mara):
+    for ref, found in (("v1.1.0", 1), ("v1.0.0", 0), ("main", 0), (commit(OLD), 0)):
+        requirement = f'[requirements]\ncore = {{ git = "{hub.hub.url}{REMOTE}", ref = "{ref}" }}\n'
+        lock = manifest(hub.hub.url, commit(OLD), "1.0.0") + requirement.encode()
+        for response in (
+            await mara.post("/api/check?fail=medium", data=lock),
+            await mara.put(f"{PROJECT}/lock?fail=medium", data=lock),
+        ):
+            assert (response.status == 422) == bool(found)
+            assert response.body.count(b"run `gleam update core`") == found
+
+
 async def test_retention_spares_a_pin_after_its_last_fetch_expires(hub, mara):
     now = hub.hub.now()
     policy = retention.build_policy("acme", "", {"keep": 1, "keep_days": 1, "only": "all"}, now)

@@ -72,7 +72,9 @@ async def test_a_wrong_file_is_refused(pipeline: Person, data: bytes, said: str)
 
 
 async def test_what_is_neither_yes_nor_no_changes_nothing(pipeline: Person) -> None:
-    assert (await pipeline.put(f"{PATH}?plan=maybe", data=b"rules: [deny oak]")).status == 400
+    for name in ("plan", "prune"):
+        refused = await pipeline.put(f"{PATH}?{name}=maybe", data=b"rules: [deny oak]")
+        assert (refused.status, refused.errors) == (400, {name: "must be true or false"})
     assert (await pipeline.get(PATH)).value == {}
 
 

@@ -464,6 +464,18 @@ async def test_private_packages_may_need_public_ones_and_their_own(
     }
 
 
+async def test_the_app_name_of_a_dependency_cannot_be_a_path(mara: Person, name: str) -> None:
+    await mara.publish(package(name))
+
+    def dependant(app: str) -> bytes:
+        return package(f"on_{name}", requirements={name: Requirement("~> 1.0", app=app)})
+
+    for app in ("../name", "a/b", "..", "/tmp", "_a"):
+        refused = await mara.publish(dependant(app))
+        assert refused.errors["requirements"][name].startswith("app must start with a letter")
+    assert (await mara.publish(dependant("Other_app-2"))).status == 201
+
+
 async def test_a_package_may_need_itself(mara: Person, name: str) -> None:
     body = package(name, requirements={name: Requirement("~> 1.0")})
     assert (await mara.publish(body)).status == 201
