@@ -16,15 +16,24 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
+import structlog
+
 from hexhub.errors import CannotStart, NotFound, Unavailable
 from hexhub.storage import Spooled
 from hexhub.storage.damage import Damage, Damaged
 from hexhub.storage.guard import Guard
 from hexhub.storage.local import MARKERS, OBJECT_NAME
-from hexhub.storage.s3_client import MISSING, PERMANENT_ERRORS, Bucket, error_code, new_client
+from hexhub.storage.s3_client import (
+    MISSING,
+    PERMANENT_ERRORS,
+    Bucket,
+    delete_object,
+    error_code,
+    new_client,
+)
 from hexhub.storage.s3_versions import erase_versions, is_delete_marker
 
-__all__ = ["Bucket", "S3Blob", "S3Storage"]
+__all__ = ["Archived", "Bucket", "S3Blob", "S3Storage"]
 
 T = TypeVar("T")
 
@@ -35,6 +44,8 @@ UPLOADS = 4
 """The maximum number of concurrent uploads. With PART, it limits their memory use."""
 READ_TRIES = 4
 PROBE_INTERVAL_S, PROBE_TIMEOUT_S = 3.0, 2.0
+LISTING_INTERVAL_S = 15.0
+"""How often the probe is a listing, which Amazon S3 bills at twelve times the price of HEAD."""
 OUTAGE_WAIT_S = 4.0
 """During an outage, a load balancer can try three nodes within the 15 s that Hex waits."""
 RETRY_S = 0.2
@@ -48,6 +59,10 @@ LIST_PAGE_SIZE = 250
 WRITE_PROBE = "write-probe"
 UNUSED_CHECKSUM = bytes(32)
 """A checksum that no object has."""
+
+
+class Archived(Unavailable):
+    """An object is in an archive storage class. The bucket itself is available."""
 
 
 class S3Blob:
@@ -96,6 +111,8 @@ class S3Storage:
         self.damage = Damage()
         self.guard = Guard()
         self._write_failed = False
+        self._listing_failed = False
+        self._listing_due_at = 0.0
         self._uploads = asyncio.Semaphore(UPLOADS)
         self.bucket_name = bucket.name
         self.may_sweep: Callable[[int], bool] = lambda applied: True
@@ -116,7 +133,7 @@ class S3Storage:
         return cls(bucket, await stack.enter_async_context(new_client(bucket)), stack)
 
     async def check(self) -> None:
-        """Verify the required permissions: write, read, delete and look up a missing object.
+        """Verify the required permissions: write, read, delete and list.
 
         Raises CannotStart for a configuration error, Unavailable for a transient one.
         """
@@ -126,13 +143,13 @@ class S3Storage:
         )
         step = "write to"
         try:
-            await self._client.put_object(**self._named(key), Body=b"hexhub", **self._encryption())
+            await self._put_key(key, b"hexhub")
             step = "read from"
             await (await self._client.get_object(**self._named(key)))["Body"].read()
             step = "delete from"
-            deleted = await self._client.delete_object(**self._named(key))
-            step = "look for a missing object in"
-            await self._check_missing()
+            deleted = await delete_object(self._client, **self._named(key))
+            step = "list"
+            await self._check_listing()
         except Exception as error:
             code = error_code(error)
             if code in PERMANENT_ERRORS:
@@ -151,13 +168,14 @@ class S3Storage:
             except CannotStart:
                 self.removes_for_good = False
 
-    async def _check_missing(self) -> None:
-        """Check that HEAD on a missing key returns 404. Without s3:ListBucket it returns 403."""
+    async def _check_listing(self) -> None:
+        """Check that listing works, and that HEAD on a missing key returns 404 rather than 403."""
         try:
+            await self._list_nothing()
             await self._client.head_object(**self._named(self._key(UNUSED_CHECKSUM)))
         except Exception as error:
             code = error_code(error)
-            if code == "403":
+            if code in ("403", "AccessDenied"):
                 raise CannotStart(
                     f"the credentials lack s3:ListBucket on the bucket {self._bucket.name}, "
                     "without which nothing can be published"
@@ -321,6 +339,7 @@ class S3Storage:
                 if error_code(error) in MISSING:
                     self.damage.record(checksum, "missing")
                     raise Damaged(f"{checksum.hex()} is missing from the bucket") from None
+                self._raise_if_archived(error, self._key(checksum))
                 failed += 1
                 if failed >= READ_TRIES or error_code(error) in PERMANENT_ERRORS:
                     raise self._error(error) from error
@@ -418,8 +437,7 @@ class S3Storage:
 
     async def _delete(self, checksum: bytes) -> dict[str, Any]:
         """Delete an object. A versioned bucket retains it as a noncurrent version."""
-        named = self._named(self._key(checksum))
-        deleted: dict[str, Any] = await self._request(lambda: self._client.delete_object(**named))
+        deleted = await self._delete_key(self._key(checksum))
         self.damage.discard(checksum)
         return deleted
 
@@ -450,7 +468,7 @@ class S3Storage:
                 self.last_error = "TimeoutError"
             except Unavailable:
                 pass
-        return self.last_error is None and not self._write_failed
+        return self.last_error is None and not (self._write_failed or self._listing_failed)
 
     async def _fail_fast_during_outage(self) -> None:
         """After a failure, test the bucket briefly instead of waiting for all of the SDK's retries."""
@@ -466,8 +484,22 @@ class S3Storage:
         if self._write_failed:  # a full or read-only bucket still answers reads
             await self.write_marker(WRITE_PROBE, b"hexhub")
             self._write_failed = False
-        else:
+        if time.monotonic() < self._listing_due_at:
             await self._head(UNUSED_CHECKSUM)
+            return
+        # HEAD cannot distinguish a missing bucket from a missing key.
+        try:
+            await self._request(self._list_nothing)
+        except BaseException:  # including the probe's timeout
+            self._listing_failed = True
+            raise
+        self._listing_failed = False
+        self._listing_due_at = time.monotonic() + LISTING_INTERVAL_S
+
+    async def _list_nothing(self) -> None:
+        await self._client.list_objects_v2(
+            Bucket=self._bucket.name, Prefix=self._key(UNUSED_CHECKSUM), MaxKeys=1
+        )
 
     async def close(self) -> None:
         await self._stack.aclose()
@@ -485,17 +517,29 @@ class S3Storage:
         except Exception as error:
             if error_code(error) in MISSING:
                 return None
+            self._raise_if_archived(error, key)
             raise self._error(error) from error
 
-    async def _write_key(self, key: str, content: bytes) -> None:
-        await self._request(
-            lambda: self._client.put_object(
-                **self._named(key), Body=content, ContentMD5=_md5(content), **self._encryption()
+    def _raise_if_archived(self, error: Exception, key: str) -> None:
+        if error_code(error) == "InvalidObjectState":
+            message = (
+                f"{key} is archived in the bucket {self._bucket.name}: restore it, and remove the "
+                "lifecycle rule that archives objects"
             )
+            structlog.get_logger().warning("archived object not read", reason=message)
+            raise Archived(message, 60) from None
+
+    async def _write_key(self, key: str, content: bytes) -> None:
+        await self._request(lambda: self._put_key(key, content))
+
+    async def _put_key(self, key: str, content: bytes) -> None:
+        """A bucket with Object Lock rejects an upload without Content-MD5."""
+        await self._client.put_object(
+            **self._named(key), Body=content, ContentMD5=_md5(content), **self._encryption()
         )
 
-    async def _delete_key(self, key: str) -> None:
-        await self._request(lambda: self._client.delete_object(**self._named(key)))
+    async def _delete_key(self, key: str) -> dict[str, Any]:
+        return await self._request(lambda: delete_object(self._client, **self._named(key)))
 
     async def _head(self, checksum: bytes) -> dict[str, Any] | None:
         try:

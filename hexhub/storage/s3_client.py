@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import ssl
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -17,6 +18,8 @@ from hexhub.formats.s3_url import S3Url
 
 TRIES = 5
 CONNECT_S, READ_S = 3.0, 20.0
+THROTTLE_S, THROTTLE_MAX_S = 0.5, 4.0
+"""The first and the longest delay after HTTP 429."""
 MISSING = frozenset({"404", "NoSuchKey", "NotFound"})
 PERMANENT_ERRORS = {
     "403": "the credentials do not allow it",
@@ -111,7 +114,18 @@ def _session() -> Any:
     session = get_session()
     parsers = session.get_component("response_parser_factory")
     parsers.set_parser_defaults(timestamp_parser=_parse_timestamp)
+    session.register("needs-retry.s3", _throttle_delay)
     return session
+
+
+def _throttle_delay(response: Any, attempts: int, **_: object) -> float | None:
+    """Return the delay before retrying after HTTP 429, which the SDK does not retry by status."""
+    if response is None or response[0].status_code != 429 or attempts >= TRIES:
+        return None
+    delay = THROTTLE_S * 2.0 ** (attempts - 1) * random.uniform(0.5, 1)
+    with suppress(ValueError):  # Retry-After may also be a date
+        delay = max(delay, int(response[0].headers.get("retry-after", "0")))
+    return min(delay, THROTTLE_MAX_S)
 
 
 def _parse_timestamp(value: object) -> Any:
@@ -131,6 +145,16 @@ def preload() -> None:
         loader.load_data_with_path("endpoints")
         for model in ("service-2", "endpoint-rule-set-1"):
             loader.load_service_model("s3", model, api_version=None)
+
+
+async def delete_object(client: Any, **request: str) -> dict[str, Any]:
+    """Delete a key or one version, if it exists. Google Cloud Storage returns 404 otherwise."""
+    try:
+        return dict(await client.delete_object(**request))
+    except Exception as error:
+        if error_code(error) not in {*MISSING, "NoSuchVersion"}:
+            raise
+        return {"ResponseMetadata": getattr(error, "response", {}).get("ResponseMetadata", {})}
 
 
 def error_code(error: Exception) -> str:

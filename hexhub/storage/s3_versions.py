@@ -5,7 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from hexhub.errors import CannotStart
-from hexhub.storage.s3_client import PERMANENT_ERRORS, error_code
+from hexhub.storage.s3_client import PERMANENT_ERRORS, delete_object, error_code
+
+LOCKED = frozenset({"InvalidRequest", "ObjectLocked"})
+"""The error codes for a version under Object Lock. Amazon S3 returns AccessDenied instead."""
 
 
 def is_delete_marker(error: Exception) -> bool:
@@ -18,7 +21,7 @@ def is_delete_marker(error: Exception) -> bool:
 async def erase_versions(client: Any, bucket: str, key: str) -> None:
     """Delete every version and delete marker of a key.
 
-    Raises CannotStart if permission is denied. Other client errors propagate.
+    Raises CannotStart if permission is denied or a version is locked. Other client errors propagate.
     """
     start: dict[str, str] = {}
     try:
@@ -26,7 +29,7 @@ async def erase_versions(client: Any, bucket: str, key: str) -> None:
             page = await client.list_object_versions(Bucket=bucket, Prefix=key, **start)
             for item in (*page.get("Versions", ()), *page.get("DeleteMarkers", ())):
                 if item["Key"] == key:
-                    await client.delete_object(Bucket=bucket, Key=key, VersionId=item["VersionId"])
+                    await delete_object(client, Bucket=bucket, Key=key, VersionId=item["VersionId"])
             if not page.get("IsTruncated"):
                 return
             start = {
@@ -34,9 +37,15 @@ async def erase_versions(client: Any, bucket: str, key: str) -> None:
                 "VersionIdMarker": page["NextVersionIdMarker"],
             }
     except Exception as error:
+        if error_code(error) in LOCKED:
+            raise CannotStart(
+                f"Object Lock protects a version of {key} in the bucket {bucket}: it can be deleted "
+                "after its retention period or legal hold ends"
+            ) from None
         if error_code(error) not in PERMANENT_ERRORS:
             raise
         raise CannotStart(
             f"the bucket {bucket} keeps older versions of removed objects, and they cannot be "
-            "deleted: allow s3:ListBucketVersions and s3:DeleteObjectVersion"
+            "deleted: allow s3:ListBucketVersions and s3:DeleteObjectVersion, and check whether "
+            "Object Lock protects them"
         ) from None

@@ -10,7 +10,7 @@ import asyncio
 import io
 import os
 import uuid
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import dataclass, field
 
@@ -20,7 +20,13 @@ from moto.moto_server.threaded_moto_server import ThreadedMotoServer
 
 from hexhub.storage.s3 import Bucket, S3Storage
 
-CODES = {404: "NoSuchUpload", 403: "AccessDenied", 500: "InternalError", 503: "SlowDown"}
+CODES = {
+    404: "NoSuchUpload",
+    403: "AccessDenied",
+    429: "TooManyRequests",
+    500: "InternalError",
+    503: "SlowDown",
+}
 KEYS = {
     "access_key_id": os.environ.get("TEST_S3_KEY", "AKIAEXAMPLE"),
     "secret_access_key": os.environ.get("TEST_S3_SECRET", "example"),
@@ -73,6 +79,8 @@ class Faults:
     """Fail to complete uploads in parts."""
     keep_versions: bool = False
     """Allow nobody to delete a version."""
+    refuse: Callable[[BaseRequest], tuple[int, str] | None] = lambda request: None
+    """Returns the status and error code for a request that must fail."""
     seen: list[tuple[str, str]] = field(default_factory=list)
     tokens: set[str | None] = field(default_factory=set)
     """The session tokens of all requests."""
@@ -106,6 +114,9 @@ async def faulty(upstream: str) -> AsyncIterator[tuple[str, Faults]]:
             if request.headers.get("Expect", "").lower() == "100-continue":
                 await request.writer.write(b"HTTP/1.1 100 Continue\r\n\r\n")
                 request.writer.output_size = 0
+            if refusal := faults.refuse(request):
+                await request.content.read()
+                return _refused(*refusal)
             if faults.statuses:
                 await request.content.read()
                 return _refused(faults.statuses.pop(0))
@@ -121,8 +132,8 @@ async def faulty(upstream: str) -> AsyncIterator[tuple[str, Faults]]:
             await runner.cleanup()
 
 
-def _refused(status: int) -> Response:
-    body = f"<Error><Code>{CODES[status]}</Code></Error>".encode()
+def _refused(status: int, code: str = "") -> Response:
+    body = f"<Error><Code>{code or CODES[status]}</Code></Error>".encode()
     return Response(status=status, body=body, content_type="application/xml")
 
 

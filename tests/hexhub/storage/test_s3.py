@@ -53,7 +53,7 @@ BODY = os.urandom(300_000)
 LARGE = os.urandom(PART + 1000)
 
 
-@pytest.mark.parametrize("status", [500, 503, 0])
+@pytest.mark.parametrize("status", [500, 503, 429, 0])
 async def test_a_request_that_failed_once_is_made_again(
     proxied: tuple[S3Storage, Faults], spool: Spool, status: int
 ) -> None:

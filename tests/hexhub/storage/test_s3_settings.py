@@ -128,12 +128,12 @@ async def test_small_and_large_objects_are_encrypted_as_asked(
     await storage.close()
 
 
-async def test_the_check_at_start_asks_for_nothing_but_an_object(s3_server: str) -> None:
+async def test_the_startup_check_needs_only_one_object_and_a_listing(s3_server: str) -> None:
     bucket = await buckets.make_bucket(s3_server)
     async with buckets.faulty(s3_server) as (address, faults):
         storage = await S3Storage.connect(replace(bucket, endpoint=address))
         await storage.check()
         await storage.close()
-    assert [method for method, _ in faults.seen] == ["PUT", "GET", "DELETE", "HEAD"]
+    assert [method for method, _ in faults.seen] == ["PUT", "GET", "DELETE", "GET", "HEAD"]
     (path,) = {path for method, path in faults.seen if method != "HEAD"}
     assert path.startswith(f"/{bucket.name}/check-")
