@@ -11,7 +11,7 @@ import msgspec
 import structlog
 
 from cluster import Change, ClusterError, Record, Store
-from hexhub.errors import HubError
+from hexhub.errors import HubError, StorageFull
 from hexhub.storage.backends import fetches_on_demand
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_bucket import ReplicaBucketStorage
@@ -20,6 +20,8 @@ from hexhub.task_runner import Task
 SETTLE_S = 0.5
 """Delay before fetching a new object, which the publishing node is probably already sending."""
 CONCURRENCY = 4
+"""Concurrent batches: some are transferred while others are written."""
+BATCH = 64
 RETRY_S = 2.0
 RETRY_MAX_S = 60.0
 FULL_SCAN_INTERVAL_S = 600.0
@@ -71,6 +73,7 @@ class Backfill:
         """The changes up to this log index are in the queue, or a scan is due."""
         self._complete_index = 0
         self._left = 0
+        self._disk_full: StorageFull | None = None
         self._retry_s = RETRY_S
         self._compare_at = 0.0
         store.subscribe(self._changed)
@@ -118,19 +121,20 @@ class Backfill:
             return Backlog()
         if not self._queue.known:
             return Backlog()
-        missing = self._count_missing(index)
-        return Backlog(missing=missing, index=index, complete_index=self._complete_index)
-
-    def _count_missing(self, index: int) -> int:
-        """Count missing and damaged objects, after those referenced up to `index` were checked."""
         wanted = self._queue.wanted
+        # The bucket's damage is not a replica's backlog.
         damaged = self._storage.damage.snapshot() if isinstance(self._storage, PeerStorage) else {}
-        missing = len(wanted) + sum(each not in wanted for each in damaged)
-        if damaged:
-            self._complete_index = 0
-        elif not missing and self._queue.known:
+        if not wanted:
+            self._mark_complete(index)
+        return Backlog(
+            missing=len(wanted) + sum(each not in wanted for each in damaged),
+            index=index,
+            complete_index=0 if damaged else self._complete_index,
+        )
+
+    def _mark_complete(self, index: int) -> None:
+        if self._queue.known:
             self._complete_index = max(self._complete_index, min(index, self._index))
-        return missing
 
     def task(self) -> Task:
         """Return the task that fetches this node's missing objects from peers."""
@@ -144,18 +148,21 @@ class Backfill:
         )
 
     async def _step(self) -> None:
+        await self._run()
+        if self._disk_full is not None:
+            raise self._disk_full  # `doctor` and an alert report a failing task
+
+    async def _run(self) -> None:
         """Fetch missing objects. Objects that no peer has are requested again with backoff."""
         queue = self._queue
         if fetches_on_demand(self._storage):
             queue.unchecked.clear()
             self._require_scan()  # for the first run after a promotion
-            requested = list(queue.wanted)  # by a pending promotion, which repeats it
-            await self._fetch()
-            for checksum in requested:
+            for checksum in await self._fetch():  # a pending promotion requests them again
                 queue.discard(checksum)
             return
         scan = self._scan_due or time.monotonic() >= self._compare_at
-        if not (scan or queue.unchecked or len(queue.wanted) != self._left):
+        if not (scan or self._disk_full or queue.unchecked or len(queue.wanted) != self._left):
             return
         # A partial run must not postpone the full comparison, or a busy hub would never run one.
         due_at = float("inf") if scan else self._compare_at
@@ -164,11 +171,11 @@ class Backfill:
             await self._scan()
         index = self._index
         await self._check_new()
-        before = len(queue.wanted)
-        await self._fetch()
-        self._count_missing(index)
-        left = self._left = len(queue.wanted)
-        stalled = left and left >= before
+        requested = await self._fetch()
+        left = self._left = sum(checksum in queue.wanted for checksum in requested)
+        if not left:  # objects that were queued meanwhile belong to later entries
+            self._mark_complete(index)
+        stalled = left and left >= len(requested)
         self._retry_s = min(self._retry_s * 2, RETRY_MAX_S) if stalled else RETRY_S
         self._compare_at = min(
             due_at, time.monotonic() + (self._retry_s if left else FULL_SCAN_INTERVAL_S)
@@ -198,21 +205,49 @@ class Backfill:
         for checksum in checksums:
             queue.unchecked.pop(checksum, None)
 
-    async def _fetch(self) -> None:
-        queue = iter(list(self._queue.wanted))
+    async def _fetch(self) -> list[bytes]:
+        """Try to fetch the wanted objects, and return them all. A full disk sets `_disk_full`."""
+        self._disk_full = None
+        wanted = list(self._queue.wanted)
+        size = min(BATCH, len(wanted) // CONCURRENCY + 1)
+        batches = (wanted[start : start + size] for start in range(0, len(wanted), size))
         async with asyncio.TaskGroup() as group:
-            for _ in range(min(CONCURRENCY, len(self._queue.wanted))):
-                group.create_task(self._fetch_each(queue))
+            for _ in range(min(CONCURRENCY, len(wanted))):
+                group.create_task(self._fetch_batches(batches))
+        return wanted
 
-    async def _fetch_each(self, queue: Iterator[bytes]) -> None:
-        for checksum in queue:
-            try:
-                if await self._storage.missing_locally([checksum]):
-                    await self._storage.fetch(checksum)
+    async def _fetch_batches(self, batches: Iterator[list[bytes]]) -> None:
+        try:
+            while self._disk_full is None and (batch := next(batches, None)):
+                await self._fetch_batch(batch)
+        except StorageFull as error:
+            self._disk_full = error
+
+    async def _fetch_batch(self, batch: list[bytes]) -> None:
+        try:
+            missing = await self._storage.missing_locally(batch)
+            for checksum in set(batch).difference(missing):
                 self._queue.discard(checksum)
-            except HubError as error:
-                structlog.get_logger().info(
-                    "object still missing", object=checksum.hex(), reason=str(error)
-                )
-            except OSError as error:
-                structlog.get_logger().warning("object not stored", reason=str(error))
+            if isinstance(self._storage, PeerStorage):
+                await self._storage.fetch_batch(missing)
+        except StorageFull:
+            raise
+        except (HubError, OSError) as error:
+            structlog.get_logger().info("batch of objects not fetched", reason=str(error))
+        for checksum in batch:
+            if checksum in self._queue.wanted:
+                await self._fetch_one(checksum)
+
+    async def _fetch_one(self, checksum: bytes) -> None:
+        try:
+            if await self._storage.missing_locally([checksum]):
+                await self._storage.fetch(checksum)
+            self._queue.discard(checksum)
+        except StorageFull:
+            raise
+        except HubError as error:
+            structlog.get_logger().info(
+                "object still missing", object=checksum.hex(), reason=str(error)
+            )
+        except OSError as error:
+            structlog.get_logger().warning("object not stored", reason=str(error))

@@ -10,7 +10,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass
@@ -36,9 +36,8 @@ IDLE_S = 5.0
 
 
 @dataclass(frozen=True, slots=True)
-class _QueuedObject:
-    checksum: bytes
-    data: bytes
+class _QueuedWrite:
+    objects: Mapping[bytes, bytes]
     stored: asyncio.Future[None]
 
 
@@ -66,7 +65,7 @@ class GroupCommit:
         self._sound = sound
         self._lost = lost
         self._log = structlog.get_logger()
-        self._arrivals: SimpleQueue[_QueuedObject | None] = SimpleQueue()
+        self._arrivals: SimpleQueue[_QueuedWrite | None] = SimpleQueue()
         self._journal: Journal | None = None
         self._emptying: Future[None] | None = None
         self._emptier = ThreadPoolExecutor(1, "journal")
@@ -90,8 +89,12 @@ class GroupCommit:
 
     async def put(self, checksum: bytes, data: bytes) -> None:
         """Return when this object is durable and has its file. Raises OSError."""
+        await self.put_many({checksum: data})
+
+    async def put_many(self, objects: Mapping[bytes, bytes]) -> None:
+        """Like `put`, for several objects by checksum."""
         stored = asyncio.get_running_loop().create_future()
-        self._arrivals.put(_QueuedObject(checksum, data, stored))
+        self._arrivals.put(_QueuedWrite(objects, stored))
         await stored
 
     def erase(self, checksum: bytes) -> None:
@@ -122,7 +125,7 @@ class GroupCommit:
             together, size = [], 0
             while first is not None:
                 together.append(first)
-                size += len(first.data)
+                size += sum(map(len, first.objects.values()))
                 if size > BATCH_BYTES_MAX:
                     break
                 try:
@@ -140,9 +143,9 @@ class GroupCommit:
             written.size > JOURNAL_MAX or written.objects > JOURNAL_OBJECTS_MAX
         )
 
-    def _store(self, together: list[_QueuedObject]) -> bool:
+    def _store(self, together: list[_QueuedWrite]) -> bool:
         """Store a batch and resolve all of its futures. Returns whether every object was stored."""
-        objects = {arrival.checksum: arrival.data for arrival in together}
+        objects = {key: data for arrival in together for key, data in arrival.objects.items()}
         outcomes: dict[bytes, Exception | None] = {}
         try:
             if self._journal is None:
@@ -222,13 +225,11 @@ class GroupCommit:
         )
 
 
-def _resolve_futures(
-    together: list[_QueuedObject], outcomes: dict[bytes, Exception | None]
-) -> None:
+def _resolve_futures(together: list[_QueuedWrite], outcomes: dict[bytes, Exception | None]) -> None:
     for arrival in together:
         if arrival.stored.done():
             continue  # the caller was canceled
-        error = outcomes.get(arrival.checksum)
+        error = next(filter(None, map(outcomes.get, arrival.objects)), None)
         if error is None:
             arrival.stored.set_result(None)
         else:

@@ -15,7 +15,7 @@ import secrets
 import shutil
 import threading
 import time
-from collections.abc import AsyncIterator, Callable, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from datetime import UTC, datetime
@@ -153,6 +153,23 @@ class LocalStorage:
             raise translate_write_error(error) from error
         self._recent.add(spooled.checksum)
 
+    async def put_many(self, objects: Sequence[Spooled]) -> None:
+        """Store small objects durably, with one sync if possible. Raises like `put`.
+
+        After a failure, some of them may be stored.
+        """
+        together = self._together
+        if together is None or not together.accepts:
+            for each in objects:  # one at a time, so that threads remain for requests
+                await self.put(each)
+            return
+        for each in objects:
+            await self.guard.before_write(each.checksum)
+        try:
+            await together.put_many({each.checksum: each.read() for each in objects})
+        except OSError as error:
+            raise translate_write_error(error) from error
+
     def stored_recently(self, checksum: bytes) -> bool:
         """Whether this process stored the object recently and has not deleted it. Does no I/O."""
         return checksum in self._recent
@@ -256,6 +273,26 @@ class LocalStorage:
             raise NotFound from None
         self.damage.mark_present(checksum)
         return LocalBlob(path, size, self._run)
+
+    async def read_small(self, checksums: Sequence[bytes]) -> list[bytes | None]:
+        """Read and verify several objects. Each that `open` must handle instead is None."""
+        return await self._run(lambda: [self._read_small(each) for each in checksums])
+
+    def _read_small(self, checksum: bytes) -> bytes | None:
+        try:
+            descriptor = os.open(self._filename(checksum), os.O_RDONLY | os.O_CLOEXEC)
+            try:
+                data = os.read(descriptor, OBJECT_MAX + 1)
+            finally:
+                os.close(descriptor)
+        except OSError:
+            return None
+        if len(data) > OBJECT_MAX:
+            return None
+        if hashlib.sha256(data).digest() != checksum:
+            self._verified.discard(checksum)
+            return None
+        return data
 
     async def verify(self, checksum: bytes) -> int:
         """Hash an object again and return its size. Raises NotFound, Damaged."""

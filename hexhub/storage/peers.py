@@ -3,9 +3,11 @@
 The remaining members fetch it later. Transfers use the cluster port and are verified by SHA-256:
 
     Get(checksum)          response: the size (-1 if missing), then the chunks
+    GetMany(checksums)     response: as for one Get per checksum
     Put(checksum, size)    response: `have`, or `send` and after the chunks `kept` or `full`
 
 A Put carries a small object inline. Older members ignore that field and respond with `send`.
+They do not know GetMany either, and receive pipelined Gets instead.
 
 Only voters count toward a quorum, and all requests go to voters: nothing waits for a read replica.
 """
@@ -15,8 +17,10 @@ from __future__ import annotations
 import asyncio
 import random
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Iterable, Sequence
-from contextlib import suppress
+from contextlib import AsyncExitStack, suppress
 from datetime import datetime
+from functools import partial
+from pathlib import Path
 from typing import TYPE_CHECKING, TypeAlias, TypeVar
 
 import msgspec
@@ -24,10 +28,14 @@ import structlog
 
 from cluster import ClusterError, Member, NoQuorum
 from hexhub.errors import HubError, Malformed, NotFound, StorageFull, Unavailable
-from hexhub.storage import Spooled
+from hexhub.formats.checksum import sha256
+from hexhub.storage import Blob, Spooled
+from hexhub.storage.disk_reserve import DiskReserve
 from hexhub.storage.fetch_queue import FetchQueue
+from hexhub.storage.group_commit import OBJECT_MAX
 from hexhub.storage.inventory import Inventory
 from hexhub.storage.local import Damaged, LocalBlob, LocalStorage
+from hexhub.storage.reachability import Reachability
 from hexhub.storage.replica_cache import ReplicaCache, bulk_reads
 from hexhub.storage.spool import Spool
 from hexhub.storage.stream_pool import StreamPool
@@ -46,8 +54,16 @@ FRAME_TIMEOUT_S = 4.0
 """The timeout for sending or receiving one frame."""
 FETCH_WAIT_S = 7.0
 """How long a read waits for an object to be fetched from a peer."""
+GET_MANY_SCHEMA = 4
+"""The schema of the first release that serves GetMany."""
+READ_BATCH = 16
+"""How many objects are read from the disk, or from a stream, before other tasks can run."""
+WRITE_BATCH_BYTES = 2 << 20
+UNSTORED_MAX = 4 << 20
+"""The largest object that is served from memory when the disk has no room for it."""
 
 HAVE, SEND, KEPT, FULL = b"have", b"send", b"kept", b"full"
+MISMATCH = "the received object does not match its checksum"
 
 
 class Get(msgspec.Struct, frozen=True, tag=True):
@@ -56,6 +72,12 @@ class Get(msgspec.Struct, frozen=True, tag=True):
     checksum: bytes
     carried: dict[str, str] = {}
     """The request ID and trace context."""
+
+
+class GetMany(msgspec.Struct, frozen=True, tag=True):
+    """Requests several objects. The class name is its wire tag."""
+
+    checksums: Sequence[bytes]
 
 
 class Put(msgspec.Struct, frozen=True, tag=True):
@@ -67,7 +89,9 @@ class Put(msgspec.Struct, frozen=True, tag=True):
     data: bytes = b""
 
 
-_request: msgspec.msgpack.Decoder[Get | Put] = msgspec.msgpack.Decoder(Get | Put)
+_request: msgspec.msgpack.Decoder[Get | GetMany | Put] = msgspec.msgpack.Decoder(
+    Get | GetMany | Put
+)
 _size = msgspec.msgpack.Decoder(int)
 
 
@@ -75,10 +99,28 @@ Members: TypeAlias = Callable[[], Sequence[Member]]
 """The members as this node sees them, itself included."""
 
 
+class _UnstoredBlob:
+    """An object that was fetched for a read while the disk had no room for it."""
+
+    path: Path | None = None
+
+    def __init__(self, data: bytes) -> None:
+        self._data = data
+        self.size = len(data)
+
+    async def read(self) -> bytes:
+        return self._data
+
+    async def chunks(self, start: int, end: int) -> AsyncIterator[bytes]:
+        for at in range(start, end, PIECE):
+            yield self._data[at : min(at + PIECE, end)]
+
+
 class PeerStorage:
     """Local storage that replicates writes to peers and fetches missing objects from them.
 
     While this node is a read replica, it stores new objects in `cache`, unless `hold_all` is set.
+    Objects are stored only while `reserve` remains free.
     """
 
     def __init__(
@@ -92,7 +134,9 @@ class PeerStorage:
         cache: ReplicaCache | None = None,
         hold_all: bool = False,
         is_cut_off: Callable[[], bool] = lambda: False,
+        reserve: DiskReserve | None = None,
     ) -> None:
+        self._reserve = reserve or DiskReserve()
         self._is_cut_off = is_cut_off
         self.cache = cache
         self._hold_all = hold_all
@@ -102,7 +146,7 @@ class PeerStorage:
         self._streams = streams
         self._me = me
         self._members = members
-        self._fetching: dict[bytes, asyncio.Task[None]] = {}
+        self._fetching: dict[bytes, asyncio.Task[bytes | None]] = {}
         self._sending: set[asyncio.Task[bool]] = set()
         self._serving: set[asyncio.Task[object]] = set()
         self._closed = False
@@ -111,6 +155,7 @@ class PeerStorage:
         self._log = structlog.get_logger()
         self._pool = StreamPool(streams, SERVICE)
         self.inventory = Inventory(streams, me, local, self.wanted, cache)
+        self.reachability = Reachability(streams, me, members, self._pool)
         streams.serve(SERVICE, self._serve)
 
     @property
@@ -155,7 +200,7 @@ class PeerStorage:
         """
         destination = self._destination
         if spooled.data is None:
-            await destination.put(spooled)
+            await self._put_here(destination, spooled)
         voters = self._voters()
         others = [name for name in voters if name != self._me]
         needed = len(voters) // 2 + 1 - (self._me in voters and destination is self._local)
@@ -164,7 +209,7 @@ class PeerStorage:
         for send in sends:
             send.add_done_callback(self._sending.discard)
         if spooled.data is not None:  # a small one is written here while it is sent
-            await destination.put(spooled)
+            await self._put_here(destination, spooled)
         full: StorageFull | None = None
         # Transfers to slower members continue in the background.
         while needed > 0 and sends:
@@ -185,10 +230,14 @@ class PeerStorage:
         Voters do not fetch from a replica, so a replica also sends the object to one of them. So
         does a voter that is about to be removed.
         """
-        await self._destination.put(spooled)
+        await self._put_here(self._destination, spooled)
         if (self._is_replica or self.inventory.is_departing) and (voters := self._others()):
             with suppress(StorageFull):  # `supply_voters` sends it later
                 await self._send(random.choice(voters), spooled)
+
+    async def _put_here(self, destination: LocalStorage, spooled: Spooled) -> None:
+        async with self._reserve.claim(len(spooled.data or b"")):  # a spooled file has its space
+            await destination.put(spooled)
 
     async def supply_voters(self) -> None:
         """On a replica, send each voter the objects that it needs. Raises StorageFull."""
@@ -236,7 +285,7 @@ class PeerStorage:
 
     # reading
 
-    async def open(self, checksum: bytes) -> LocalBlob:
+    async def open(self, checksum: bytes) -> Blob:
         """Open an object, first fetching it from a peer if it is missing or damaged here."""
         try:
             blob = await self._open_here(checksum)
@@ -245,7 +294,8 @@ class PeerStorage:
                 raise
             if self.cache is not None:
                 self.cache.misses += 1
-            await self._fetch_for_read(checksum, error)
+            if (unstored := await self._fetch_for_read(checksum, error)) is not None:
+                return _UnstoredBlob(unstored)
             if isinstance(error, Damaged):
                 self._log.warning("a damaged object was repaired", object=checksum.hex())
             return await self._open_here(checksum)
@@ -259,20 +309,23 @@ class PeerStorage:
                 return await self.cache.open(checksum)
         return await self._local.open(checksum)
 
-    async def _fetch_for_read(self, checksum: bytes, error: HubError) -> None:
+    async def _fetch_for_read(self, checksum: bytes, error: HubError) -> bytes | None:
         try:
             async with asyncio.timeout(FETCH_WAIT_S):
-                await asyncio.shield(self._fetch_once(checksum))
+                return await asyncio.shield(self._fetch_once(checksum))
         except NotFound:
             raise error from None
+        except StorageFull:  # a load balancer retries a 503 on another node
+            raise Unavailable("this node has no disk space to fetch this object") from None
         except TimeoutError:
             raise Unavailable("this object is still being replicated; try again") from None
 
     async def fetch(self, checksum: bytes) -> None:
         """Fetch an object from any peer. Raises NotFound if none has it, StorageFull."""
-        await asyncio.shield(self._fetch_once(checksum))
+        if await asyncio.shield(self._fetch_once(checksum)) is not None:
+            raise StorageFull("no disk space is left to store the object")
 
-    def _fetch_once(self, checksum: bytes) -> asyncio.Task[None]:
+    def _fetch_once(self, checksum: bytes) -> asyncio.Task[bytes | None]:
         """Return the running fetch of this object, or start one."""
         task = self._fetching.get(checksum)
         if task is None:
@@ -281,22 +334,22 @@ class PeerStorage:
             task.add_done_callback(lambda done: self._fetched(checksum, done))
         return task
 
-    def _fetched(self, checksum: bytes, task: asyncio.Task[None]) -> None:
+    def _fetched(self, checksum: bytes, task: asyncio.Task[bytes | None]) -> None:
         self._fetching.pop(checksum, None)
         if not task.cancelled():
             task.exception()  # mark it as retrieved; every caller may have been canceled
 
-    async def _fetch(self, checksum: bytes) -> None:
+    async def _fetch(self, checksum: bytes) -> bytes | None:
+        """Fetch and store an object. Returns its content if the disk has no room for it."""
         replaces = self.damage.is_corrupt(checksum)
         destination = self._local if replaces or checksum in self.wanted else self._destination
         if destination is self._local and await self._copy_from_cache(checksum):
-            return
+            return None
         responded = False
         for name in self._sources():
             try:
-                if await self._fetch_from(name, checksum, destination):
-                    self.damage.mark_present(checksum)
-                    return
+                return await self._fetch_from(name, checksum, destination)
+            except NotFound:
                 responded = True
             except (OSError, TimeoutError, ClusterError, Malformed) as error:
                 self._log.info("object not fetched", member=name, reason=_error_text(error))
@@ -311,32 +364,118 @@ class PeerStorage:
             blob = await self.cache.open(checksum)
         except NotFound:
             return False
-        async with self._spool.take(blob.chunks(0, blob.size), blob.size) as spooled:
+        async with (
+            self._reserve.claim(blob.size),
+            self._spool.take(blob.chunks(0, blob.size), blob.size, in_memory=OBJECT_MAX) as spooled,
+        ):
             if spooled.checksum != checksum:
                 return False
             await self._local.put(spooled)
         return True
 
-    async def _fetch_from(self, name: str, checksum: bytes, destination: LocalStorage) -> bool:
-        async def download(reader: FrameReader, writer: FrameWriter) -> bool:
+    async def _fetch_from(
+        self, name: str, checksum: bytes, destination: LocalStorage
+    ) -> bytes | None:
+        """Like `_fetch`, from one member. Raises NotFound if it lacks the object."""
+        found = True
+
+        async def download(reader: FrameReader, writer: FrameWriter) -> bytes | None:
+            nonlocal found
             asked = Get(checksum, tracing.context_headers())
             await _with_timeout(writer.write(msgspec.msgpack.encode(asked)))
-            frame = await _with_timeout(reader.read())
-            if frame is None:
-                raise ConnectionResetError("the member closed the connection")
-            size = _decoded(_size, frame)
-            if not 0 <= size <= SIZE_MAX:
-                return False
-            async with self._spool.take(_receive_chunks(reader, size), size) as spooled:
-                if spooled.checksum != checksum:
-                    raise Malformed("the received object does not match its checksum")
-                await destination.put(spooled)
-            return True
+            if (size := await _receive_size(reader)) is None:
+                found = False  # raising here would discard the stream
+                return None
+            async with AsyncExitStack() as stack:
+                try:
+                    await stack.enter_async_context(self._reserve.claim(size, headroom=True))
+                except StorageFull:
+                    if size > UNSTORED_MAX:
+                        raise
+                    data = await _receive_whole(reader, size)
+                    if await asyncio.to_thread(sha256, data) != checksum:
+                        raise Malformed(MISMATCH) from None
+                    return data
+                await self._store_received(
+                    checksum, size, _receive_chunks(reader, size), destination
+                )
+            self.damage.mark_present(checksum)
+            return None
 
         if self._is_replica:  # misses are routine there, and a handshake takes several round trips
-            return await self._pool.run_exchange(name, download)
-        async with self._streams.open(name, SERVICE) as stream:
-            return await download(*stream)
+            unstored = await self._pool.run_exchange(name, download)
+        else:
+            async with self._streams.open(name, SERVICE) as stream:
+                unstored = await download(*stream)
+        if not found:
+            raise NotFound
+        return unstored
+
+    async def _store_received(
+        self, checksum: bytes, size: int, pieces: AsyncIterator[bytes], destination: LocalStorage
+    ) -> None:
+        """Store an object from a peer. Raises Malformed unless it matches its checksum."""
+        async with self._spool.take(pieces, size, in_memory=OBJECT_MAX) as spooled:
+            if spooled.checksum != checksum:
+                raise Malformed(MISMATCH)
+            await destination.put(spooled)
+
+    # fetching in batches
+
+    async def fetch_batch(self, checksums: Sequence[bytes]) -> None:
+        """Fetch wanted objects with one request per peer, and remove them from the queue.
+
+        Use `fetch` for those that remain: it also reports why they fail. Raises StorageFull.
+        """
+        async with self._reserve.claim(0, headroom=True):
+            remote = [each for each in checksums if self.cache is None or each not in self.cache]
+        for name in self._sources():
+            if not any(each in self.wanted for each in remote):
+                return
+            try:
+                await self._pool.run_exchange(name, partial(self._download_batch, name, remote))
+            except (OSError, TimeoutError, ClusterError, Malformed) as error:
+                self._log.info("objects not fetched", member=name, reason=_error_text(error))
+
+    async def _download_batch(
+        self, name: str, checksums: Sequence[bytes], reader: FrameReader, writer: FrameWriter
+    ) -> None:
+        checksums = [each for each in checksums if each in self.wanted]
+        batches = any(m.name == name and m.schema >= GET_MANY_SCHEMA for m in self._members())
+        requests = [GetMany(checksums)] if batches else [Get(each) for each in checksums]
+        async with asyncio.timeout(FRAME_TIMEOUT_S):
+            for request in requests:
+                await writer.write(msgspec.msgpack.encode(request))
+        small: dict[bytes, bytes] = {}
+        buffered = 0
+        for number, checksum in enumerate(checksums, start=1):
+            if (size := await _receive_size(reader)) is None:
+                continue
+            if size > OBJECT_MAX:
+                async with self._reserve.claim(size, headroom=True):
+                    pieces = _receive_chunks(reader, size)
+                    await self._store_received(checksum, size, pieces, self._local)
+                self.queue.discard(checksum)
+                continue
+            small[checksum] = await _receive_whole(reader, size)
+            buffered += size
+            if buffered >= WRITE_BATCH_BYTES:
+                await self._store_batch(small)
+                small, buffered = {}, 0
+            elif number % READ_BATCH == 0:
+                await asyncio.sleep(0)  # reading frames that have already arrived never yields
+        await self._store_batch(small)
+
+    async def _store_batch(self, received: dict[bytes, bytes]) -> None:
+        """Store the objects that match their checksums. The others stay in the queue."""
+        if not received:
+            return
+        hashed = await asyncio.to_thread(lambda: list(map(self._spool.small, received.values())))
+        intact = [each for key, each in zip(received, hashed, strict=True) if each.checksum == key]
+        async with self._reserve.claim(sum(each.size for each in intact), headroom=True):
+            await self._local.put_many(intact)
+        for each in intact:
+            self.queue.discard(each.checksum)
 
     async def missing_on_voters(self, checksums: Iterable[bytes]) -> set[bytes]:
         """Return the objects that no reachable voter stores. Raises Unavailable."""
@@ -392,6 +531,7 @@ class PeerStorage:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
+        await self.reachability.close()
         await self._pool.close()
         await self._local.close()
         if self.cache is not None:
@@ -410,10 +550,13 @@ class PeerStorage:
                     return  # the peer was removed after the handshake
                 greeted = False
                 request = _decoded(_request, frame)
+                if isinstance(request, GetMany):
+                    await self._serve_get_many(request, writer)
+                    continue
                 with tracing.continue_trace(request.carried, "object for a peer"):
                     self._log_transfer(peer.name, request)
                     if isinstance(request, Get):
-                        await self._serve_get(request, writer)
+                        await self._serve_get(request.checksum, writer)
                     else:
                         await self._serve_put(request, reader, writer)
         except HubError as error:
@@ -430,9 +573,21 @@ class PeerStorage:
     def _is_member(self, name: str) -> bool:
         return any(member.name == name for member in self._members())
 
-    async def _serve_get(self, request: Get, writer: FrameWriter) -> None:
+    async def _serve_get_many(self, request: GetMany, writer: FrameWriter) -> None:
+        for start in range(0, len(request.checksums), READ_BATCH):
+            checksums = request.checksums[start : start + READ_BATCH]
+            contents = await self._local.read_small(checksums)
+            for checksum, data in zip(checksums, contents, strict=True):
+                if not data:
+                    await self._serve_get(checksum, writer)
+                    continue
+                async with asyncio.timeout(FRAME_TIMEOUT_S):
+                    await writer.write(msgspec.msgpack.encode(len(data)))
+                    await writer.write(data)
+
+    async def _serve_get(self, checksum: bytes, writer: FrameWriter) -> None:
         try:
-            blob = await self._open_here(request.checksum)
+            blob = await self._open_here(checksum)
         except (NotFound, Damaged):
             await _with_timeout(writer.write(msgspec.msgpack.encode(-1)))
             return
@@ -451,10 +606,8 @@ class PeerStorage:
         await _with_timeout(writer.write(SEND))
         pieces = _receive_chunks(reader, request.size)
         try:
-            async with self._spool.take(pieces, request.size) as spooled:
-                if spooled.checksum != request.checksum:
-                    raise Malformed("the received object does not match its checksum")
-                await self._local.put(spooled)
+            async with self._reserve.claim(request.size):
+                await self._store_received(request.checksum, request.size, pieces, self._local)
         except StorageFull:
             async for _ in pieces:  # the sender reads the response only after its last chunk
                 pass
@@ -467,9 +620,9 @@ class PeerStorage:
         """Store an object that was sent inline."""
         spooled = self._spool.small(request.data)
         if spooled.checksum != request.checksum or spooled.size != request.size:
-            raise Malformed("the received object does not match its checksum")
+            raise Malformed(MISMATCH)
         try:
-            await self._local.put(spooled)
+            await self._put_here(self._local, spooled)
         except StorageFull:
             await _with_timeout(writer.write(FULL))
             return
@@ -502,6 +655,21 @@ async def _send_chunks(blob: LocalBlob, writer: FrameWriter) -> None:
     async for chunk in blob.chunks(0, blob.size):
         for start in range(0, len(chunk), PIECE):
             await _with_timeout(writer.write(chunk[start : start + PIECE]))
+
+
+async def _receive_size(reader: FrameReader) -> int | None:
+    """Read the start of the response to a Get. Returns None if the member lacks the object."""
+    frame = await _with_timeout(reader.read())
+    if frame is None:
+        raise ConnectionResetError("the member closed the connection")
+    size = _decoded(_size, frame)
+    if size > SIZE_MAX:
+        raise Malformed(f"invalid object size ({size} bytes)")
+    return None if size < 0 else size
+
+
+async def _receive_whole(reader: FrameReader, size: int) -> bytes:
+    return b"".join([piece async for piece in _receive_chunks(reader, size)])
 
 
 async def _receive_chunks(reader: FrameReader, size: int) -> AsyncGenerator[bytes, None]:

@@ -4,7 +4,11 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable
+from contextlib import suppress
 
+from hexhub.errors import StorageFull
+from hexhub.storage import Spooled
+from hexhub.storage.disk_reserve import DiskReserve
 from hexhub.storage.fetch_queue import FetchQueue
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.replica_cache import ReplicaCache
@@ -16,10 +20,16 @@ class ReplicaBucketStorage(HybridStorage):
     """Hybrid storage whose cache is evicted by `tasks.replica_objects`, or holds every object."""
 
     def __init__(
-        self, bucket: S3Storage, cache: ReplicaCache, spool: Spool, is_replica: Callable[[], bool]
+        self,
+        bucket: S3Storage,
+        cache: ReplicaCache,
+        spool: Spool,
+        is_replica: Callable[[], bool],
+        reserve: DiskReserve | None = None,
     ) -> None:
         super().__init__(bucket, cache, spool, sys.maxsize)
         self.cache = cache
+        self._reserve = reserve or DiskReserve()
         self._is_replica = is_replica
         self.queue = FetchQueue()
 
@@ -47,6 +57,20 @@ class ReplicaBucketStorage(HybridStorage):
     async def fetch(self, checksum: bytes) -> None:
         """Copy an object from the bucket. Raises NotFound, StorageFull, Unavailable."""
         await self._fetch(checksum)
+
+    async def _fetch(self, checksum: bytes) -> None:
+        """After StorageFull, a read is served from the bucket."""
+        blob = await self.bucket.open(checksum)
+        async with (
+            self._reserve.claim(blob.size, headroom=True),
+            self._spool.take(blob.chunks(0, blob.size), blob.size) as spooled,
+        ):
+            await self.cache.put(spooled)
+
+    async def _copy(self, spooled: Spooled) -> None:
+        with suppress(StorageFull):
+            async with self._reserve.claim(spooled.size, headroom=True):
+                await super()._copy(spooled)
 
     async def erase(self, checksum: bytes) -> None:
         """Delete the cached copy. Only voters delete from the bucket."""

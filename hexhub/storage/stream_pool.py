@@ -49,11 +49,21 @@ class StreamPool:
                 await self._close_idle(name)
         return await self._use(name, await self._open(name), exchange)
 
+    async def reconnect(self, name: str) -> None:
+        """Discard the idle streams to a member that restarted, and test that a new one opens.
+
+        An idle stream to its former IP address would fail only after a timeout.
+        """
+        await self._close_idle(name)
+        await (await self._open(name)).opened.aclose()
+
     async def _open(self, name: str) -> _Stream:
         async with AsyncExitStack() as stack:
-            reader, writer = await stack.enter_async_context(
-                self._streams.open(name, self._service)
+            peer, reader, writer = await stack.enter_async_context(
+                self._streams.meet(name, self._service)
             )
+            if peer.name != name:  # its copy of an object would count twice toward a quorum
+                raise ConnectionRefusedError(f"the address of {name} now belongs to {peer.name}")
             return _Stream(reader, writer, stack.pop_all())
 
     async def _use(
@@ -75,12 +85,12 @@ class StreamPool:
 
     async def _close_idle(self, name: str) -> None:
         """Close the idle streams to a member: one of them was dead."""
-        idle, self._idle[name] = self._idle[name], []
+        idle, self._idle[name] = self._idle.get(name, []), []
         for stream in idle:
             await stream.opened.aclose()
 
     async def close(self) -> None:
         """Close all idle streams and stop pooling."""
         self._closed = True
-        for name in self._idle:
+        for name in list(self._idle):
             await self._close_idle(name)

@@ -12,12 +12,14 @@ from cluster import Member
 from cluster.handshake import Address, Hello
 from cluster.streams import Streams
 from hexhub.storage import Spooled
+from hexhub.storage.disk_reserve import DiskReserve
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.spool import Spool
 
 SECRET = b"a secret that is long enough, yes"
+RESERVE = 1 << 20
 
 
 class One:
@@ -32,6 +34,7 @@ class One:
         self.cut_off = False
         self.role = "follower"
         self.applied = 0
+        self.schema = 4
         self.streams = Streams(
             SECRET,
             hello=self._hello,
@@ -49,6 +52,7 @@ class One:
             self.members,
             cache=self.cache,
             is_cut_off=lambda: self.cut_off,
+            reserve=DiskReserve(folder, RESERVE),
         )
 
     def _hello(self) -> Hello:
@@ -64,6 +68,7 @@ class One:
                 each.reachable,
                 each.applied,
                 0,
+                schema=each.schema,
                 replica=each.role == "replica",
             )
             for each in self.nodes.values()

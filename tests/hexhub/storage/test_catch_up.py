@@ -10,14 +10,16 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 
 from cluster import Node, NodeSettings, Store, Transaction
 from hexhub.derived import table_scans
 from hexhub.domain.core import objects
+from hexhub.errors import StorageFull
 from hexhub.schema import CachedFile, schema
-from hexhub.storage import backfill
+from hexhub.storage import backfill, disk_reserve
 from hexhub.storage.backfill import Backfill, Backlog
 from hexhub.task_runner import TaskRunner
 from tests.hexhub.storage.several import One, several
@@ -192,3 +194,27 @@ async def test_the_count_of_a_promoted_replica_is_unknown_until_its_scan(tmp_pat
         assert (await work.backlog(), two.storage.behind) == (Backlog(), 1)
         await work.task().step()
         assert (await work.backlog()).missing == 1
+
+
+async def test_a_full_disk_fails_the_task_until_space_is_freed(tmp_path):
+    async with several(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
+        await one.storage.keep(one.spooled(CONTENT))
+        await store.transact(_point, NAME)
+        task = _backfill(two, store).task()
+        with patch.object(disk_reserve, "free_bytes", return_value=0):
+            for _ in range(2):
+                with pytest.raises(StorageFull):
+                    await task.step()
+        assert two.storage.behind == 1
+        await task.step()
+        assert two.holds(NAME)
+
+
+async def test_objects_requested_for_a_role_change_are_fetched_in_batches(tmp_path):
+    async with several(tmp_path, 2) as (one, two), _tables(tmp_path) as store:
+        two.role = "replica"
+        await one.storage.keep(one.spooled(CONTENT))
+        await one.storage.inventory.missing_on([two.name], [NAME], fetch=True)
+        with patch.object(two.storage, "fetch", side_effect=AssertionError):
+            await _backfill(two, store).task().step()
+        assert two.holds(NAME)

@@ -20,13 +20,13 @@ class Opened:
 
     def __init__(self, node: One, monkeypatch: pytest.MonkeyPatch) -> None:
         self.count = 0
-        real = node.streams.open
+        real = node.streams.meet
 
-        def open(*args: Any) -> Any:
+        def meet(*args: Any) -> Any:
             self.count += 1
             return real(*args)
 
-        monkeypatch.setattr(node.streams, "open", open)
+        monkeypatch.setattr(node.streams, "meet", meet)
 
 
 def small(node: One, number: int) -> Spooled:

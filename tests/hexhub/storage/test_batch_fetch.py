@@ -1,0 +1,144 @@
+"""Fetching objects in batches, verifying them, and stopping at the disk reserve."""
+
+import os
+from unittest.mock import patch
+
+import msgspec
+import pytest
+
+from hexhub.errors import NotFound, StorageFull, Unavailable
+from hexhub.formats.checksum import sha256
+from hexhub.storage import disk_reserve, peers
+from hexhub.storage.group_commit import OBJECT_MAX
+from hexhub.storage.journal import Journal
+from tests.hexhub.storage.several import RESERVE, several
+
+SMALL = [os.urandom(1000) for _ in range(40)]
+LARGE = os.urandom(OBJECT_MAX + 1)
+
+
+@pytest.fixture
+async def nodes(tmp_path):
+    async with several(tmp_path, 3) as nodes:
+        yield nodes
+
+
+async def store(node, contents):
+    for content in contents:
+        await node.local.put(node.spooled(content))
+
+
+async def fetch_batch(node, contents):
+    """Return the contents that remain wanted."""
+    checksums = list(map(sha256, contents))
+    node.storage.wanted.update(dict.fromkeys(checksums))
+    await node.storage.fetch_batch(checksums)
+    return [each for each in contents if sha256(each) in node.storage.wanted]
+
+
+def leave_free(monkeypatch, size):
+    monkeypatch.setattr(disk_reserve, "MEASUREMENT_S", 0)
+    monkeypatch.setattr(disk_reserve, "free_bytes", lambda folder: size)
+
+
+@pytest.mark.parametrize("older", [False, True])
+async def test_a_batch_is_collected_from_all_peers(nodes, monkeypatch, older):
+    if older:
+        nodes[1].schema = nodes[2].schema = 3
+        monkeypatch.setattr(peers, "_request", msgspec.msgpack.Decoder(peers.Get | peers.Put))
+    monkeypatch.setattr(peers, "WRITE_BATCH_BYTES", 7000)
+    contents = [*SMALL[:20], LARGE, b"", *SMALL[20:]]
+    await store(nodes[1], contents[::2])
+    await store(nodes[2], contents[1::2])
+    assert await fetch_batch(nodes[0], [b"lost", *contents]) == [b"lost"]
+    assert [nodes[0].path(sha256(each)).read_bytes() for each in contents] == contents
+
+
+async def test_a_batch_is_journaled_with_one_sync(nodes):
+    await store(nodes[1], SMALL)
+    with patch.object(Journal, "append", autospec=True, side_effect=Journal.append) as append:
+        assert await fetch_batch(nodes[0], SMALL) == []
+    assert [list(call.args[1].values()) for call in append.call_args_list] == [SMALL]
+
+
+async def test_a_batch_whose_sync_failed_stays_wanted(nodes):
+    await store(nodes[1], SMALL)
+    with patch.object(Journal, "append", side_effect=OSError("I/O error")):
+        assert await fetch_batch(nodes[0], SMALL) == SMALL
+    assert await nodes[0].local.is_empty()
+
+
+async def test_a_batch_is_stored_without_group_commit(nodes):
+    await store(nodes[1], SMALL)
+    nodes[0].local._together.works = False
+    assert await fetch_batch(nodes[0], SMALL) == []
+    assert await nodes[0].local.missing(map(sha256, SMALL)) == []
+
+
+@pytest.mark.parametrize("content", [SMALL[0], LARGE], ids=["small", "large"])
+@pytest.mark.parametrize("path", ["single", "batch", "unstored"])
+async def test_an_object_with_a_wrong_checksum_is_rejected(nodes, monkeypatch, content, path):
+    checksum, source = sha256(content), nodes[1]
+    await store(source, [content])
+    await source.read(checksum)  # the source now sends it without verifying it again
+    source.path(checksum).write_bytes(bytes(len(content)))
+    source.schema = 3
+    if path == "batch":
+        assert await fetch_batch(nodes[0], [content]) == [content]
+    else:
+        leave_free(monkeypatch, 0 if path == "unstored" else 1 << 40)
+        with pytest.raises(NotFound):
+            await nodes[0].storage.fetch(checksum)
+    assert await nodes[0].local.is_empty()
+
+
+async def test_a_corrupt_object_does_not_hold_up_its_batch(nodes):
+    await store(nodes[1], SMALL)
+    await nodes[1].read(sha256(SMALL[3]))
+    nodes[1].path(sha256(SMALL[3])).write_bytes(bytes(1000))
+    assert await fetch_batch(nodes[0], SMALL) == [SMALL[3]]
+    assert nodes[1].storage.damaged == 1
+
+
+@pytest.mark.parametrize("contents", [SMALL, [LARGE]], ids=["small", "large"])
+async def test_a_batch_stops_above_the_disk_reserve(nodes, monkeypatch, contents):
+    await store(nodes[1], contents)
+    leave_free(monkeypatch, RESERVE + disk_reserve.HEADROOM + 1000)
+    with pytest.raises(StorageFull):
+        await fetch_batch(nodes[0], contents)
+    assert await nodes[0].local.is_empty()
+    leave_free(monkeypatch, 1 << 40)
+    assert await fetch_batch(nodes[0], contents) == []
+
+
+async def test_a_replica_at_its_disk_reserve_serves_without_caching(nodes, monkeypatch):
+    replica = nodes[0]
+    replica.role = "replica"
+    await store(nodes[1], [SMALL[0], LARGE])
+    leave_free(monkeypatch, RESERVE)
+    monkeypatch.setattr(peers, "UNSTORED_MAX", 1000)
+    blob = await replica.storage.open(sha256(SMALL[0]))
+    assert await blob.read() == SMALL[0]
+    assert [chunk async for chunk in blob.chunks(10, 20)] == [SMALL[0][10:20]]
+    with pytest.raises(Unavailable, match="no disk space"):
+        await replica.read(sha256(LARGE))
+    with pytest.raises(StorageFull):
+        await replica.storage.fetch(sha256(SMALL[0]))
+    assert await replica.cache.is_empty()
+
+
+async def test_a_voter_at_its_disk_reserve_refuses_objects_from_peers(nodes, monkeypatch):
+    monkeypatch.setattr(
+        disk_reserve, "free_bytes", lambda folder: 1 << 40 if folder == nodes[0].folder else RESERVE
+    )
+    with pytest.raises(StorageFull):
+        await nodes[0].storage.put(nodes[0].spooled(LARGE))
+    assert [node.holds(sha256(LARGE)) for node in nodes] == [True, False, False]
+
+
+async def test_concurrent_claims_share_the_free_space(tmp_path, monkeypatch):
+    leave_free(monkeypatch, 150)
+    reserve = disk_reserve.DiskReserve(tmp_path, 50)
+    async with reserve.claim(60):
+        with pytest.raises(StorageFull):
+            await reserve.claim(60).__aenter__()

@@ -1,0 +1,75 @@
+"""A starting voter is ready only when the connected voters can send it objects."""
+
+import pytest
+
+from cluster import NoQuorum
+from hexhub.storage import reachability
+from tests.hexhub.storage.several import several
+
+
+@pytest.fixture
+async def nodes(tmp_path, monkeypatch):
+    monkeypatch.setattr(reachability, "RETRY_S", 0)
+    monkeypatch.setattr(reachability, "WAIT_S", 60)
+    async with several(tmp_path, 3) as nodes:
+        yield nodes
+
+
+async def delays(node):
+    check = node.storage.reachability
+    return await check.delays_reads(), await check.delays_writes()
+
+
+async def test_a_voter_waits_until_its_address_reaches_it(nodes):
+    address = nodes[0].address
+    nodes[0].stop_answering()
+    assert await delays(nodes[0]) == (True, True)
+    nodes[0].address = address
+    assert await delays(nodes[0]) == (False, False)
+    nodes[0].stop_answering()
+    assert await delays(nodes[0]) == (False, False)
+
+
+async def test_another_member_at_the_former_address_does_not_count(nodes):
+    nodes[0].address = nodes[1].address
+    assert await delays(nodes[0]) == (True, True)
+
+
+async def test_a_copy_on_the_wrong_member_does_not_count_toward_the_quorum(tmp_path):
+    async with several(tmp_path, 4) as nodes:
+        nodes[2].address = nodes[1].address
+        nodes[3].stop_answering()
+        with pytest.raises(NoQuorum):
+            await nodes[0].storage.put(nodes[0].spooled(b"content"))
+
+
+@pytest.mark.parametrize(
+    "state",
+    [{"reachable": False}, {"schema": 3}, {"role": "replica"}, {"address": ("127.0.0.1", 1)}],
+)
+async def test_dead_older_and_replica_peers_cause_no_delay(nodes, state):
+    nodes[0].stop_answering()
+    for peer in nodes[1:]:
+        vars(peer).update(state)
+    assert await delays(nodes[0]) == (False, False)
+
+
+async def test_a_replica_does_not_wait(nodes):
+    nodes[0].stop_answering()
+    nodes[0].role = "replica"
+    assert await delays(nodes[0]) == (False, False)
+
+
+async def test_voters_that_connect_later_delay_writes_but_do_not_interrupt_reads(nodes):
+    nodes[0].stop_answering()
+    nodes[1].reachable = nodes[2].reachable = False
+    assert await delays(nodes[0]) == (False, False)
+    nodes[1].reachable = True
+    assert await delays(nodes[0]) == (False, True)
+
+
+async def test_a_voter_that_is_never_reached_eventually_serves_reads(tmp_path, monkeypatch):
+    monkeypatch.setattr(reachability, "READ_DELAY_MAX_S", 0)
+    async with several(tmp_path, 2) as nodes:
+        nodes[0].stop_answering()
+        assert await delays(nodes[0]) == (False, True)

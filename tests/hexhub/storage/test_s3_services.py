@@ -1,0 +1,123 @@
+"""Behavior of S3 services that differs from the mock's. A proxy adds each behavior."""
+
+from dataclasses import replace
+
+import pytest
+
+from hexhub.backup.incremental.bucket import BackupBucket
+from hexhub.errors import CannotStart, Unavailable
+from hexhub.storage import disk_reserve, s3, s3_client
+from hexhub.storage.replica_bucket import ReplicaBucketStorage
+from hexhub.storage.replica_cache import ReplicaCache
+from hexhub.storage.s3 import Archived, S3Storage
+from hexhub.storage.spool import Spool
+from tests.hexhub.storage import buckets
+from tests.hexhub.storage.test_conformance import put, read
+
+
+@pytest.fixture
+async def proxy(s3_server, monkeypatch):
+    monkeypatch.setattr(s3, "PROBE_INTERVAL_S", -1)
+    monkeypatch.setattr(s3, "PROBE_TIMEOUT_S", 60)
+    monkeypatch.setattr(s3_client, "THROTTLE_S", 0.001)
+    bucket = await buckets.make_bucket(s3_server)
+    async with buckets.faulty(s3_server) as (address, faults):
+        yield replace(bucket, endpoint=address), faults
+
+
+@pytest.fixture
+def faults(proxy):
+    return proxy[1]
+
+
+@pytest.fixture(params=[S3Storage, BackupBucket])
+async def storage(proxy, request):
+    storage = await request.param.connect(proxy[0])
+    yield storage
+    await storage.close()
+
+
+@pytest.fixture
+def spool(tmp_path):
+    return Spool(tmp_path / "spool")
+
+
+async def test_deleting_a_missing_key_succeeds(storage, faults):
+    faults.refuse = lambda request: request.method == "DELETE" and (404, "NoSuchKey")
+    await storage.delete_marker("absent")
+    assert storage.last_error is None
+    if isinstance(storage, BackupBucket):
+        assert await storage.delete_blob(bytes(32))
+        faults.refuse = lambda request: (404, "NoSuchKey") if len(faults.seen) > 1 else (429, "")
+        faults.seen.clear()
+        assert not await storage.delete_blob(bytes(32)), "the first request may still arrive"
+    faults.refuse = lambda request: (404, "NoSuchBucket")
+    with pytest.raises(Unavailable, match="NoSuchBucket"):
+        await storage.delete_marker("absent")
+
+
+async def test_object_lock_is_reported_without_failing_the_check(storage, faults, spool):
+    await storage._client.put_bucket_versioning(
+        Bucket=storage.bucket_name, VersioningConfiguration={"Status": "Enabled"}
+    )
+
+    def locked(request):
+        unchecked = request.method == "PUT" and "Content-MD5" not in request.headers
+        return (unchecked or "versionId" in request.query) and (400, "InvalidRequest")
+
+    faults.refuse = locked
+    await storage.check()
+    assert not storage.removes_for_good
+    checksum = await put(storage, spool, b"secret")
+    with pytest.raises(CannotStart, match=f"Object Lock.*{checksum.hex()}"):
+        await storage.erase(checksum)
+    assert storage.last_error is None
+    assert await storage.missing([checksum]) == [checksum]
+
+
+async def test_an_archived_object_is_named_and_is_no_outage(storage, faults, spool):
+    checksum = await put(storage, spool, b"old")
+    faults.refuse = lambda request: request.method == "GET" and (403, "InvalidObjectState")
+    with pytest.raises(Archived, match=storage._key(checksum)):
+        await read(storage, checksum)
+    with pytest.raises(Archived, match="owner is archived"):
+        await storage.read_marker("owner")
+    assert (storage.last_error, storage.damaged) == (None, 0)
+
+
+async def test_throttling_is_retried_a_limited_number_of_times(storage, faults, spool):
+    faults.refuse = lambda request: len(faults.seen) % 2 and (429, "")
+    assert await read(storage, await put(storage, spool, b"content")) == b"content"
+    faults.refuse = lambda request: (429, "")
+    faults.seen.clear()
+    with pytest.raises(Unavailable, match="TooManyRequests"):
+        await storage.list_markers()
+    assert len(faults.seen) == s3_client.TRIES
+
+
+async def test_the_check_requires_the_permission_to_list(storage, faults):
+    faults.refuse = lambda request: "list-type" in request.query and (403, "AccessDenied")
+    with pytest.raises(CannotStart, match="s3:ListBucket"):
+        await storage.check()
+
+
+async def test_a_deleted_bucket_is_not_writable(storage, monkeypatch):
+    monkeypatch.setattr(s3, "LISTING_INTERVAL_S", 0)
+    assert await storage.writable()
+    await storage._client.delete_bucket(Bucket=storage.bucket_name)
+    assert not await storage.writable()
+    monkeypatch.setattr(s3, "PROBE_INTERVAL_S", 3600)
+    storage.last_error = None  # as after a HEAD request, which returns an ordinary 404
+    assert not await storage.writable()
+    monkeypatch.setattr(s3, "PROBE_INTERVAL_S", -1)
+    await storage._client.create_bucket(Bucket=storage.bucket_name)
+    assert await storage.writable()
+
+
+async def test_a_replica_at_its_disk_reserve_reads_from_the_bucket(proxy, spool, tmp_path):
+    cache, reserve = ReplicaCache(tmp_path / "cache"), disk_reserve.DiskReserve(tmp_path, 1 << 60)
+    bucket = await S3Storage.connect(proxy[0])
+    storage = ReplicaBucketStorage(bucket, cache, spool, lambda: True, reserve)
+    assert await read(storage, await put(storage, spool, b"content")) == b"content"
+    assert await cache.is_empty()
+    await storage.close()
