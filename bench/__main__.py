@@ -28,6 +28,7 @@ HUB_SIZE = ("--packages", "20000", "--releases", "250000")
 SECTIONS: tuple[tuple[str, int, str], ...] = (
     ("Read throughput", 1200, "deployed --seconds 1 --rounds 5"),
     ("Publishing", 240, "publish --nodes 1 3 --seconds 4"),
+    ("Object backfill", 900, "backfill"),
     ("Read replicas", 600, "replicas"),
     ("Git remotes", 300, "git"),
     ("Startup and memory", 360, f"size {HUB}"),
