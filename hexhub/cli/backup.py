@@ -25,6 +25,7 @@ from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
 from hexhub.formats.s3_url import S3Url
 from hexhub.local.ownership import restore_ownership
+from hexhub.storage.backends import adapt
 
 PARTIAL = 10
 RUN_TIMEOUT_S = 7 * 86400.0
@@ -369,7 +370,7 @@ async def _restore(
     backup_restore.begin(config.data_dir)
     if given is None:
         keyring.save_root_secret(config, old)
-    storage = await components.open_storage(config)
+    storage = adapt(await components.open_storage(config))
     try:
         target = backup_restore.Target(
             data_dir=config.data_dir,

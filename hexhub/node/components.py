@@ -30,6 +30,7 @@ from hexhub.repositories.image_proxy import ImageProxy
 from hexhub.repositories.mirror import Mirror
 from hexhub.repositories.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream, UpstreamSettings
 from hexhub.storage import Storage, replica_cache
+from hexhub.storage.backends import adapt
 from hexhub.storage.backfill import Backfill
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.local import MARKERS, LocalStorage
@@ -152,7 +153,7 @@ async def open_member_storage(config: Config, node: Node, spool: Spool) -> Stora
         bucket, cache = await _open_bucket(config), await _open_replica_cache(cache_folder)
         storage = ReplicaBucketStorage(bucket, cache, _cache_spool(config), lambda: node.replica)
     else:
-        storage = await open_storage(config)
+        storage = adapt(await open_storage(config))
     if isinstance(storage, S3Storage | HybridStorage):
         bucket = storage.bucket if isinstance(storage, HybridStorage) else storage
         bucket.may_sweep = partial(_may_sweep_bucket, node)

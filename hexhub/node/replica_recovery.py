@@ -15,7 +15,7 @@ from hexhub.errors import NotFound
 from hexhub.node import components
 from hexhub.schema import schema
 from hexhub.storage import replica_cache
-from hexhub.storage.backends import backend_of
+from hexhub.storage.backends import adapt, backend_of
 from hexhub.storage.local import Damaged, LocalStorage
 from hexhub.storage.spool import Spool
 
@@ -34,7 +34,7 @@ async def store_objects(config: Config, *, allow_missing: bool) -> list[MissingO
     async with AsyncExitStack() as stack:
         scratch = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=config.data_dir)))
         needed = await _referenced_objects(config, scratch / "cluster")
-        storage = await components.open_storage(config)
+        storage = adapt(await components.open_storage(config))
         stack.push_async_callback(storage.close)
         backend = backend_of(storage)
         cache = LocalStorage(config.data_dir / replica_cache.DIRECTORY)

@@ -46,11 +46,14 @@ class Blob(Protocol):
 
 
 class Storage(Protocol):
-    """A content-addressed store of immutable objects."""
+    """A content-addressed store of immutable objects.
+
+    A new member must be optional for implementers: give it a default in `custom.CustomStorage`.
+    """
 
     @property
     def damage(self) -> Damage:
-        """The objects that are known to be missing or corrupt."""
+        """The objects that are known to be missing or corrupt. Optional for implementers."""
         ...
 
     @property

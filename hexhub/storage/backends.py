@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from hexhub.storage import Storage
+from hexhub.storage.custom import CustomStorage
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.peers import PeerStorage
@@ -13,13 +14,19 @@ from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.s3 import S3Storage
 
 
-def backend_of(storage: Storage) -> LocalStorage | S3Storage:
+def adapt(storage: Storage) -> Storage:
+    """Return a built-in backend unchanged, and any other with the members that the node needs."""
+    built_in = isinstance(storage, LocalStorage | S3Storage | HybridStorage)
+    return storage if built_in else CustomStorage(storage)
+
+
+def backend_of(storage: Storage) -> LocalStorage | S3Storage | CustomStorage:
     """The directory or bucket that must hold every referenced object."""
     if isinstance(storage, HybridStorage):
         return storage.bucket
     if isinstance(storage, PeerStorage):
         return storage.local
-    assert isinstance(storage, LocalStorage | S3Storage)
+    assert isinstance(storage, LocalStorage | S3Storage | CustomStorage)
     return storage
 
 

@@ -16,7 +16,7 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Literal, Protocol, TypeAlias
+from typing import TYPE_CHECKING, Literal, Protocol, TypeAlias
 
 import msgspec
 import structlog
@@ -25,7 +25,10 @@ from hexhub.errors import StateConflict
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.s3 import S3Storage
 
-Backend: TypeAlias = LocalStorage | S3Storage
+if TYPE_CHECKING:
+    from hexhub.storage.custom import CustomStorage
+
+Backend: TypeAlias = "LocalStorage | S3Storage | CustomStorage"
 State: TypeAlias = Literal["owned", "empty", "shared", "foreign", "unclaimed", "unknown"]
 
 OWNER = "owner"
