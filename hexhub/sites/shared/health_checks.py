@@ -9,6 +9,9 @@ from hexhub.errors import BadRequest
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.sites.shared import cluster_members
+from hexhub.storage.peers import PeerStorage
+
+NOT_REACHED = "not reachable by other voters"
 
 Result = tuple[dict[str, object], int]
 """The response body and status."""
@@ -32,6 +35,10 @@ async def read(call: Call) -> Result:
             reason = reason or "stale"
     elif cluster_members.is_stale_replica(call.hub):
         reason = reason or "stale"
+    storage = call.hub.storage
+    # Kubernetes continues a rollout when this check passes.
+    if not reason and isinstance(storage, PeerStorage):
+        reason = NOT_REACHED if await storage.reachability.delays_reads() else None
     with call.hub.store.view() as view:
         applied = view.applied
     return ({"status": reason or "ok", "applied": applied}, 503 if reason else 200)
@@ -56,6 +63,8 @@ async def _not_ready_reason(hub: Hub) -> str | None:
         return "disk full"
     if not await hub.storage.writable():
         return "storage cannot be written"
+    if isinstance(hub.storage, PeerStorage) and await hub.storage.reachability.delays_writes():
+        return NOT_REACHED
     return None
 
 
