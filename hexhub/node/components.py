@@ -32,6 +32,7 @@ from hexhub.repositories.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream, Ups
 from hexhub.storage import Storage, replica_cache
 from hexhub.storage.backends import adapt
 from hexhub.storage.backfill import Backfill
+from hexhub.storage.disk_reserve import DiskReserve
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.local import MARKERS, LocalStorage
 from hexhub.storage.memory import SmallBlobs
@@ -45,7 +46,7 @@ ISSUER_S = 10.0
 """Timeout for requests to an OIDC issuer."""
 VERSIONS = (
     "versioning is enabled: allow s3:ListBucketVersions and s3:DeleteObjectVersion, or add a "
-    "lifecycle rule that expires noncurrent versions"
+    "lifecycle rule that expires noncurrent versions; Object Lock retains them until it expires"
 )
 
 
@@ -148,10 +149,13 @@ def _bucket(config: Config, name: str, prefix: str) -> Bucket:
 async def open_member_storage(config: Config, node: Node, spool: Spool) -> Storage:
     """Open the storage of a running node, with peer replication and the replica cache."""
     cache_folder = config.data_dir / replica_cache.DIRECTORY
+    reserve = DiskReserve(config.data_dir, node.settings.disk_reserve)
     storage: Storage
     if config.storage_type != "local" and node.replica:
         bucket, cache = await _open_bucket(config), await _open_replica_cache(cache_folder)
-        storage = ReplicaBucketStorage(bucket, cache, _cache_spool(config), lambda: node.replica)
+        storage = ReplicaBucketStorage(
+            bucket, cache, _cache_spool(config), lambda: node.replica, reserve
+        )
     else:
         storage = adapt(await open_storage(config))
     if isinstance(storage, S3Storage | HybridStorage):
@@ -169,6 +173,7 @@ async def open_member_storage(config: Config, node: Node, spool: Spool) -> Stora
         cache=await _open_replica_cache(cache_folder),
         hold_all=config.replica_objects == "all",
         is_cut_off=lambda: node.cut_off,
+        reserve=reserve,
     )
 
 
