@@ -268,7 +268,6 @@ class Hub:
     """The staleness at which a read replica fails `/health/read`; 0 is unlimited."""
     test_mode: bool = False
     first_run_token: str | None = None
-    first_run_until: datetime | None = None
     now: Callable[[], datetime] = field(default=utc_now)
     find_peer: Callable[[str], Awaitable[Peer]]
     """Resolves `name@host[:port]` to a member's cluster address. Raises errors.Invalid."""

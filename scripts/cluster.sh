@@ -22,7 +22,8 @@ usage: ./scripts/cluster.sh COMMAND
   promote [NAME]   make a read replica a voter
   demote [NAME]    make a voter a read replica; for both commands, NAME defaults
                    to the node selected by NODE_NAME or PORT
-  leave            remove the node selected by NODE_NAME or PORT from its cluster
+  leave            remove the node selected by NODE_NAME or PORT from its cluster,
+                   after copying its objects; --skip-copy may lose releases
   status [--json]  show the nodes that run from this checkout;
                    exit code 0: all healthy, 1: some unhealthy, 3: none running
   help             show this help
@@ -71,7 +72,7 @@ case "$command ${1:-}" in
     nodes start
     ;;
   "stop " | "stop --all") nodes stop ${1+"$1"} ;;
-  "leave ") nodes leave ;;
+  "leave " | "leave --skip-copy") nodes leave ${1+"$1"} ;;
   "promote -"* | "demote -"*) wrong_usage "$command has no option $1" ;;
   "promote "* | "demote "*) nodes "$command" ${1+"$1"} ;;
   "status " | "status --json") nodes status ${1+"$1"} ;;

@@ -59,6 +59,8 @@ def main(arguments: list[str]) -> int:
                 return change_role(load(os.environ, checkout=ROOT), verb, name)
             case ["leave"]:
                 return leave(load(os.environ, checkout=ROOT))
+            case ["leave", "--skip-copy" as option]:
+                return leave(load(os.environ, checkout=ROOT), option)
             case _:
                 return _error("invalid arguments; see ./scripts/cluster.sh help", code=2)
     except CannotStart as refused:
@@ -360,10 +362,14 @@ def change_role(config: Config, verb: str, name: str | None) -> int:
     if not chosen:
         return _error("no such node runs from this checkout" if told else NO_NODES)
     (node,) = chosen
-    # The CLI waits and reports progress while objects are copied to the new quorum.
-    arguments = ("cluster", verb, name or node.name)
+    return _change_member(node, verb, name or node.name)
+
+
+def _change_member(node: RunningNode, *arguments: str, stdout: int | None = None) -> int:
+    """Run the CLI, which reports progress while objects are copied, and lists lost releases."""
     done = subprocess.run(
-        [ROOT / ".venv" / "bin" / "hexhub", "--data-dir", node.data_dir, *arguments],
+        [ROOT / ".venv" / "bin" / "hexhub", "--data-dir", node.data_dir, "cluster", *arguments],
+        stdout=stdout,
         cwd=ROOT,
         env=os.environ | {"HEXHUB_HUB": ""},  # this script never acts on a remote hub
         check=False,
@@ -371,7 +377,7 @@ def change_role(config: Config, verb: str, name: str | None) -> int:
     return 1 if done.returncode else 0
 
 
-def leave(config: Config) -> int:
+def leave(config: Config, *options: str) -> int:
     """Remove the node selected by NODE_NAME or PORT from its cluster."""
     chosen, told = _select_nodes(config)
     if len(chosen) > 1:
@@ -379,7 +385,7 @@ def leave(config: Config) -> int:
     if not chosen:
         return _error("no such node runs from this checkout" if told else NO_NODES)
     (node,) = chosen
-    code = _post(node, "/cluster/leave", {})
+    code = _change_member(node, "leave", *options, stdout=subprocess.DEVNULL)
     if code == 0:
         print(f"{node.name} left its cluster")
     return code

@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from hexhub.cli.cluster_state import REJOIN, read_any_state, read_state
-from hexhub.cli.cluster_waiting import print_lost, request_change, wait_until_safe
+from hexhub.cli.cluster_waiting import print_lost, request_change, request_removal, wait_until_safe
 from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
@@ -52,7 +52,7 @@ def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> 
     if timeout is not None and not wait:
         raise click.UsageError("--timeout requires --wait")
     safety = wait_until_safe(options, WAIT_S if timeout is None else timeout) if wait else None
-    value = read_any_state(options)
+    value = read_any_state(options, objects=True)
     if safety is not None:
         value["lost"] = safety["lost"]
     rows = [
@@ -62,14 +62,17 @@ def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> 
             "yes" if member["reachable"] else "no",
             str(member["applied"]),
             str(member["lag"]),
+            _missing_objects(member),
             member.get("version") or "unknown",
         )
         for member in value["members"]
     ]
+    own = value["members"][0]
+    behind = own.get("missing_objects", value["blobs_behind"])
     words = (
         f"{value['node']} is {value['role']} in term {value['term']}, applied {value['applied']}; "
         f"{'a' if value['quorum'] else 'no'} quorum, leader {value['leader'] or 'unknown'}; "
-        f"{value['blobs_behind']} objects to fetch\n"
+        f"{'an unknown number of' if behind is None else behind} objects to fetch\n"
     )
     if value.get("replica") and value["stale_seconds"]:
         words += f"this replica has been out of sync for {value['stale_seconds']:.0f} s\n"
@@ -86,12 +89,21 @@ def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> 
     show(
         value,
         as_json,
-        words + format_table(rows, ("MEMBER", "ROLE", "REACHABLE", "APPLIED", "LAG", "VERSION")),
+        words
+        + format_table(
+            rows, ("MEMBER", "ROLE", "REACHABLE", "APPLIED", "LAG", "MISSING OBJECTS", "VERSION")
+        ),
     )
     if not value["quorum"] or value.get("former_member"):
         raise click.exceptions.Exit(6)
     if print_lost(value):
         raise click.exceptions.Exit(7)
+
+
+def _missing_objects(member: dict[str, Any]) -> str:
+    if member.get("on_demand"):
+        return "on demand"
+    return "unknown" if member.get("missing_objects") is None else str(member["missing_objects"])
 
 
 @cluster.command("join")
@@ -112,6 +124,7 @@ def join(
     body = {"target": target, "discard": discard, "replica": replica}
     value = options.request("POST", "/cluster/join", body=body, timeout_s=JOIN_S)
     _wait_for_membership(options)
+    click.echo("`hexhub cluster status --wait` returns when every voter has all objects.", err=True)
     show(value, as_json, f"joined {value['joined']}")
 
 
@@ -142,7 +155,7 @@ def leave(options: Options, skip_copy: bool, as_json: bool) -> None:
 
     Objects are first copied to a majority of the remaining voters, which must respond.
     """
-    value = request_change(options, "/cluster/leave", skip_copy=skip_copy)
+    value = request_removal(options, None, skip_copy=skip_copy)
     print_lost(value)
     # A former member cannot be reached through the hub.
     if not options.is_remote and not _reopens(options, cleared="removed"):
@@ -212,8 +225,7 @@ def remove(options: Options, name: str, skip_copy: bool, as_json: bool) -> None:
     Objects are first copied to a majority of the remaining voters, which must respond. Releases
     that no remaining member stores are listed.
     """
-    path = f"/cluster/members/{quote_segment(name)}/remove"
-    show_removal(request_change(options, path, skip_copy=skip_copy), as_json, name)
+    show_removal(request_removal(options, name, skip_copy=skip_copy), as_json, name)
 
 
 def show_removal(value: dict[str, Any], as_json: bool, name: str) -> None:

@@ -13,9 +13,10 @@ from hexhub.cli.transport import Request
 REJOIN = "run `hexhub cluster join`, or `hexhub cluster init` to start a new hub"
 
 
-def read_state(options: Options) -> dict[str, Any]:
+def read_state(options: Options, *, objects: bool = False) -> dict[str, Any]:
     """Return the cluster state. The status is ignored, because it is 503 without a quorum."""
-    with options.open("GET", "/cluster", check=False) as response:
+    query = {"objects": "true"} if objects else None
+    with options.open("GET", "/cluster", query=query, check=False) as response:
         value = response.json()
     if not isinstance(value, dict) or "members" not in value:
         if options.is_remote and response.status >= 400:
@@ -24,13 +25,13 @@ def read_state(options: Options) -> dict[str, Any]:
     return value
 
 
-def read_any_state(options: Options) -> dict[str, Any]:
+def read_any_state(options: Options, *, objects: bool = False) -> dict[str, Any]:
     """Return the cluster state, or its public part if a hub without a quorum cannot authenticate.
 
     Renewing a login is a write, so most logins are unusable during a quorum loss.
     """
     try:
-        return read_state(options)
+        return read_state(options, objects=objects)
     except Failed as error:
         if not options.is_remote or error.exit_code != 6:
             raise

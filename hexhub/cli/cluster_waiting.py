@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping
+from contextlib import closing
+from dataclasses import replace
 from typing import Any
 
 import click
 
+from hexhub.cli.cluster_state import read_state
 from hexhub.cli.failures import ConnectionFailed, Failed, NotConnected
-from hexhub.cli.node import Options
+from hexhub.cli.node import Options, quote_segment
 from hexhub.formats.control_characters import for_terminal
 
 REQUEST_S = 300.0
@@ -18,11 +21,38 @@ WAIT_MIN_S = 2
 WAIT_MAX_S = 20
 """Each request scans all objects, so later ones wait longer. This stays below proxy timeouts."""
 PAUSE_S = 0.5
+UNGUARDED_VERSIONS = ("0.1.", "0.2.", "0.3.")
 NOT_FOUND, UNAVAILABLE = 3, 6
+
+
+def request_removal(options: Options, name: str | None, *, skip_copy: bool) -> dict[str, Any]:
+    """Remove the member `name`, or have the selected node leave."""
+    member = options.node if name is None else name
+    node = _guarded_node(options, member) if options.is_remote and member else None
+    if name is None and node is None:
+        return request_change(options, "/cluster/leave", skip_copy=skip_copy)
+    path = f"/cluster/members/{quote_segment(member or '')}/remove"
+    if node is None:
+        return request_change(options, path, skip_copy=skip_copy)
+    with closing(replace(options, node=node)) as redirected:
+        value = request_change(redirected, path, skip_copy=skip_copy)
+    return value if name is not None else {"left": value.pop("removed"), **value}
+
+
+def _guarded_node(options: Options, departing: str) -> str | None:
+    """Choose a member to run a removal, if it could otherwise reach one that does not copy objects."""
+    members = read_state(options)["members"]
+    older = {each["name"] for each in members if each["version"].startswith(UNGUARDED_VERSIONS)}
+    if not older or (options.node is not None and options.node not in older):
+        return None
+    current = (each["name"] for each in members if each["reachable"] and each["version"])
+    return next((name for name in current if name not in (*older, departing)), None)
 
 
 def request_change(options: Options, path: str, *, skip_copy: bool = False) -> dict[str, Any]:
     """Repeat a membership change until its objects are copied and it is committed."""
+    if not options.is_remote:
+        read_state(options)  # a node that is not running is not an unknown outcome
     query = {"skip_copy": "true"} if skip_copy else {}
     fewest, deadline, wait_s = float("inf"), 0.0, WAIT_MIN_S
     while True:

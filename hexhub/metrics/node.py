@@ -235,11 +235,13 @@ def _raft(hub: Hub) -> Iterator[Metric]:
     yield _gauge("hexhub_raft_applied_index", "Last log entry applied.", state.applied)
     yield _gauge("hexhub_raft_commit_index", "Last log entry committed.", state.commit)
     yield _gauge("hexhub_raft_term", "Current term.", state.term)
-    yield _gauge("hexhub_raft_is_leader", "1 if this node is the leader.", state.role == "leader")
+    # A former member leads an empty hub of its own, which must not mask a missing leader.
+    current = "" if hub.node.former_member else state.role
+    yield _gauge("hexhub_raft_is_leader", "1 if this node is the leader.", current == "leader")
     yield _gauge("hexhub_raft_has_quorum", "1 if the node has a quorum for writes.", state.quorum)
     role = GaugeMetricFamily("hexhub_raft_role", "1 for the role of this node.", labels=["role"])
     for each in ROLES:
-        role.add_metric([each], state.role == each)
+        role.add_metric([each], current == each)
     yield role
     voters = [member.reachable for member in state.members if not member.replica]
     yield _gauge("hexhub_raft_members", "Voting members of the cluster.", len(voters))

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import asyncio
-import os
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 
 from cluster import ClusterError, Node, NodeSettings, Store
 from cluster.discovery import Discovery
@@ -18,7 +17,7 @@ from hexhub.backup import copied_tables
 from hexhub.backup.restore import is_interrupted
 from hexhub.config import Config
 from hexhub.derived.invalidation import Memo, TopicCounters
-from hexhub.domain.accounts import users
+from hexhub.domain.accounts import first_run_tokens, users
 from hexhub.domain.auth import revocations
 from hexhub.domain.core import settings
 from hexhub.domain.core.audit import OPERATOR
@@ -96,7 +95,6 @@ from hexhub.telemetry import tracing
 
 FORMED_EVERY_S = 0.2
 LAST_FLUSH_S = 3.0
-FIRST_RUN_GOOD_FOR = timedelta(hours=24)
 UNPACKING_THREADS = 2
 
 
@@ -260,8 +258,7 @@ async def open_hub(
             config_file=HubConfigFile(path=config.apply, prune=config.apply_prune),
             reload=None if reloading is None else reloading.reload,
             test_mode=config.hex_test_mode,
-            first_run_token=os.urandom(24).hex(),
-            first_run_until=now() + FIRST_RUN_GOOD_FOR,
+            first_run_token=first_run_tokens.issue(hashing_key, node.status().cluster, now()),
             find_peer=peers.resolve,
             now=now,
         )

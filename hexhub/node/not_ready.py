@@ -35,7 +35,8 @@ class NotReadyHandler:
         if path in ("/status", "/health/live"):
             return Response(status=200, headers={"Cache-Control": "no-store"})
         if path in ("/cluster", "/api/cluster/status"):
-            value: object = cluster_members.state(self._node, 0, insider=self._insider)
+            # Like `storage.behind`, the number of missing objects is 1 while it is unknown.
+            value: object = cluster_members.state(self._node, 1, insider=self._insider)
         else:
             message = "this node is not part of a cluster yet; retry or use another node"
             if (seen := self._node.status()).lacks:

@@ -83,9 +83,12 @@ async def cluster_status(call: Call) -> StreamResponse:
 async def join(call: Call) -> StreamResponse:
     """Join the cluster of `target`. `discard` names this node to confirm deleting its data."""
     await _require_administrator(call)
+    if (name := _other_node(call)) is not None:
+        return await forwarding.forward(call, name)
     return _json(
         await cluster_members.join(
             call.hub,
+            call.origin,
             call.parameter("target"),
             call.parameter("discard"),
             replica=parameters.flag(call, "replica"),
@@ -97,10 +100,16 @@ async def join(call: Call) -> StreamResponse:
 async def leave(call: Call) -> StreamResponse:
     """Remove this node, or the member in the `Hexhub-Node` header, from its cluster."""
     await _require_administrator(call)
-    me = call.hub.node.settings.name
-    if (name := call.request.headers.get(NODE_HEADER, me)) != me:
+    if (name := _other_node(call)) is not None:
         return await forwarding.forward(call, name)
+    me = call.hub.node.settings.name
     return _json(*await cluster_requests.run(call, call.origin, "leave", me))
+
+
+def _other_node(call: Call) -> str | None:
+    """Return the member that the request names, unless it is this node."""
+    name = call.request.headers.get(NODE_HEADER)
+    return None if name == call.hub.node.settings.name else name
 
 
 async def _require_administrator(call: Call) -> None:

@@ -58,6 +58,10 @@ sys.path.insert(0, str(root))
 from hexhub.config import load
 from hexhub.local.nodes import RunningNode, announce
 
+if sys.argv[3:5] == ["cluster", "leave"]:
+    with (Path(sys.argv[2]) / "asked").open("a") as file:
+        print("/cluster/leave", json.dumps(dict(options=sys.argv[5:])), file=file)
+    sys.exit(0)
 assert sys.argv[1:] == ["serve"]
 if "FAKE_FAILS" in os.environ:
     sys.exit("the data do not fit the secret")

@@ -301,6 +301,8 @@ def test_leave_asks_the_one_that_is_meant(bare: Checkout) -> None:
     assert (code, errors) == (2, "error: several nodes are running: select one with NODE_NAME\n")
     assert bare.run("cluster.sh", "leave", NODE_NAME="c")[:2] == (0, "c left its cluster\n")
     assert [path for path, _ in _asked(bare, "b")] == ["/cluster/leave"]
+    assert bare.run("cluster.sh", "leave", "--skip-copy", NODE_NAME="b")[0] == 0
+    assert _asked(bare, "b")[1] == ("/cluster/leave", {"options": ["--skip-copy"]})
 
 
 def test_status_shows_each_nodes_part_in_its_cluster(bare: Checkout) -> None:

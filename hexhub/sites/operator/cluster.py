@@ -35,9 +35,12 @@ async def _change(call: Call, action: cluster_changes.Action, name: str) -> Stre
 
 
 @routes.get("/cluster", allow=READ)
+@Spec(query={"objects": bool})
 async def show(call: Call) -> StreamResponse:
-    """The members as this node sees them."""
-    value = cluster_members.state(call.hub.node, call.hub.storage.behind, insider=True)
+    """The members as this node sees them. `objects` also queries their `missing_objects`."""
+    hub = call.hub
+    backlogs = await hub.backlogs.of_members() if parameters.flag(call, "objects") else None
+    value = cluster_members.state(hub.node, hub.storage.behind, insider=True, backlogs=backlogs)
     return json_response(value, 200 if value["quorum"] else 503)
 
 
@@ -61,6 +64,7 @@ async def join(call: Call) -> StreamResponse:
     return json_response(
         await cluster_members.join(
             call.hub,
+            operator_origin(call),
             call.body.get("target"),
             call.body.get("discard"),
             replica=parameters.flag(call, "replica"),

@@ -89,7 +89,8 @@ routes:
   GET /secret/status: {stale: bool, unreadable: array|null}
   GET /cluster: {node: str, cluster: str|null, role: str, replica: bool, stale_seconds: float|null,
     leader: str|null, term: int, quorum: bool, applied: int, commit: int, members: [{name: str,
-    role: str, replica: bool, reachable: bool, applied: int, lag: int, address: str, version: str}],
+    role: str, replica: bool, reachable: bool, applied: int, lag: int, address: str, version: str,
+    missing_objects~: int|null, on_demand~: bool}],
     blobs_behind: int, version: str, disk_free: int|null, removed: bool, former_member: bool,
     drained: bool, schema: int, waits_for: str, refused: {"*": str}}
   GET /cluster/safety: {safe: bool, waits_for: str, voters: int, lost: [{used_by: str, object: str,

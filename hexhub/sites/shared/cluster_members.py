@@ -2,19 +2,30 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from contextlib import suppress
 
 import structlog
 
 from cluster import ClusterError, Member, Node, Status
+from hexhub.domain.core import audit
 from hexhub.domain.operations import empty_node
 from hexhub.errors import Invalid, NotFound, StateConflict, Unavailable
 from hexhub.hub import Hub
+from hexhub.sites.shared import cluster_join_audit
+from hexhub.storage.backfill import Backlog
 
 
-def state(node: Node, behind: int, *, insider: bool) -> dict[str, object]:
+def state(
+    node: Node, behind: int, *, insider: bool, backlogs: Mapping[str, Backlog] | None = None
+) -> dict[str, object]:
     """Return this node's view of the cluster. `insider` adds addresses, versions and disk use."""
     seen = node.status()
+    members = [_member(member, insider=insider) for member in seen.members]
+    if backlogs is not None:
+        for member, shown in zip(seen.members, members, strict=True):
+            backlog = backlogs.get(member.name, Backlog())
+            shown |= {"missing_objects": backlog.missing, "on_demand": backlog.on_demand}
     value: dict[str, object] = {
         "node": seen.node,
         "cluster": seen.cluster,
@@ -26,7 +37,7 @@ def state(node: Node, behind: int, *, insider: bool) -> dict[str, object]:
         "quorum": seen.quorum,
         "applied": seen.applied,
         "commit": seen.commit,
-        "members": [_member(member, insider=insider) for member in seen.members],
+        "members": members,
         "blobs_behind": behind,
     }
     if insider:
@@ -86,7 +97,7 @@ def _member(member: Member, *, insider: bool) -> dict[str, object]:
 
 
 async def join(
-    hub: Hub, target: object, discard: object, *, replica: bool = False
+    hub: Hub, origin: audit.Origin, target: object, discard: object, *, replica: bool = False
 ) -> dict[str, object]:
     """Discard this node's state and join the cluster at `name@host[:port]`.
 
@@ -116,6 +127,10 @@ async def join(
     if not hub.node.removed:  # a removed node's cluster continues without it
         with suppress(OSError):  # garbage collection then stays disabled until a claim
             await hub.files.collector.ownership.dissolve()
+    try:
+        await cluster_join_audit.save(hub, origin)
+    except OSError as error:  # the data is already copied, and the next start adopts it
+        structlog.get_logger().error("cannot store the audit record", reason=str(error))
     structlog.get_logger().warning("joined a cluster", target=str(peer), was_blank=is_blank)
     hub.reopen.set()
     return {"joined": str(peer)}

@@ -62,7 +62,8 @@ def routes(metrics: Metrics, used: usage.Usage) -> Routes:
             unattended=await missing_administrators.find(hub.store),
             removed=len(hub.mirror.copies.removed) if hub.mirror else 0,
             cluster=cluster_members.state(hub.node, hub.storage.behind, insider=True),
-            numbers=format_live_metrics(hub, sums, metrics.history, *_recent_samples(metrics, hub)),
+            numbers=format_live_metrics(hub, sums, metrics.history, *_recent_samples(metrics, hub))
+            | await _missing_objects(hub),
             width=sparklines.WIDTH,
             height=sparklines.HEIGHT,
             upstream=upstream.state(hub),
@@ -81,7 +82,7 @@ def routes(metrics: Metrics, used: usage.Usage) -> Routes:
                 await asyncio.sleep(TICK_S)
                 now = sample(metrics.tallies, hub.mirror)
                 found = format_live_metrics(hub, used.cached_totals(), metrics.history, before, now)
-                body = msgspec.json.encode(found)
+                body = msgspec.json.encode(found | await _missing_objects(hub))
                 before = now
                 yield b"data: " + body + b"\n\n"
 
@@ -112,7 +113,6 @@ def format_live_metrics(
         "role": status.role,
         "disk": size(status.disk_free),
         "stored": size(sums.size),
-        "behind": short(hub.storage.behind),
         "term": f"{status.term:,}",
     }
     if cache := cache_usage(hub.storage):
@@ -136,6 +136,14 @@ def _member(member: Member) -> dict[str, Value]:
         f"{member.name}:applied": f"{member.applied:,}",
         f"{member.name}:lag": f"{member.lag:,}",
     }
+
+
+async def _missing_objects(hub: Hub) -> dict[str, Value]:
+    found: dict[str, Value] = {}
+    for name, backlog in (await hub.backlogs.of_members()).items():
+        count = "unknown" if backlog.missing is None else f"{backlog.missing:,}"
+        found[f"{name}:objects"] = "on demand" if backlog.on_demand else count
+    return found
 
 
 def _mirror(hub: Hub) -> dict[str, Value]:

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-import hmac
-
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.accounts import sessions, users
+from hexhub.domain.accounts import first_run_tokens, sessions, users
 from hexhub.domain.core import validation
 from hexhub.errors import Invalid, NotFound
 from hexhub.http.call import Call
@@ -17,15 +15,14 @@ routes = Routes(pages.web)
 
 
 def _check_token(call: Call) -> str:
-    """Validate and return the first-run token issued by this process. Raises NotFound."""
+    """Validate and return the first-run token, which any member may have issued. Raises NotFound."""
     hub, given = call.hub, str(call.parameter("token") or "")
-    good = hub.first_run_token is not None and hmac.compare_digest(
-        given.encode(), hub.first_run_token.encode()
+    valid = first_run_tokens.is_valid(
+        hub.keys.hashing_key, hub.node.status().cluster, given, call.now
     )
     with hub.store.view() as view:
         taken = bool(users.administrators(view))
-    late = hub.first_run_until is None or call.now >= hub.first_run_until
-    if not good or taken or late:
+    if taken or not valid:
         raise NotFound(
             "This hub already has an administrator. Sign in, or ask them for an account."
             if taken
