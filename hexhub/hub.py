@@ -51,6 +51,7 @@ from hexhub.tasks.clock_skew import ClockSkew
 from hexhub.tasks.garbage_collection import GarbageCollector
 from hexhub.tasks.jobs import Jobs
 from hexhub.tasks.storage_integrity import StorageIntegrity
+from hexhub.tasks.storage_migration import StorageMigration
 from hexhub.tasks.usage_counters import UsageCounters
 
 if TYPE_CHECKING:
@@ -206,6 +207,8 @@ class FileServices:
     """Thread pool for archive processing. Small, to bound memory and CPU use."""
     collector: GarbageCollector
     integrity: StorageIntegrity
+    migration: StorageMigration | None = None
+    """Also verifies that the members share their storage. None without a cluster port."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

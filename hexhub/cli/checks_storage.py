@@ -1,4 +1,4 @@
-"""Checks of `hexhub doctor` for storage ownership, garbage collection and damaged objects."""
+"""Checks of `hexhub doctor` for storage ownership, sharing, garbage collection and damage."""
 
 from __future__ import annotations
 
@@ -13,6 +13,33 @@ REVIEW = "review `hexhub storage sweep --dry-run`, then run `hexhub storage swee
 
 def check_storage(options: Options) -> Iterator[Finding]:
     """Report the state of the node's storage and garbage collection."""
+    yield from _check_collection(options)
+    yield from _check_sharing(options)
+
+
+def _check_sharing(options: Options) -> Iterator[Finding]:
+    about = "shared storage"
+    try:
+        status = options.request("GET", "/storage/sharing")
+    except Failed as error:
+        yield Finding(about, "note", f"not checked: {error}")
+        return
+    if status["problem"]:
+        yield Finding(about, "bad", status["problem"])
+    elif status["sharing"] == "verified" and status["members"]:
+        names = ", ".join(each["name"] for each in status["members"])
+        yield Finding(about, "ok", f"verified with {names}")
+    for member in status["members"]:
+        if member["sharing"] == "unverified":
+            yield Finding(about, "note", f"not verified: {member['detail']}")
+        elif member["sharing"] == "mismatch" and not status["problem"]:
+            yield Finding(about, "bad", member["detail"])
+    if status["migration"] != "none":
+        said = f"in progress ({status['migration']}); garbage collection is suspended"
+        yield Finding("storage migration", "note", said, "hexhub storage migration status")
+
+
+def _check_collection(options: Options) -> Iterator[Finding]:
     about = "garbage collection"
     try:
         status = options.request("GET", "/storage/status")

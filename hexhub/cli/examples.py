@@ -104,6 +104,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "sso remove": ("developers acme:write",),
     "storage claim": ("--dry-run",),
     "storage migrate": ("--to s3",),
+    "storage migration start": ("--to s3",),
     "storage sweep": ("--dry-run",),
     "storage verify": ("--deep --repair",),
     "user create": ("mara --email mara@example.com --admin",),

@@ -17,6 +17,7 @@ from hexhub.cli.deleting import confirm
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
 from hexhub.cli.progress import Progress
+from hexhub.cli.storage_migration import migration
 from hexhub.errors import HubError
 from hexhub.local.ownership import restore_ownership
 
@@ -161,10 +162,11 @@ def _json_lines(pieces: Iterator[bytes]) -> Iterator[dict[str, Any]]:
 @as_json
 @click.pass_obj
 def migrate(options: Options, to: str, no_read_back: bool, as_json: bool) -> None:
-    """Copy all objects between local storage and S3.
+    """Copy one node's objects between local storage and S3.
 
     The node can keep running, and rerunning the command resumes the copy. To finish, stop the node,
-    run the command once more, set STORAGE_TYPE and start the node.
+    run the command once more, set STORAGE_TYPE and start the node. To migrate a running cluster,
+    use `hexhub storage migration` instead.
     Exit code 10: some objects were not copied.
     """
     value = asyncio.run(_migrate(options, to, not no_read_back))
@@ -211,5 +213,7 @@ async def _migrate(options: Options, to: str, read_back: bool) -> dict[str, Any]
         restore_ownership(config.storage_path)
     return asdict(report)
 
+
+storage.add_command(migration)
 
 COMMANDS = (storage,)

@@ -61,6 +61,8 @@ ROUTES = {
     "GET /tasks": Behavior(Scope.NODE_STATE),
     "GET /storage": Behavior(Scope.NODE_STATE, "storage stats"),
     "GET /storage/status": Behavior(Scope.NODE_STATE),
+    "GET /storage/sharing": Behavior(Scope.NODE_STATE),
+    "POST /storage/migration/start": Behavior(idempotent=True),
     "POST /storage/claim": Behavior(Scope.STORAGE),
     "POST /storage/sweep": Behavior(Scope.NODE, "storage sweep", stoppable=True),
     "POST /storage/verify": Behavior(Scope.STORAGE, "storage verify", stoppable=True),

@@ -49,7 +49,7 @@ from hexhub.limits.rate_limits import Limits
 from hexhub.limits.retry_after import RetryAfter
 from hexhub.mail import Sender
 from hexhub.metrics.page import Metrics
-from hexhub.node import branding, earlier_departure, keyring, storage_ownership
+from hexhub.node import branding, earlier_departure, keyring, storage_ownership, storage_sharing
 from hexhub.node.components import (
     backup_schedule,
     create_backfill,
@@ -173,6 +173,9 @@ async def open_hub(
         await copied_tables.replicate(node)
         files = await _open_files(stack, config, node)
         ownership = storage_ownership.enforce(config, node, files.storage, now)
+        migration = await stack.enter_async_context(
+            storage_sharing.enforce(config, node, files.storage, files.spool, now)
+        )
         docs_search = _open_docs_search(stack, config, store, files.unpacked)
         rendering = Renderer()
         stack.push_async_callback(rendering.close)
@@ -220,6 +223,7 @@ async def open_hub(
                 integrity=StorageIntegrity(
                     node, files.storage, mirror.repair if mirror else None, now
                 ),
+                migration=migration,
             ),
             search=Search(packages=Catalogue(store), docs=docs_search),
             auth=Authentication(

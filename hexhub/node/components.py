@@ -19,6 +19,7 @@ from hexhub.backup.schedule import Schedule
 from hexhub.config import Config
 from hexhub.derived import table_scans
 from hexhub.domain.core import objects
+from hexhub.domain.operations import storage_locations, storage_migration
 from hexhub.errors import CannotStart, Unavailable
 from hexhub.formats.s3_url import S3Url
 from hexhub.oidc.openid import Issuers
@@ -35,6 +36,7 @@ from hexhub.storage.backfill import Backfill
 from hexhub.storage.disk_reserve import DiskReserve
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.local import MARKERS, LocalStorage
+from hexhub.storage.member import MemberBucket, MemberDisk
 from hexhub.storage.memory import SmallBlobs
 from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_bucket import ReplicaBucketStorage
@@ -42,6 +44,7 @@ from hexhub.storage.replica_cache import ReplicaCache
 from hexhub.storage.s3 import Bucket, S3Storage
 from hexhub.storage.spool import Spool
 
+JOURNALS = "arriving"
 ISSUER_S = 10.0
 """Timeout for requests to an OIDC issuer."""
 VERSIONS = (
@@ -54,7 +57,7 @@ async def open_storage(config: Config) -> LocalStorage | S3Storage | HybridStora
     """Open the backend selected by STORAGE_TYPE. Raises CannotStart for a misconfigured bucket."""
     if config.storage_type == "local":
         return await _open_local(config)
-    bucket = await _open_bucket(config)
+    bucket = await open_bucket(config)
     if config.storage_type == "s3":
         return bucket
     local = await _open_local(config)
@@ -67,8 +70,9 @@ def _cache_spool(config: Config) -> Spool:
     return Spool(config.data_dir / "spool-cache")
 
 
-async def _open_bucket(config: Config) -> S3Storage:
-    bucket = await S3Storage.connect(bucket_of(config))
+async def open_bucket(config: Config) -> MemberBucket:
+    """Open the bucket and test its permissions. Raises CannotStart if it is misconfigured."""
+    bucket = await MemberBucket.connect(bucket_of(config))
     bucket.redirects = config.s3_redirect
     try:
         await bucket.check()
@@ -83,7 +87,7 @@ async def _open_bucket(config: Config) -> S3Storage:
 
 
 async def _open_local(config: Config) -> LocalStorage:
-    journals = config.data_dir / "arriving"  # only one process at a time uses DATA_DIR
+    journals = config.data_dir / JOURNALS  # only one process at a time uses DATA_DIR
     folder = config.storage_path
     if config.storage_type == "hybrid" and (folder / MARKERS).exists():
         folder /= "cache"  # a cluster stores its objects here, and cache eviction would delete them
@@ -149,32 +153,55 @@ def _bucket(config: Config, name: str, prefix: str) -> Bucket:
 async def open_member_storage(config: Config, node: Node, spool: Spool) -> Storage:
     """Open the storage of a running node, with peer replication and the replica cache."""
     cache_folder = config.data_dir / replica_cache.DIRECTORY
-    reserve = DiskReserve(config.data_dir, node.settings.disk_reserve)
     storage: Storage
     if config.storage_type != "local" and node.replica:
-        bucket, cache = await _open_bucket(config), await _open_replica_cache(cache_folder)
+        bucket, cache = await open_bucket(config), await _open_replica_cache(cache_folder)
         storage = ReplicaBucketStorage(
-            bucket, cache, _cache_spool(config), lambda: node.replica, reserve
+            bucket, cache, _cache_spool(config), lambda: node.replica, _reserve(config, node)
         )
     else:
+        if config.storage_type == "hybrid" and _cluster_uses_disks(node):
+            # Moves the cache to a subdirectory; see `_open_local`.
+            (config.storage_path / MARKERS).mkdir(parents=True, exist_ok=True)
         storage = adapt(await open_storage(config))
     if isinstance(storage, S3Storage | HybridStorage):
-        bucket = storage.bucket if isinstance(storage, HybridStorage) else storage
-        bucket.may_sweep = partial(_may_sweep_bucket, node)
+        shared = storage.bucket if isinstance(storage, HybridStorage) else storage
+        shared.may_sweep = partial(_may_sweep_bucket, node)
         return storage
     if not node.clustered or not isinstance(storage, LocalStorage):
         return storage
-    return PeerStorage(
-        storage,
+    return member_disk(config, node, spool, storage, await _open_replica_cache(cache_folder))
+
+
+def _cluster_uses_disks(node: Node) -> bool:
+    """Whether a migration or other members may depend on the objects in STORAGE_PATH."""
+    cluster = node.status().cluster
+    with node.store.view() as view:
+        if storage_migration.current(view, cluster) is not None:
+            return True
+        locations = storage_locations.recorded(view, cluster)
+    return len(node.voters()) > 1 and storage_locations.LOCAL in locations.values()
+
+
+def member_disk(
+    config: Config, node: Node, spool: Spool, local: LocalStorage, cache: ReplicaCache
+) -> MemberDisk:
+    """Replicate a local storage between the members."""
+    return MemberDisk(
+        local,
         spool,
         node.streams,
         config.node_name,
         node.members,
-        cache=await _open_replica_cache(cache_folder),
+        cache=cache,
         hold_all=config.replica_objects == "all",
         is_cut_off=lambda: node.cut_off,
-        reserve=reserve,
+        reserve=_reserve(config, node),
     )
+
+
+def _reserve(config: Config, node: Node) -> DiskReserve:
+    return DiskReserve(config.data_dir, node.settings.disk_reserve)
 
 
 async def _open_replica_cache(folder: Path) -> ReplicaCache:

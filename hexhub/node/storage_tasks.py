@@ -39,6 +39,9 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     )
     yield Task("storage_repair", integrity.repair_known, REPAIR_INTERVAL_S)
     yield Task("storage_probe", integrity.probe, PROBE_INTERVAL_S)
+    if (migration := hub.files.migration) is not None:
+        yield migration.sharing.task()
+        yield from migration.tasks()
     cache_size = config.replica_cache_size if config.replica_objects == "cache" else None
     yield from replica_objects.tasks(hub.node, hub.storage, cache_size)
     if replica_cache_of(hub.storage) is None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from collections.abc import AsyncIterator, Iterable
+from collections.abc import AsyncIterator, Callable, Iterable
 from datetime import datetime
 
 from hexhub.errors import NotFound, StorageFull
@@ -24,6 +24,8 @@ class HybridStorage:
         self._local = local
         self._spool = spool
         self.size_max = size_max
+        self.may_evict: Callable[[], bool] = lambda: True
+        """False while the cache's directory is also the local storage of a migration."""
         self._used: OrderedDict[bytes, int] = OrderedDict()
         self._size = 0
         self._fetching: dict[bytes, asyncio.Task[None]] = {}
@@ -120,7 +122,7 @@ class HybridStorage:
         self._used[checksum] = size
 
     async def _evict(self) -> None:
-        while self._size > self.size_max and self._used:
+        while self._size > self.size_max and self._used and self.may_evict():
             checksum, size = self._used.popitem(last=False)
             self._size -= size
             await self._local.drop(checksum)

@@ -234,4 +234,10 @@ routes:
     at: time}], skipped: str|null}
   GET /storage/status: *storage
   POST /storage/claim: {<<: *storage, claimed: bool, displaced: [object]}
+  GET /storage/sharing: {sharing: str, problem: str|null, migration: str, members: [object]}
+  GET /storage/migration: &migration {state: str, target: str|null, started_at: time|null,
+    total: int|null, pending: int|null, waiting_for: str|null, missing: int, members: {"*": str|null}}
+  POST /storage/migration/start: *migration
+  POST /storage/migration/finish: *migration
+  POST /storage/migration/cancel: *migration
   POST /compact: {bytes_before: int, bytes_after: int}

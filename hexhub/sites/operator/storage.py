@@ -1,9 +1,10 @@
-"""Operator routes for object storage: statistics, ownership, garbage collection, verification."""
+"""Operator routes for object storage: ownership, garbage collection, verification, migration."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from typing import Literal
 
 import msgspec
 from aiohttp.web import StreamResponse
@@ -11,7 +12,7 @@ from aiohttp.web import StreamResponse
 from cluster import ClusterError
 from hexhub.derived import table_scans
 from hexhub.domain.core import audit
-from hexhub.errors import BadRequest, HubError, Unavailable
+from hexhub.errors import BadRequest, HubError, StateConflict, Unavailable
 from hexhub.http import parameters
 from hexhub.http.blobs import Streamed
 from hexhub.http.call import Call
@@ -25,8 +26,10 @@ from hexhub.sites.operator.pipeline import (
     operator_pipeline,
 )
 from hexhub.sites.operator.specs import Spec
+from hexhub.sites.shared import storage_sharing
 from hexhub.tasks.garbage_collection import GRACE_S
 from hexhub.tasks.storage_integrity import Report
+from hexhub.tasks.storage_migration import Status, StorageMigration
 
 GRACE_MIN_S = 3600
 GRACE_MAX_S = 50 * 365 * 24 * 3600
@@ -141,6 +144,58 @@ def _status(hub: Hub) -> dict[str, object]:
         "damaged": len(hub.storage.damage),
         "missing": hub.storage.damage.missing,
     }
+
+
+@routes.get("/storage/sharing", allow=READ)
+async def sharing(call: Call) -> StreamResponse:
+    """Test whether each member shares this node's storage."""
+    return json_response(await storage_sharing.verify(call.hub))
+
+
+@routes.get("/storage/migration", allow=READ)
+async def migration_status(call: Call) -> StreamResponse:
+    """The state of the migration between local and S3 storage, and each member's storage."""
+    migration = call.hub.files.migration
+    if migration is None:
+        return json_response(Status(members={call.hub.node.settings.name: None}))
+    return json_response(await migration.status())
+
+
+@routes.post("/storage/migration/start", allow=WRITE)
+@Spec(body={"to": Literal["local", "s3"]})
+async def start_migration(call: Call) -> StreamResponse:
+    """Write to both local and S3 storage, and copy the existing objects in the background."""
+    target = call.body.get("to")
+    if target != "local" and target != "s3":
+        raise BadRequest("to: must be local or s3")
+    await _migration(call.hub).start(operator_origin(call), target, call.now)
+    return await migration_status(call)
+
+
+@routes.post("/storage/migration/finish", allow=WRITE)
+@Spec(body={"force": bool})
+async def finish_migration(call: Call) -> StreamResponse:
+    """Verify the new storage in the background, then stop writing to the old one."""
+    return await _end_migration(call, cancel=False)
+
+
+@routes.post("/storage/migration/cancel", allow=WRITE)
+@Spec(body={"force": bool})
+async def cancel_migration(call: Call) -> StreamResponse:
+    """Verify the old storage in the background, then stop writing to the new one."""
+    return await _end_migration(call, cancel=True)
+
+
+async def _end_migration(call: Call, *, cancel: bool) -> StreamResponse:
+    force = parameters.flag(call, "force")
+    await _migration(call.hub).end(operator_origin(call), call.now, cancel=cancel, force=force)
+    return await migration_status(call)
+
+
+def _migration(hub: Hub) -> StorageMigration:
+    if hub.files.migration is None or hub.node.former_member:
+        raise StateConflict("this node is not a cluster member: use `hexhub storage migrate`")
+    return hub.files.migration
 
 
 @routes.post("/storage/verify", allow=WRITE)

@@ -8,7 +8,7 @@ from hexhub.domain.rules import upstream_names
 from hexhub.errors import BadRequest
 from hexhub.http.call import Call
 from hexhub.hub import Hub
-from hexhub.sites.shared import cluster_members
+from hexhub.sites.shared import cluster_members, storage_sharing
 from hexhub.storage.peers import PeerStorage
 
 NOT_REACHED = "not reachable by other voters"
@@ -27,7 +27,7 @@ async def read(call: Call) -> Result:
 
     With `max_stale`, the node's data must be at most that many seconds old.
     """
-    reason = cluster_members.out_of_service(call.hub)
+    reason = cluster_members.out_of_service(call.hub) or storage_sharing.mismatch(call.hub)
     if (max_stale := call.query.get("max_stale")) is not None:
         if not re.fullmatch(r"[0-9]{1,9}", max_stale):
             raise BadRequest("max_stale must be a whole number of seconds")
@@ -63,7 +63,10 @@ async def _not_ready_reason(hub: Hub) -> str | None:
         return "disk full"
     if not await hub.storage.writable():
         return "storage cannot be written"
-    if isinstance(hub.storage, PeerStorage) and await hub.storage.reachability.delays_writes():
+    if reason := storage_sharing.not_ready_reason(hub):
+        return reason
+    disk = storage_sharing.replicated_disk(hub)
+    if disk is not None and await disk.reachability.delays_writes():
         return NOT_REACHED
     return None
 
@@ -115,6 +118,7 @@ async def components(call: Call) -> Result:
                     "missing": call.hub.storage.damage.missing,
                     "ownership": call.hub.files.collector.ownership.status.state,
                     "behind": call.hub.storage.behind,
+                    **storage_sharing.health(call.hub),
                 },
                 **_upstream(call.hub),
             },

@@ -1,0 +1,91 @@
+"""Connects a member's storage to the sharing verification and to migrations."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import shutil
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from dataclasses import replace
+from datetime import datetime
+
+import msgspec
+
+from cluster import Node
+from hexhub.config import Config
+from hexhub.node import components, storage_ownership
+from hexhub.storage import Storage, s3_client
+from hexhub.storage.hybrid import HybridStorage
+from hexhub.storage.local import MARKERS, LocalStorage
+from hexhub.storage.member import MemberBucket, MemberDisk
+from hexhub.storage.pair import Backend, StoragePair
+from hexhub.storage.replica_bucket import ReplicaBucketStorage
+from hexhub.storage.replica_cache import ReplicaCache
+from hexhub.storage.spool import Spool
+from hexhub.tasks.storage_migration import StorageMigration
+from hexhub.tasks.storage_sharing import StorageSharing
+
+SECOND_CACHE = "migration-cache"
+
+
+@asynccontextmanager
+async def enforce(
+    config: Config, node: Node, storage: Storage, spool: Spool, now: Callable[[], datetime]
+) -> AsyncIterator[StorageMigration | None]:
+    """Compare the storage with the other members' before first use. None without a cluster port."""
+    primary = storage.bucket if isinstance(storage, HybridStorage) else storage
+    if not (node.clustered and isinstance(primary, MemberBucket | MemberDisk)):
+        yield None
+        return
+
+    async def open_second() -> Backend:
+        if config.storage_type == "local":
+            await asyncio.to_thread(s3_client.preload)
+            second: Backend = await components.open_bucket(config)
+            as_primary = replace(config, storage_type="s3")
+        else:
+            second = await _open_second_disk(config, node, spool)
+            as_primary = replace(config, storage_type="local")
+        storage_ownership.enforce(as_primary, node, second, now)
+        return second
+
+    pair = StoragePair(primary, open_second, spool, _bucket_digest(config))
+    try:
+        sharing = StorageSharing(node, pair)
+        if _caches_in_storage_path(config, storage):
+            assert isinstance(storage, HybridStorage)
+            storage.may_evict = lambda: not sharing.uses_second()
+        await sharing.check()
+        yield StorageMigration(node, sharing)
+    finally:
+        await pair.close()
+        await asyncio.to_thread(shutil.rmtree, config.data_dir / SECOND_CACHE, ignore_errors=True)
+
+
+def _caches_in_storage_path(config: Config, storage: Storage) -> bool:
+    """Whether cache eviction would delete objects of the second storage."""
+    return (
+        isinstance(storage, HybridStorage)
+        and not isinstance(storage, ReplicaBucketStorage)
+        and not (config.storage_path / MARKERS).exists()
+    )
+
+
+async def _open_second_disk(config: Config, node: Node, spool: Spool) -> MemberDisk:
+    # The cache of hybrid storage owns the journals.
+    journals = config.data_dir / components.JOURNALS if config.storage_type == "s3" else None
+    local = await asyncio.to_thread(LocalStorage, config.storage_path, journals=journals)
+    cache = await asyncio.to_thread(ReplicaCache, config.data_dir / SECOND_CACHE)
+    return components.member_disk(
+        replace(config, replica_objects="cache"), node, spool, local, cache
+    )
+
+
+def _bucket_digest(config: Config) -> str:
+    """Detects that this node's settings have changed. Other members may locate a bucket differently."""
+    if not config.s3_bucket:
+        return ""
+    bucket = components.bucket_of(config)
+    settings = (bucket.endpoint, bucket.name, bucket.prefix.strip("/"))
+    return hashlib.sha256(msgspec.json.encode(settings)).hexdigest()[:16]

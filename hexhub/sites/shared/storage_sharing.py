@@ -1,0 +1,66 @@
+"""Reports whether the members share their storage, for the health checks and `hexhub doctor`."""
+
+from __future__ import annotations
+
+from hexhub.hub import Hub
+from hexhub.storage.peers import PeerStorage
+from hexhub.tasks.storage_sharing import MISMATCH, MemberStatus, Problem
+
+
+def not_ready_reason(hub: Hub) -> str | None:
+    """Why this node refuses uploads although its storage is writable, or None."""
+    problem = hub.files.migration and hub.files.migration.sharing.problem()
+    return problem.reason if problem else None
+
+
+def mismatch(hub: Hub) -> str | None:
+    """The reason to send no reads to this node, whose storage is not the cluster's; or None."""
+    return MISMATCH if not_ready_reason(hub) == MISMATCH else None
+
+
+def replicated_disk(hub: Hub) -> PeerStorage | None:
+    """The local storage that receives objects from other members, also during a migration."""
+    if isinstance(hub.storage, PeerStorage):
+        return hub.storage
+    sharing = hub.files.migration and hub.files.migration.sharing
+    return sharing.pair.disk if sharing and sharing.migration else None
+
+
+def health(hub: Hub) -> dict[str, object]:
+    """The fields of the storage part of `/health`. They are public."""
+    if hub.files.migration is None:
+        return {}
+    sharing = hub.files.migration.sharing
+    problem, members, migration = sharing.problem(), sharing.members(), sharing.migration
+    fields: dict[str, object] = {"migration": migration.state} if migration else {}
+    if members or problem:
+        fields["sharing"] = _summarize(problem, members)
+    if problem:
+        fields |= {"ok": False, "problem": problem.message}
+    elif others := {each.name: each.detail for each in members if each.sharing == "mismatch"}:
+        fields["mismatched_members"] = others
+    return fields
+
+
+async def verify(hub: Hub) -> dict[str, object]:
+    """Repeat the test with every member, and return the results."""
+    if hub.files.migration is None:
+        return {"sharing": "verified", "problem": None, "migration": "none", "members": []}
+    sharing = hub.files.migration.sharing
+    await sharing.check(again=True)
+    problem, members, migration = sharing.problem(), sharing.members(), sharing.migration
+    return {
+        "sharing": _summarize(problem, members),
+        "problem": problem.message if problem else None,
+        "migration": migration.state if migration else "none",
+        "members": members,
+    }
+
+
+def _summarize(problem: Problem | None, members: list[MemberStatus]) -> str:
+    results = {each.sharing for each in members}
+    if problem is not None:
+        return "mismatch" if problem.reason == MISMATCH else "unverified"
+    if "mismatch" in results:
+        return "member mismatch"
+    return "unverified" if "unverified" in results else "verified"
