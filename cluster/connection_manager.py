@@ -160,6 +160,9 @@ class ConnectionManager:
 
     def register_link(self, link: Link) -> None:
         """Hand a connection to the Raft log after its handshake, whichever side opened it."""
+        if self._raft.suspended or link.peer.member == self._raft.member:
+            link.close()
+            return
         self._book.update({link.peer.member: link.peer.address})
         if self._admit(link.peer):
             self._raft.adopt(link)

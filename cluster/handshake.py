@@ -78,6 +78,16 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True):
     """The reason for rejecting the connection; empty if it is accepted."""
     removed: bool = False
     """The other end knows that the connecting one is not a member, as of this log index."""
+    process: str = ""
+    """Random for each start, so it distinguishes copies of a member. Older releases omit it."""
+    duplicate: bool = False
+    """The connecting end is rejected because another live process has its member ID."""
+    ancestors: tuple[str, ...] = ()
+    """The clusters from which this one was restored or recovered."""
+
+
+class DuplicateRefused(LinkRefused):
+    """The peer is connected to another process with this node's member ID."""
 
 
 _hello = msgspec.msgpack.Decoder(Hello)
@@ -207,6 +217,8 @@ async def dial(address: Address, key: bytes, hello: Hello) -> Link:
             link = Link(connection, handshake.finish(received), hello)
             await link.write(msgspec.msgpack.encode(hello))
             link.peer = await _read_hello(link)
+            if link.peer.duplicate:
+                raise DuplicateRefused(link.peer.refused)
             if link.peer.refused:
                 raise LinkRefused(link.peer.refused, removed=link.peer.removed)
             return link

@@ -12,6 +12,7 @@ from typing import Any, Final, NotRequired, TypedDict
 import msgspec
 
 from cluster.errors import DECODE_ERRORS, LinkRefused
+from cluster.history import Position
 
 Message = dict[str, Any]
 
@@ -25,6 +26,7 @@ class AppendEntries(TypedDict):
     prevLogTerm: NotRequired[int | None]
     entries: NotRequired[list[tuple[bytes, int, int]]]
     serialized: NotRequired[tuple[bytes, bool, bool] | None]
+    epoch: NotRequired[tuple[int, bytes]]
 
 
 class NextIndex(TypedDict):
@@ -69,6 +71,7 @@ class Ping(TypedDict):
 
     sent: float
     applied: int
+    position: NotRequired[Position]
 
 
 class Pong(TypedDict):
@@ -84,6 +87,16 @@ class Pong(TypedDict):
     lease: bool
     led: bool
     hears: NotRequired[dict[str, int]]
+    position: NotRequired[Position]
+
+
+class Diverged(TypedDict):
+    """Replaces Pong if the histories conflict. Older programs send no position, so never get this.
+
+    `leads`: the sender is the leader of a majority.
+    """
+
+    leads: bool
 
 
 class AppliedUpTo(TypedDict):
@@ -140,6 +153,7 @@ _KINDS: Final[tuple[tuple[str, type], ...]] = (
     ("settle", Settle),
     ("settled", Settled),
     ("taken", Taken),
+    ("diverged", Diverged),
 )
 
 _codes = {kind: bytes((code,)) for code, (kind, _) in enumerate(_KINDS)}

@@ -13,11 +13,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from cluster import log_entries, markers, recovery, roles
+from cluster import duplicates, log_entries, markers, recovery, resync, roles
 from cluster.configuration import EXPIRE, FORGET, REMOVE, MemberChange, name_of
 from cluster.connection_manager import ADDRESSES, POLL_SECONDS, AddressBook, ConnectionManager
 from cluster.discovery import Peer
 from cluster.disk import State
+from cluster.duplicates import Duplicates
 from cluster.errors import (
     ClusterError,
     Damaged,
@@ -70,8 +71,14 @@ class Node:
         """It left or was removed, and has not joined a cluster or started a new one since."""
         self.drained = markers.read(settings.directory, markers.DRAINED) is not None
         """It avoids leadership, but still votes and serves."""
+        self.suspended = ""
+        """Why it must not serve clients until it is opened again; empty if it may."""
+        self.reopen_requested = asyncio.Event()
+        """Set when the application must close this node and open it again."""
         self.waits_for = ""
         self.lacks = 0
+        self._resync: resync.Resync | None = None
+        self._duplicates: Duplicates | None = None
         self._raft: Raft | None = None
         self._lock = lock
         self._rows = rows
@@ -103,11 +110,13 @@ class Node:
         lock = acquire_lock(directory)
         try:
             listens = settings.secret is not None and settings.bind is not None
+            pending = await asyncio.to_thread(resync.prepare, directory, listens=listens)
+            copying = pending is not None and not pending.copied
             empty = recovery.is_fresh(directory) and not (directory / recovery.ALONE).exists()
             if empty and settings.replica and not listens:
                 raise NotJoined("a replica needs the cluster secret and a bind address")
             fresh = empty and listens and (settings.clustering or settings.replica)
-            opened = None if fresh else await _reconcile(settings)
+            opened = None if fresh or copying else await _reconcile(settings)
             rows = State(directory / EMPTY, map_size=1 << 20) if opened is None else opened.state
         except BaseException:
             os.close(lock)
@@ -117,8 +126,12 @@ class Node:
             if opened is not None:
                 check_schema_supported(opened.state.read_schema()[0], schema)
             node = cls(settings, lock, schema, rows)
+            node._resync = pending
             await node._listen()
-            if opened is None:
+            if opened is None and pending is not None:
+                membership = node._require_membership()
+                node._spawn(resync.copy_from_leader(node, membership, node._book, pending))
+            elif opened is None:
                 node._spawn(join_or_form(node, node._require_membership()))
             else:
                 await node._start(opened)
@@ -165,6 +178,11 @@ class Node:
     def replica(self) -> bool:
         """Whether this node is a replica, or is going to join as one."""
         return self.settings.replica if self._raft is None else self._raft.replica
+
+    @property
+    def rejoin_refusal(self) -> str:
+        """Why the leader does not add this replica to the cluster; empty unless it has refused."""
+        return self.waits_for if self._raft is not None and self.replica else ""
 
     @property
     def staleness(self) -> float | None:
@@ -408,6 +426,30 @@ class Node:
             log.error("cannot record that this node is no longer a member: %s", error)
         self.store.invalidate_all(self.store.applied)  # subscribers drop what they have cached
 
+    async def resynchronize(self, reason: str, source: Address | None = None) -> None:
+        """Suspend this node. Its next open sets its data aside and copies the leader's.
+
+        That needs a leader among the other members. Raises OSError.
+        """
+        directory, identity = self.settings.directory, self.raft.journal.identity
+        self._suspend(f"resynchronizing, because {reason}")
+        try:
+            await asyncio.to_thread(resync.request, directory, reason, identity, source)
+        finally:
+            self.reopen_requested.set()
+
+    def set_aside(self) -> dict[str, str]:
+        """The directories with the data from before a resynchronization, and each one's reason."""
+        return resync.list_set_aside(self.settings.directory)
+
+    def _suspend(self, reason: str) -> None:
+        if not self.suspended:
+            log.error("this node stops serving: %s", reason)
+            self.suspended = reason
+            self.streams.suspended = f"{self.settings.name} is suspended: {reason}"
+            self.raft.suspend()
+            self.store.invalidate_all(self.store.applied)  # subscribers drop what they have cached
+
     async def remove(self, name: str, *, voters: frozenset[str] | None = None) -> None:
         """Remove another member, if a majority of the remaining voters responds.
 
@@ -456,6 +498,9 @@ class Node:
             refused={} if self._streams is None else self._streams.refused,
             replica=self.replica,
             staleness=self.staleness,
+            suspended=self.suspended,
+            duplicates={} if self._duplicates is None else self._duplicates.reported,
+            conflicts=tuple(sorted(map(name_of, raft.divergence.conflicts.copy() if raft else ()))),
         )
 
     @property
@@ -578,15 +623,18 @@ class Node:
 
     def _hello(self) -> Hello:
         identity = None if self._opened is None else self._opened.journal.identity
+        member = self._incarnation if self._resync is None else self._resync.identity.member
         return Hello(
             cluster="" if identity is None else identity.cluster,
-            member=self._incarnation if identity is None else identity.member,
+            member=member if identity is None else identity.member,
             name=self.settings.name,
             version=self.settings.version,
             schema=self.schema.number,
             speaks=PROTOCOL,
             words=log_entries.VERSION,
             address=self._at,
+            process=self._incarnation,
+            ancestors=() if self._raft is None else self._raft.history.ancestors,
         )
 
     def _rejection_reason(self, peer: Hello) -> tuple[str, bool]:
@@ -617,6 +665,9 @@ class Node:
         self.waits_for = ""
 
     async def _start(self, opened: OpenData) -> None:
+        original_runs = self._streams is not None and await duplicates.original_runs(
+            opened.journal, self._streams, self._book, self._incarnation
+        )
         self._opened = opened
         store, settings = self.store, self.settings
         raft = Raft(
@@ -638,16 +689,23 @@ class Node:
         former = markers.read(settings.directory, markers.FORMER_MEMBER)
         self.removed = former == raft.member or (self.removed and not raft.standing)
         self.former_member = self.removed or former is not None
+        raft.abstains = self._resync is not None and self._resync.identity.member == raft.member
         self._raft = raft
         store.attach(raft, opened.state)
         if self._streams is not None:
-            self._book.update({raft.member: self._at})
+            found = Duplicates(raft, self._streams, self._book, self._hello(), self._suspend)
+            self._duplicates = found
+            self._spawn(found.announce())
+            if original_runs:
+                found.yield_identity()
+            else:
+                self._book.update({raft.member: self._at})
             self._mesh = ConnectionManager(
                 raft, self._streams, self._book, settings.discovery, self._versions.admit
             )
             self._spawn(self._mesh.run())
         raft.start()
-        if raft.sole_voter:
+        if raft.sole_voter and not raft.suspended:
             await self._wait_for_leadership()
         if raft.alone or (raft.sole_voter and self._streams is None):
             await store.raise_entry_version(log_entries.automatic_version(log_entries.VERSION))
@@ -685,7 +743,13 @@ class Node:
         while True:
             await asyncio.sleep(WATCH_SECONDS)
             now = self._loop.time()
+            with suppress(OSError):  # repeated later
+                await self._watch_history(raft)
+            if raft.suspended:
+                continue
             raft.contact.save_lease_time(self.settings.directory / CONTACT)
+            if raft.quorum and raft.standing:
+                self.waits_for = ""
             if raft.quorum or raft.leading:
                 lost_since = now
             if raft.quorum and raft.leading:
@@ -709,6 +773,15 @@ class Node:
                 lost_since = now
                 await self._check_removal(raft)
 
+    async def _watch_history(self, raft: Raft) -> None:
+        if self._resync is not None and raft.lease_valid:
+            raft.abstains = False
+            resync.finish(self.settings.directory)
+            self._resync = None
+        if not raft.suspended and (leader := raft.divergence.overruling_leader()) is not None:
+            reason = f"its history diverged from that of the leader {name_of(leader)}"
+            await self.resynchronize(reason, self._book.addresses.get(leader))
+
     def _reinstate(self) -> None:
         """A leader still counts this member: its removal was misreported or never committed."""
         with suppress(OSError):
@@ -730,12 +803,18 @@ class Node:
         discovery = self.settings.discovery if raft.replica else None
         # Every voter may have been replaced during a long absence.
         found = [] if discovery is None else [(p.host, p.port) for p in await discovery.peers()]
-        for address in dict.fromkeys(known + found):
+        successor, cluster_responds = None, False
+        found += [at for one in sorted(raft.replicas) if (at := self._book.addresses.get(one))]
+        for address in dict.fromkeys(known + found if raft.replica else known):
             if raft.quorum:
                 return
             with suppress(OSError, TimeoutError, LinkRefused):
                 peer, stands = await self._require_membership().query_state(address, raft.applied)
                 ours = peer.cluster == raft.journal.identity.cluster
+                cluster_responds |= ours and peer.member not in raft.replicas | {raft.member}
+                if raft.replica and raft.journal.identity.cluster in peer.ancestors:
+                    successor = address
+                    continue
                 if ours and raft.replica and not stands.out and self._mesh is not None:
                     await self._mesh.connect_to_leader(stands.leader, stands.members)
                 if not stands.out or not (ours or address in known):
@@ -748,6 +827,9 @@ class Node:
                 log.warning("%s was removed from its cluster", self.settings.name)
                 self._mark_removed()
                 return
+        if successor is not None and not cluster_responds and not raft.peers.reachable():
+            with suppress(OSError):
+                await self.resynchronize("its cluster was restored or recovered", successor)
 
     async def _rejoin(self, raft: Raft, address: Address) -> bool:
         try:
@@ -812,7 +894,8 @@ class _LocalNode:
 
     @property
     def replica(self) -> bool:
-        return self._node.replica
+        node = self._node  # a resynchronizing voter must not form a cluster either
+        return node.replica or (node._raft is None and node._resync is not None)
 
     @property
     def words(self) -> int:

@@ -248,6 +248,15 @@ class Peers:
                 return False
         return True
 
+    def connected(self, member: str) -> None:
+        """Ping a member that has connected. After a rollback, its applied index is lower."""
+        self.applied.pop(member, None)
+        self.ping(member)
+
+    def ping(self, member: str) -> None:
+        """Ping one member now."""
+        self._ping(frozenset((member,)), self._clock())
+
     def forget(self, member: str) -> None:
         """Discard the state of a former member, except for a lease that it may still hold."""
         for table in (self.applied, self._heard, self._ponged, self._acked, self._unled):

@@ -66,6 +66,9 @@ class Edges(Protocol):
     def has_wire(self, member: str) -> bool:
         """Whether there is a connection to a member."""
 
+    def first_entry(self, index: int) -> bytes:
+        """The entry with which this member starts its term as the leader."""
+
     def announced(self) -> bool:
         """Whether the followers were already sent the current commit index and all entries."""
 
@@ -139,6 +142,19 @@ class Core(SyncObj):  # type: ignore[misc]
         journal = self._raft.journal
         return journal.term_at(journal.last_index) or 0
 
+    def _SyncObj__onBecomeLeader(self) -> None:
+        """Like the original, but the term starts with our entry instead of a no-op."""
+        self._SyncObj__raftLeader = self.selfNode
+        self._SyncObj__setState(pysyncobj.syncobj._RAFT_STATE.LEADER)
+        index = self._SyncObj__noopIDx = self._raft.journal.last_index + 1
+        self._SyncObj__lastResponseTime.clear()
+        for node in self.otherNodes:
+            self._SyncObj__raftNextIndex[node] = index
+            self._SyncObj__raftMatchIndex[node] = 0
+            self._SyncObj__lastResponseTime[node] = pysyncobj.syncobj.monotonicTime()
+        self._raft.journal.add(self._raft.first_entry(index), index, self.term)
+        self._SyncObj__sendAppendEntries()
+
     def _SyncObj__sendAppendEntries(self) -> None:
         if self._raft.announced():
             return
@@ -183,7 +199,7 @@ class Core(SyncObj):  # type: ignore[misc]
 
     @property
     def first_of_term(self) -> int | None:
-        """The index of the no-op entry that started this leader's term."""
+        """The index of the entry that started this leader's term."""
         index: int | None = self._SyncObj__noopIDx
         return index
 
@@ -242,7 +258,9 @@ class Core(SyncObj):  # type: ignore[misc]
     # Events
 
     def connected(self, member: str) -> None:
-        """Notify PySyncObj that a member has connected."""
+        """Notify PySyncObj that a member has connected, perhaps with an older copy of its log."""
+        if Member(member) in self._SyncObj__raftMatchIndex:
+            self._SyncObj__raftMatchIndex[Member(member)] = 0
         self.transport._onNodeConnected(Member(member))
 
     def ended(self, member: str) -> None:

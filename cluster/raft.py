@@ -20,8 +20,10 @@ from cluster.compaction import Compaction, should_compact
 from cluster.configuration import MEMBERSHIP, Configuration, MemberChange
 from cluster.contact import Contact
 from cluster.disk import State
+from cluster.divergence import Divergence
 from cluster.errors import Damaged, DiskFull, DiskReadOnly
 from cluster.handshake import Link, close_socket
+from cluster.history import History
 from cluster.journal import NO_OP, Journal, LogEntry
 from cluster.message_filter import BACKLOG_BYTES_MAX, REGULAR, MessageFilter
 from cluster.messages import Message
@@ -127,6 +129,10 @@ class Raft:
         self._stopping = False
         self.stalled = False
         """Whether the disk is read-only. This member then pauses."""
+        self.suspended = False
+        """Whether this member has withdrawn from its cluster until it is opened again."""
+        self.abstains = False
+        """Whether it may lack entries that it acknowledged, and so takes no part in elections."""
         journal.set_read_only_handler(self._wait_for_writable_disk)
         state.set_read_only_handler(self._wait_for_writable_disk)
         self._wanted: list[tuple[int, Callable[[int | None], None]]] = []
@@ -142,6 +148,8 @@ class Raft:
         self._set_configuration(journal.configuration_at(journal.last_index))
         self._feed = ReplicaFeed(journal, snapshots, self._send, clock)
         self.peers = Peers(self, self._send, clock)
+        self.history = History(state, journal.identity.cluster)
+        self.divergence = Divergence(self, self._send, self.peers.ping)
         self.contact = Contact(self, clock)
         self.guard = MessageFilter(
             self,
@@ -170,6 +178,11 @@ class Raft:
         self._thread.join()
         self.release()
 
+    def suspend(self) -> None:
+        """Close all connections, and stop leading, campaigning and accepting proposals."""
+        self.suspended = True
+        self.call(self.carrier.close)
+
     def release(self) -> None:
         """Wait for snapshot work and close all connections. No tick may follow."""
         self.snapshots.join()
@@ -185,7 +198,7 @@ class Raft:
     @property
     def leading(self) -> bool:
         """Whether this member is the leader."""
-        return self._core.leads
+        return self._core.leads and not self.suspended
 
     @property
     def ready(self) -> bool:
@@ -222,30 +235,30 @@ class Raft:
     @property
     def quorum(self) -> bool:
         """Whether a write would find a leader and a majority now."""
-        if self.stalled:
+        if self.stalled or self.suspended:
             return False
         return self.ready if self.sole_voter else self._quorum
 
     @property
     def lease_valid(self) -> bool:
         """Whether this member has applied every revocation that was acknowledged before now."""
-        return self.ready if self.sole_voter else self._clock() < self._lease_until
+        return self.lease_seconds > 0
 
     @property
     def lease_seconds(self) -> float:
         """The minimum remaining duration of the lease."""
-        if self.sole_voter:
+        if self.sole_voter or self.suspended:
             return ALONE_SECONDS if self.ready else 0.0
         return max(0.0, self._lease_until - self._clock())
 
     @property
     def cut_off(self) -> bool:
         """Whether this member is partitioned or stalled, so that waiting for a leader is futile."""
-        return not self.sole_voter and (self.stalled or self.contact.cut_off)
+        return self.suspended or (not self.sole_voter and (self.stalled or self.contact.cut_off))
 
     def had_lease_within(self, seconds: float) -> bool:
         """Whether this member held a valid lease within the last `seconds`."""
-        return self._clock() < self.contact.current_until + seconds
+        return not self.suspended and self._clock() < self.contact.current_until + seconds
 
     @property
     def staleness(self) -> float | None:
@@ -310,7 +323,7 @@ class Raft:
 
     def propose(self, entry: bytes, answer: OnOutcome) -> None:
         """Propose an entry, from any thread. `answer` is called on the tick thread, or here."""
-        if self.stalled or (not self.sole_voter and not self._quorum):
+        if self.stalled or self.suspended or (not self.sole_voter and not self._quorum):
             answer(None, True)
             return
 
@@ -410,10 +423,12 @@ class Raft:
     def connected(self, member: str) -> None:
         """Notify PySyncObj of a new connection. `member` may be a leader not yet in our log."""
         self._core.connected(member)
+        self.peers.connected(member)
 
     def ended(self, member: str) -> None:
         """Notify PySyncObj that a member disconnected, and cancel its snapshot transfer."""
         self._core.ended(member)
+        self.divergence.reset(member)
         self._feed.reset(member)
         # a restarted transfer must begin with its first piece (M2)
         self.snapshots.cancelTransmisstion(Member(member))
@@ -422,6 +437,10 @@ class Raft:
         """Handle a frame of a member. Raises LinkRefused when it is not valid."""
         message = messages.decode(frame)
         kind = message["type"]
+        if self.suspended or not self.divergence.incoming(member, message):
+            return
+        if self.abstains and kind == "request_vote":
+            return
         accepted = FROM_REPLICAS if member in self.replicas else FROM_ANYONE
         if member not in self.others and kind not in accepted:
             return
@@ -471,6 +490,10 @@ class Raft:
         """Close the connection to a member."""
         self.carrier.drop(member)
 
+    def first_entry(self, index: int) -> bytes:
+        """The entry with which this member starts its term as the leader."""
+        return REGULAR + self.history.start_epoch(index)
+
     def announced(self) -> bool:
         """Whether the followers were already sent the current commit index and all entries."""
         told, self._told = self._told, None
@@ -488,15 +511,16 @@ class Raft:
         kind = entry[:1]
         if kind == REGULAR:
             done = self._state.apply(index, term, entry[1:])
-            self._on_applied(done)
+            if not self.history.record(done):
+                self._on_applied(done)
+            elif self.ready:
+                self._on_ready()
             return done
         if kind not in (NO_OP, MEMBERSHIP):
             raise Damaged(f"entry {index} has the unknown type {kind!r}")
         self._state.mark(index, term)
         if (change := configuration.decode(entry)) is not None:
             self._on_members(change)
-        elif self.ready:
-            self._on_ready()
         return None
 
     def _create_connections(self) -> RaftConnections:
@@ -529,6 +553,8 @@ class Raft:
 
     def _send(self, member: str, message: Message) -> bool:
         if member in self.replicas and self.carrier.backlog(member) > BACKLOG_BYTES_MAX:
+            return False
+        if self.suspended or not self.divergence.outgoing(member, message):
             return False
         return self.carrier.send(member, messages.encode(message))
 
@@ -566,7 +592,7 @@ class Raft:
         if not core.election_due(now):
             return
         wanted = not self.others or core.asked_to_lead or self.peers.may_campaign()
-        if not self.voting or self.installing or not wanted:
+        if not self.voting or self.installing or self.abstains or self.suspended or not wanted:
             core.postpone_election(now + HOLD_SECONDS)
 
     def _after_commands(self) -> None:
@@ -575,8 +601,8 @@ class Raft:
         if self.sole_voter and self.leading and self.journal.last_index > self.commit:
             self._wake()  # nothing else would wake it up: commit in the next tick
         self.carrier.end_silent()
-        replicas = sorted(self.replicas) if self.leading else []
-        connected = [one for one in replicas if self.has_wire(one) and self.replicates_to(one)]
+        replicas = sorted(self.replicas & self.divergence.matching) if self.leading else []
+        connected = [one for one in replicas if self.replicates_to(one)]
         self._feed.tick(connected, self.term, self.applied)
         peers = self.peers
         peers.tick()
@@ -677,6 +703,7 @@ class Raft:
             self.snapshots.discard_received(arrived)
             return
         self.snapshots.install_received(arrived)
+        self.history.reload()
         meta = arrived.meta
         if not self._core.resume_from_snapshot(meta.index):
             self._crash(f"the snapshot at {meta.index} could not be installed")

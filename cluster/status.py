@@ -54,6 +54,12 @@ class Status:
     replica: bool = False
     staleness: float | None = None
     """See `Node.staleness`."""
+    suspended: str = ""
+    """See `Node.suspended`."""
+    duplicates: dict[str, str] = field(default_factory=dict)
+    """The addresses of rejected copies of members, with the name of each original."""
+    conflicts: tuple[str, ...] = ()
+    """The connected members whose history conflicts with this node's."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,7 +20,7 @@ from msgspec.structs import replace
 
 from cluster import handshake
 from cluster.errors import LinkRefused
-from cluster.handshake import Address, Hello, Link, format_address
+from cluster.handshake import Address, DuplicateRefused, Hello, Link, format_address
 
 log = logging.getLogger(__name__)
 
@@ -32,6 +32,7 @@ REFUSALS_BEFORE_WARNING: Final = 3
 REFUSED_SECONDS: Final = 60.0
 """How long a rejection is reported after the last attempt."""
 RAFT: Final = "raft"
+DUPLICATE: Final = "another process is running as the same member"
 
 StreamPeer = Hello
 
@@ -111,6 +112,12 @@ class Streams:
         self._tasks: set[asyncio.Task[None]] = set()
         self._greeting = asyncio.Semaphore(HANDSHAKES_MAX)
         self._refusals: dict[Address, _Refusal] = {}
+        self.is_duplicate: Callable[[Hello], Awaitable[bool]] | None = None
+        """Checks whether a peer is a second process of a member. Open services do not use it."""
+        self.on_duplicate: Callable[[], None] = lambda: None
+        """Called when a peer rejects this node as such a process."""
+        self.suspended = ""
+        """While set, every connection is refused with this reason."""
 
     def serve(self, name: str, handler: Handler, *, open: bool = False) -> None:
         """Register the handler of a stream. `open` also admits non-members that have the secret.
@@ -146,11 +153,14 @@ class Streams:
         address = self._resolve(target) if isinstance(target, str) else target
         if address is None:
             raise LinkRefused(f"no member is called {target}")
-        hello = replace(self._hello(), service=service)
+        if self.suspended:
+            raise LinkRefused(self.suspended)
         try:
-            link = await handshake.dial(address, self._key, hello)
+            link = await self._dial(address, service)
         except LinkRefused as error:
             self._note_refusal(address, str(error), service)
+            if isinstance(error, DuplicateRefused):
+                self.on_duplicate()
             raise
         except (OSError, TimeoutError):
             self._refusals.pop(address, None)
@@ -160,6 +170,27 @@ class Streams:
         if not (before and before.service == RAFT and served and served.open):
             self._refusals.pop(address, None)
         return link
+
+    async def greet(self, address: Address, service: str) -> Hello:
+        """Only exchange Hellos, even while suspended. Raises OSError, TimeoutError, LinkRefused."""
+        link = await handshake.dial(address, self._key, replace(self._hello(), service=service))
+        link.close()
+        return link.peer
+
+    async def _dial(self, address: Address, service: str) -> Link:
+        link = await handshake.dial(address, self._key, replace(self._hello(), service=service))
+        try:
+            if await self._rejects_as_duplicate(link.peer, self._served.get(service)):
+                raise LinkRefused(DUPLICATE)
+        except BaseException:
+            link.close()
+            raise
+        return link
+
+    async def _rejects_as_duplicate(self, peer: Hello, served: Service | None) -> bool:
+        if self.is_duplicate is None or (served is not None and served.open):
+            return False
+        return await self.is_duplicate(peer)
 
     @property
     def refused(self) -> dict[str, str]:
@@ -242,7 +273,9 @@ class Streams:
         try:
             link = await handshake.accept_link(connection, self._key)
             refused, removed, served = self._authorize(link.peer)
-            own = replace(self._hello(), refused=refused, removed=removed)
+            duplicate = not refused and await self._rejects_as_duplicate(link.peer, served)
+            refused = DUPLICATE if duplicate else refused
+            own = replace(self._hello(), refused=refused, removed=removed, duplicate=duplicate)
             await handshake.send_hello(link, own)
         except (LinkRefused, OSError, TimeoutError) as error:
             log.info("a connection was refused: %s", error)
@@ -262,6 +295,8 @@ class Streams:
             await self._run(served.handler, link)
 
     def _authorize(self, peer: Hello) -> tuple[str, bool, Service | None]:
+        if self.suspended:
+            return self.suspended, False, None
         served = self._served.get(peer.service)
         if served is None and peer.service != RAFT:
             return f"this node has no service {peer.service}", False, None

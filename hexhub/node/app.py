@@ -264,6 +264,7 @@ async def open_hub(
             test_mode=config.hex_test_mode,
             first_run_token=first_run_tokens.issue(hashing_key, node.status().cluster, now()),
             find_peer=peers.resolve,
+            reopen=node.reopen_requested,
             now=now,
         )
         await _start_services(stack, config, hub)
@@ -349,6 +350,8 @@ async def _start_services(stack: AsyncExitStack, config: Config, hub: Hub) -> No
     if hub.backlogs.backfill is not None:
         tasks.append(hub.backlogs.backfill.task())
     await stack.enter_async_context(hub.tasks.running(tasks))
+    if hub.node.suspended:
+        return
     if hub.node.former_member:
         return  # its tables stay blank, so that it can join a cluster without --force
     await _first_administrator(config, hub)

@@ -79,6 +79,18 @@ class _Rows:
         return ((key, self._tables[space][key]) for key in found)
 
 
+class _Reader:
+    """What `cluster.disk.RowReader` is."""
+
+    def __init__(self, tables: Tables) -> None:
+        self._rows = _Rows(tables)
+
+    def scan(self, start: bytes, stop: bytes) -> Iterator[tuple[bytes, bytes]]:
+        return self._rows.scan(Space.ROWS, start, stop)
+
+    def leave(self) -> None: ...
+
+
 class MemoryGeneration:
     """Rows read from a snapshot."""
 
@@ -109,6 +121,9 @@ class MemoryState:
 
     def set_read_only_handler(self, handler: ReadOnlyHandler) -> None:
         """No disk of the simulator becomes read-only."""
+
+    def read(self) -> _Reader:
+        return _Reader(self.tables)
 
     def rows(self) -> dict[bytes, bytes]:
         return self.tables[Space.ROWS]

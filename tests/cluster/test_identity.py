@@ -1,0 +1,294 @@
+"""Copies of a member, rollbacks, and replicas of a restored cluster."""
+
+from __future__ import annotations
+
+import asyncio
+import shutil
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from cluster import LinkRefused, Node, NoLeader, node as node_module, recover, restore, resync
+from cluster.connection_manager import ADDRESSES, AddressBook
+from cluster.raft_connections import RaftConnection
+from cluster.streams import RAFT
+from tests.cluster.members import Members, Seen, until, written
+from tests.cluster.tables import Counter
+from tests.ports import free_port
+
+
+@pytest.fixture(autouse=True)
+def short_waits(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(node_module, "LOST_SECONDS", 0.3)
+    monkeypatch.setattr(node_module, "WATCH_SECONDS", 0.05)
+
+
+async def put(node: Node, *names: str) -> None:
+    for name in names:
+        await written(node, lambda tx, name=name: tx.put(Counter(name=name, value=1)))
+
+
+def names(node: Node) -> set[str]:
+    with node.store.view() as view:
+        return {row.name for row in view.scan(Counter)}
+
+
+async def restart(members: Members, name: str, **more: Any) -> Node:
+    return await members.reopen(name, bind=members.nodes[name].address, **more)
+
+
+async def save(members: Members, *saved: str) -> None:
+    """Stop these members, copy their directories like a volume snapshot, and start them."""
+    await asyncio.gather(*(members.nodes[name].close() for name in saved))
+    for name in saved:
+        shutil.copytree(members.root / name, members.root / f"{name}.saved")
+        await restart(members, name)
+
+
+async def roll_back(members: Members, *saved: str) -> list[Node]:
+    await asyncio.gather(*(members.nodes[name].close() for name in saved))
+    for name in saved:
+        shutil.rmtree(members.root / name)
+        shutil.copytree(members.root / f"{name}.saved", members.root / name)
+    return [await restart(members, name) for name in saved]
+
+
+async def resynchronized(members: Members, name: str, **more: Any) -> Node:
+    """Wait until a member stops serving, and reopen it as an application does."""
+    node = members.nodes[name]
+    await until(node.reopen_requested.is_set)
+    assert "resynchronizing" in node.status().suspended
+    assert not (node.lease_valid() or node.allows_stale_reads() or node.status().quorum)
+    node = await restart(members, name, **more)
+    await until(lambda: node.lease_valid() and not (members.root / name / resync.MARKER).exists())
+    await node.store.barrier()
+    return node
+
+
+async def start_copy(members: Members, original: str, name: str, *, moved: bool = False) -> Node:
+    """Start the saved copy of a member. `moved`: the original's address does not reach it."""
+    directory = members.root / f"{original}.saved"
+    if moved:
+        book = AddressBook(directory / ADDRESSES)
+        book.update({members.nodes[original].raft.member: ("127.0.0.1", free_port())})
+    running = dict(members.nodes)
+    copy = await members.open(name, directory=directory)
+    members.nodes = running | {"copy": copy}
+    return copy
+
+
+@pytest.mark.parametrize(("name", "moved"), [("staging", False), ("b", True)])
+async def test_a_copy_of_a_running_voter_is_rejected(members, name, moved):
+    a, _, c = await members.three()
+    await save(members, "b")
+    b = members.nodes["b"]
+    await put(b, "before")
+    await until(lambda: all(len(each.raft.peers.reachable()) == 2 for each in (a, b, c)))
+    addresses = [each.address for each in a.members()]
+
+    copy = await start_copy(members, "b", name, moved=moved)
+    await until(lambda: "another process is running as the member b" in copy.suspended)
+    await until(lambda: all(list(each.status().duplicates.values()) == ["b"] for each in (a, c)))
+    with pytest.raises(NoLeader):
+        await copy.store.transact(lambda tx: tx.put(Counter(name="copy", value=1)))
+    with pytest.raises(LinkRefused):
+        await copy.streams.dial(a.address, RAFT)
+    assert [each.address for each in a.members()] == addresses
+    assert not b.suspended
+
+    # The copy does not take over while the original restarts, here at a new address.
+    b = await members.reopen("b")
+    await put(b, "after")
+    assert names(a) == {"before", "after"}
+    assert not copy.status().quorum
+
+
+@pytest.mark.parametrize("moved", [False, True])
+async def test_a_copy_of_a_sole_voter_does_not_take_its_replica(members, moved):
+    replica = await members.join("r", await members.open("a"), replica=True)
+    await save(members, "a")
+    a = members.nodes["a"]
+    await put(a, "one")
+    await until(lambda: replica.lease_valid() and "one" in names(replica))
+    copy = await start_copy(members, "a", "staging", moved=moved)
+    await until(lambda: bool(copy.suspended and replica.status().duplicates))
+    assert not copy.leading
+    await put(a, "two")
+    await replica.store.barrier()
+    assert names(replica) == {"one", "two"}
+    assert not (a.suspended or replica.suspended)
+
+
+async def test_a_copy_of_a_single_node_runs_under_another_name(members):
+    await members.open("a")
+    await save(members, "a")
+    copy = await start_copy(members, "a", "staging")
+    await put(copy, "one")
+    assert (names(copy), names(members.nodes["a"])) == ({"one"}, set())
+
+
+async def test_a_member_returns_while_its_old_connection_is_half_open(members, monkeypatch):
+    a = await members.open("a")
+    replica = await members.join("r", a, replica=True)
+    await until(replica.lease_valid)
+    member, end, leaked = replica.raft.member, RaftConnection.end, []
+    wires = set(replica.raft.carrier._wires.values())
+
+    def power_cut(wire: RaftConnection) -> None:
+        if wire in wires:
+            leaked.append(wire._socket)
+        else:
+            end(wire)
+
+    monkeypatch.setattr(RaftConnection, "end", power_cut)
+    replica = await members.reopen("r")
+    await put(a, "one")
+    await until(lambda: "one" in names(replica))
+    assert leaked
+    assert (replica.raft.member, replica.suspended, a.status().duplicates) == (member, "", {})
+    for socket in leaked:
+        socket.close()
+
+
+@pytest.mark.parametrize("replica_runs", [True, False])
+@pytest.mark.parametrize("voters", [("a",), ("a", "b", "c")])
+async def test_a_replica_resynchronizes_after_all_voters_are_rolled_back(
+    members, voters, replica_runs
+):
+    a = (await members.three())[0] if len(voters) == 3 else await members.open("a")
+    replica = await members.join("r", a, replica=True, believe_seconds=3600)
+    await put(a, "common")
+    await save(members, *voters)
+    await put(members.nodes["a"], "lost 1", "lost 2", "lost 3")
+    await until(lambda: "lost 3" in names(replica))
+    member, applied = replica.raft.member, replica.store.applied
+    if not replica_runs:
+        await replica.close()
+
+    a, *_ = await roll_back(members, *voters)
+    new = {f"new {number}" for number in range(1 if replica_runs else 8)}
+    await put(a, *new)
+    if not replica_runs:  # the voters pass the replica's position, and forget the entries
+        assert a.store.applied > applied
+        for name in voters:
+            await members.nodes[name].compact()
+        await restart(members, "r", believe_seconds=3600)
+
+    replica = await resynchronized(members, "r")
+    assert names(replica) == {"common", *new}
+    assert (replica.raft.member, replica.replica) == (member, True)
+    [(folder, reason)] = replica.set_aside().items()
+    assert "diverged" in reason
+    recover(Path(folder), name="old")
+    assert "lost 3" in names(await members.open("old", directory=Path(folder), secret=None))
+
+
+async def test_a_voter_yields_to_a_majority_that_was_rolled_back(members):
+    await members.three()
+    await save(members, "a", "b")
+    for _ in range(4):  # c returns with a later term than the others, which would elect it
+        await put(members.nodes["c"], "lost")
+        leader = await members.leader(*members.nodes.values())
+        await leader.transfer()
+    await put(members.nodes["c"], "lost")
+    term = members.nodes["c"].raft.term
+    await members.nodes["c"].close()
+    a, b = await roll_back(members, "a", "b")
+    await put(a, "new")
+
+    await restart(members, "c")
+    c = await resynchronized(members, "c")
+    assert names(a) == names(b) == names(c) == {"new"}
+    assert c.raft.term >= term
+    await a.close()
+    await put(c, "c votes again")
+
+
+async def test_a_follower_that_was_rolled_back_only_catches_up(members):
+    a, _, c = await members.three()
+    await save(members, "c")
+    await put(a, "one", "two")
+    [c] = await roll_back(members, "c")
+    await put(a, "three")
+    await c.store.barrier()
+    assert names(c) == {"one", "two", "three"}
+    assert (c.suspended, c.set_aside()) == ("", {})
+
+
+async def test_a_voter_rolled_back_to_a_single_node_resets_no_majority(members):
+    await members.open("a")
+    await save(members, "a")
+    b = await members.join("b", members.nodes["a"])
+    c = await members.join("c", members.nodes["a"])
+    await put(b, "one")
+    [a] = await roll_back(members, "a")
+    await until(lambda: b.status().conflicts == c.status().conflicts == ("a",))
+    await put(b, "two")
+    await until(lambda: bool(a.status().conflicts))
+    assert not (a.suspended or b.suspended or c.suspended)
+    assert names(c) == {"one", "two"}
+
+
+async def test_a_resynchronizing_voter_keeps_its_vote_and_abstains(members, monkeypatch):
+    a, b, c = await members.three()
+    await a.transfer("b")
+    await put(b, "one")
+    journal = c.raft.journal
+    before = (journal.identity.member, journal.getCurrentTerm(), journal.getVotedForNodeId())
+    await c.resynchronize("a test requested it")
+    with monkeypatch.context() as patch:
+        patch.setattr(node_module.ConnectionManager, "register_link", lambda _, link: link.close())
+        c = await restart(members, "c")
+        await until(lambda: c.has_cluster)
+        await asyncio.gather(b.close(), c.close())
+    c = await restart(members, "c")
+    journal = c.raft.journal
+    assert (journal.identity.member, journal.getCurrentTerm(), journal.getVotedForNodeId()) == before
+    await until(lambda: a.raft.term >= before[1] + 2)  # it campaigns without success
+    assert not (a.leading or c.leading)
+
+    await restart(members, "b")
+    await until(lambda: not c.raft.abstains)
+    assert names(c) == {"one"}
+
+
+@pytest.mark.parametrize("how", ["restore", "recover"])
+async def test_a_replica_follows_only_a_descendant_of_its_cluster(members, how):
+    a = await members.open("a")
+    seen = Seen()
+    replica = await members.join("r", a, replica=True, discovery=seen)
+    await put(a, "saved")
+    shutil.copytree(await a.snapshot(), members.root / "backup")
+    await a.close()
+
+    unrelated = await members.open("unrelated", bind=a.address)
+    await seen.rounds(3)
+    assert not replica.suspended
+    await unrelated.close()
+
+    if how == "restore":
+        shutil.rmtree(members.root / "a")
+        restore(members.root / "a", members.root / "backup", name="a")
+    else:
+        recover(members.root / "a", name="a")
+    a = await restart(members, "a")
+    await put(a, "new")
+    replica = await resynchronized(members, "r")
+    assert names(replica) == {"saved", "new"}
+    assert [(each.name, each.replica) for each in a.members()] == [("a", False), ("r", True)]
+
+
+async def test_a_replica_whose_name_was_reused_reports_it(members):
+    a = await members.open("a")
+    old = await members.join("r", a, replica=True)
+    await until(old.lease_valid)
+    await old.close()
+    await until(lambda: not a.raft.peers.reachable())
+    new = await members.join("r", a, replica=True, directory=members.root / "new")
+    members.nodes["new"] = new
+    await until(lambda: new.lease_valid() and bool(a.raft.peers.reachable()))
+    old = await members.open("r")
+    await until(lambda: "a member named r already exists" in old.rejoin_refusal)
+    await new.close()
+    await until(lambda: old.lease_valid() and not old.rejoin_refusal)
