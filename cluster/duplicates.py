@@ -62,14 +62,18 @@ class Duplicates:
     def reported(self) -> dict[str, str]:
         """The address of each running copy, and the name of the member that it duplicates."""
         since = time.monotonic() - REPORT_SECONDS
-        return {format_address(at): name for at, (name, seen) in self._copies.items() if seen > since}
+        return {
+            format_address(at): name for at, (name, seen) in self._copies.items() if seen > since
+        }
 
     async def announce(self) -> None:
         """Once this node is rejected, keep the members reporting it for as long as it runs."""
         await self._rejected.wait()
         while True:
             known = {self._book.addresses.get(member) for member in self._raft.members}
-            found = {at for at in (*known, self._former_address) if at not in (None, self._own.address)}
+            found = {
+                at for at in (*known, self._former_address) if at not in (None, self._own.address)
+            }
             await asyncio.gather(*(_greet(self._streams, address, SERVICE) for address in found))
             await asyncio.sleep(ANNOUNCE_SECONDS)
 
@@ -120,7 +124,9 @@ class Duplicates:
     def _record(self, peer: Hello) -> None:
         name, address = name_of(peer.member), format_address(peer.address)
         if address not in self.reported:
-            log.error("rejected %s at %s: it runs on a copy of the data of %s", peer.name, address, name)
+            log.error(
+                "rejected %s at %s: it runs on a copy of the data of %s", peer.name, address, name
+            )
         self._copies[peer.address] = name, time.monotonic()
 
     def _on_rejected(self) -> None:
@@ -139,7 +145,9 @@ class Duplicates:
         )
 
 
-async def original_runs(journal: Journal, streams: Streams, book: AddressBook, process: str) -> bool:
+async def original_runs(
+    journal: Journal, streams: Streams, book: AddressBook, process: str
+) -> bool:
     """At startup, whether another process has this member's ID where its data was last used.
 
     This also works where the peers cannot help: a sole voter elects itself, and an older release

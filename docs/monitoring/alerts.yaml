@@ -126,6 +126,11 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations: {summary: "Task {{ $labels.task }} fails on {{ $labels.instance }}: run hexhub doctor"}
+      - alert: HexHubCopyOrRollback
+        expr: hexhub_node_suspended{job="hexhub"} + hexhub_node_set_aside{job="hexhub"} + hexhub_raft_duplicates{job="hexhub"} + hexhub_raft_conflicts{job="hexhub"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} detected a copied member or replaced its tables: run hexhub doctor"}
       - alert: HexHubNodeOutOfService
         expr: hexhub_node_drained{job="hexhub"} + hexhub_node_former_member{job="hexhub"} > 0
         for: 2h

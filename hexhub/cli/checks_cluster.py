@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from hexhub.cli.checks_identity import identity_findings
 from hexhub.cli.checks_local import Finding
 from hexhub.cli.cluster_state import REJOIN, read_state
 from hexhub.cli.node import Failed, Options
@@ -17,6 +18,7 @@ def check_membership(options: Options) -> Iterator[Finding]:
         yield Finding("membership", "bad", "this node is no longer a cluster member", REJOIN)
     elif state.get("drained"):
         yield Finding("membership", "note", "this node is drained", "hexhub cluster undrain")
+    yield from identity_findings(state)
     if state.get("replica"):
         yield _replica(state)
     # Replicas do not connect to each other, so they do not know each other's versions.

@@ -8,6 +8,7 @@ from typing import Any
 
 import click
 
+from hexhub.cli.checks_identity import identity_findings
 from hexhub.cli.cluster_state import REJOIN, read_any_state, read_state
 from hexhub.cli.cluster_waiting import print_lost, request_change, request_removal, wait_until_safe
 from hexhub.cli.follow_ups import with_hub
@@ -82,7 +83,8 @@ def status(options: Options, wait: bool, timeout: int | None, as_json: bool) -> 
         words += f"this node is no longer a member and does not serve clients: {REJOIN}\n"
     if value.get("drained"):
         words += with_hub("this node is drained: `hexhub cluster undrain` returns it to service\n")
-    if value.get("waits_for"):
+    words += "".join(f"{each.said}; {each.fix}\n" for each in identity_findings(value))
+    if value.get("waits_for") and not value.get("rejoin_refusal"):
         words += f"waiting for {value['waits_for']}\n"
     for address, why in value.get("refused", {}).items():
         words += f"handshake failed with the node at {address}: {why}\n"

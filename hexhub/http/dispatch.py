@@ -128,7 +128,7 @@ class Dispatcher:
         if found is None:
             raise errors.NotFound
         call.route, call.path = found
-        if self._hub.node.former_member:
+        if self._hub.node.former_member or self._hub.node.suspended:
             former_member.refuse_clients(call)
         if self._hub.limits.blocked(call.ip):
             raise errors.Forbidden("Blocked")

@@ -136,6 +136,22 @@ def _membership(hub: Hub) -> Iterator[Metric]:
         "1 after this node left its cluster or was removed.",
         hub.node.former_member,
     )
+    seen = hub.node.status()
+    for name, description, value in (
+        (
+            "node_suspended",
+            "1 while this node is a rejected copy or diverged.",
+            bool(seen.suspended),
+        ),
+        (
+            "node_set_aside",
+            "Data directories set aside to resynchronize.",
+            len(hub.node.set_aside()),
+        ),
+        ("raft_duplicates", "Running copies of members that are rejected.", len(seen.duplicates)),
+        ("raft_conflicts", "Connected members with a conflicting history.", len(seen.conflicts)),
+    ):
+        yield _gauge(f"hexhub_{name}", description, value)
 
 
 def _assistants(hub: Hub) -> Metric:

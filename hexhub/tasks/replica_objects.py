@@ -52,7 +52,8 @@ async def evict(storage: Storage, cache: ReplicaCache, size_max: int | None) -> 
 
 async def sweep(node: Node, cache: ReplicaCache) -> None:
     """Delete the cached objects that no row references."""
-    if cache.size and not (node.cut_off or node.former_member):
+    # Tables that were set aside may reference objects whose last copy is in this cache.
+    if cache.size and not (node.cut_off or node.former_member or node.set_aside()):
         await node.store.barrier()  # stale tables lack the newest references
         await cache.sweep(await table_scans.referenced_objects(node.store), older_than_s=GRACE_S)
 

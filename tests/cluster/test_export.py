@@ -6,7 +6,7 @@ import random
 import msgspec
 import pytest
 
-from cluster import export, log_entries, restore
+from cluster import export, history, log_entries, restore
 from cluster.export import END, START, Exporter, write_snapshot
 from tests.cluster.tables import Book, Note, increment, put
 
@@ -66,7 +66,9 @@ async def test_incremental_exports_equal_full_ones_and_restore_every_index(
     restore(tmp_path / "restored", tmp_path / "snapshot", name="n1")
     restored = await open_node(directory=tmp_path / "restored")
     with restored.store.view() as view:
-        assert raw_rows(view) == result.description
+        rows = raw_rows(view)
+    assert rows.pop(1)[0].startswith(history.PREFIX)  # the epoch of the restored cluster
+    assert rows == result.description
     assert await restored.store.transact(increment, "new") == 1
 
 

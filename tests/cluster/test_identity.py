@@ -59,7 +59,7 @@ async def resynchronized(members: Members, name: str, **more: Any) -> Node:
     node = members.nodes[name]
     await until(node.reopen_requested.is_set)
     assert "resynchronizing" in node.status().suspended
-    assert not (node.lease_valid() or node.allows_stale_reads() or node.status().quorum)
+    assert not any((node.lease_valid(), node.allows_stale_reads(), node.status().quorum))
     node = await restart(members, name, **more)
     await until(lambda: node.lease_valid() and not (members.root / name / resync.MARKER).exists())
     await node.store.barrier()
@@ -117,7 +117,7 @@ async def test_a_copy_of_a_sole_voter_does_not_take_its_replica(members, moved):
     await put(a, "two")
     await replica.store.barrier()
     assert names(replica) == {"one", "two"}
-    assert not (a.suspended or replica.suspended)
+    assert a.suspended == replica.suspended == ""
 
 
 async def test_a_copy_of_a_single_node_runs_under_another_name(members):
@@ -226,7 +226,7 @@ async def test_a_voter_rolled_back_to_a_single_node_resets_no_majority(members):
     await until(lambda: b.status().conflicts == c.status().conflicts == ("a",))
     await put(b, "two")
     await until(lambda: bool(a.status().conflicts))
-    assert not (a.suspended or b.suspended or c.suspended)
+    assert a.suspended == b.suspended == c.suspended == ""
     assert names(c) == {"one", "two"}
 
 
@@ -244,9 +244,13 @@ async def test_a_resynchronizing_voter_keeps_its_vote_and_abstains(members, monk
         await asyncio.gather(b.close(), c.close())
     c = await restart(members, "c")
     journal = c.raft.journal
-    assert (journal.identity.member, journal.getCurrentTerm(), journal.getVotedForNodeId()) == before
+    assert (
+        journal.identity.member,
+        journal.getCurrentTerm(),
+        journal.getVotedForNodeId(),
+    ) == before
     await until(lambda: a.raft.term >= before[1] + 2)  # it campaigns without success
-    assert not (a.leading or c.leading)
+    assert not any((a.leading, c.leading))
 
     await restart(members, "b")
     await until(lambda: not c.raft.abstains)

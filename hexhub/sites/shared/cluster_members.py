@@ -50,6 +50,11 @@ def state(
             "schema": node.store.schema_number,
             "waits_for": waiting_reason(seen),
             "refused": seen.refused,
+            "suspended": seen.suspended,
+            "duplicates": seen.duplicates,
+            "conflicts": seen.conflicts,
+            "rejoin_refusal": node.rejoin_refusal,
+            "set_aside": node.set_aside(),
         }
     return value
 
@@ -58,6 +63,10 @@ def out_of_service(hub: Hub) -> str | None:
     """Why a load balancer must not use this node, whatever its health; None if it may."""
     if hub.node.former_member:
         return "not a cluster member"
+    if hub.node.suspended:
+        return hub.node.suspended
+    if hub.node.rejoin_refusal:
+        return "this replica cannot rejoin its cluster; see hexhub cluster status"
     if hub.stopping.is_set():
         return "stopping"
     return "drained" if hub.node.drained else None

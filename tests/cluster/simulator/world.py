@@ -177,6 +177,8 @@ class World:
             frame = queue.popleft()
         if receiver in self.running:
             self.do(receiver, lambda: self.running[receiver].receive(sender, frame))
+        if receiver in self.running:
+            self.see_conflicts(receiver)
 
     # Members
 
@@ -286,6 +288,10 @@ class World:
             if other != member:
                 raise Broken(f"two leaders in term {raft.term}: {other} and {member}")
 
+    def see_conflicts(self, member: str) -> None:
+        if conflicts := self.running[member].divergence.conflicts:
+            raise Broken(f"{member} conflicts with {sorted(conflicts)} without a rollback")
+
     def noted(self, index: int, entry: bytes, done: Applied) -> None:
         if self.entries.setdefault(index, entry) != entry:
             raise Broken(f"two entries applied at {index}")
@@ -295,6 +301,11 @@ class World:
             if self.effects.setdefault(id, index) != index:
                 raise Broken(f"{id!r} took effect at {index} and at {self.effects[id]}")
 
+    def entry(self, id: bytes) -> bytes:
+        value = b"x" * self.chance.randrange(200)
+        word = log_entries.Commit((), (), (log_entries.Write(b"row" + id, value),))
+        return log_entries.join([log_entries.encode(log_entries.Proposal(id, word))])
+
     def write(self, member: str, *, revokes: bool) -> None:
         raft = self.running[member]
         if self.asked and self.chance.random() < 0.1:
@@ -302,9 +313,7 @@ class World:
         else:
             id = len(self.asked).to_bytes(16, "big")
             self.asked.append(id)
-        value = b"x" * self.chance.randrange(200)
-        word = log_entries.Commit((), (), (log_entries.Write(b"row" + id, value),))
-        entry = log_entries.join([log_entries.encode(log_entries.Proposal(id, word))])
+        entry = self.entry(id)
 
         def answered(done: Applied | None, certain: bool) -> None:
             if done is None:
