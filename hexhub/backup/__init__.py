@@ -58,6 +58,8 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
     """`wrapped` by a passphrase, or `none`."""
     tables_only: bool
     keys: dict[str, bytes]
+    epoch: int = 0
+    """Raised by each takeover, after which `applied` may be lower than in earlier backups."""
 
 
 class FileSum(msgspec.Struct, frozen=True):

@@ -1,14 +1,15 @@
-"""The names of scheduled backups, and the selection of one by time."""
+"""The names of scheduled backups, their order, and the selection of one."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
+from hexhub.backup import Header
 from hexhub.errors import NotFound
 
 STAMP = "%Y%m%dT%H%M%SZ"
@@ -72,14 +73,35 @@ def parse_time(text: str) -> datetime:
     raise ValueError("must be a date and time, such as 2026-01-31T14:30Z or 2026-01-31T15:30+01:00")
 
 
+def order(headers: Mapping[Entry, Header | None], owner: str) -> list[Entry]:
+    """Sort backups from the oldest data to the newest. An unreadable backup has no header.
+
+    Clocks can be wrong, so the log index decides within one history. A restore or rollback starts
+    another history with unrelated indexes: the owner's come last, and the others are in the order
+    of their takeovers and then of their clocks.
+    """
+    by_time = sorted(headers)
+    latest = {header.cluster: each.at for each in by_time if (header := headers[each])}
+    positions: dict[Entry, tuple[object, ...]] = {}
+    highest: tuple[object, ...] = ()
+    for entry in by_time:
+        # An unreadable backup follows all that are dated before it, so it is not silently skipped.
+        position = highest
+        if header := headers[entry]:
+            cluster = header.cluster
+            position = (cluster == owner, header.epoch, latest[cluster], cluster, header.applied)
+        positions[entry], highest = position, max(highest, position)
+    return sorted(by_time, key=positions.__getitem__)
+
+
 def select(
-    entries: Iterable[Entry], at: datetime | None, *, include_incomplete: bool
+    entries: Sequence[Entry], at: datetime | None, *, include_incomplete: bool
 ) -> tuple[Entry, int]:
-    """The newest backup at or before `at`, and the number of skipped incomplete ones.
+    """The last of the ordered backups at or before `at`, and the number of skipped incomplete ones.
 
     Raises NotFound.
     """
-    ordered = sorted(entries, reverse=True)
+    ordered = entries[::-1]
     candidates = [each for each in ordered if at is None or each.at <= at]
     for skipped, entry in enumerate(candidates):
         if entry.complete or include_incomplete:
@@ -89,6 +111,6 @@ def select(
     if ordered and at is not None:
         raise NotFound(
             f"no backup was created at or before {at.isoformat()}: "
-            f"the oldest is from {ordered[-1].at.isoformat()}"
+            f"the oldest is from {min(ordered).at.isoformat()}"
         )
     raise NotFound("no backups were found: check the location")

@@ -4,16 +4,21 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import AsyncIterator
+from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 
 from hexhub.backup import Progress, catalog, ignore_progress, read, write
 from hexhub.backup.catalog import ARCHIVE_SUFFIX, Entry
+from hexhub.backup.folder import BackupFolder
 from hexhub.backup.restore import FileBackup
 from hexhub.backup.schedule import IncompleteBackup, Schedule
+from hexhub.domain.operations import backups
 from hexhub.domain.operations.backups import Outcome
 from hexhub.errors import NotFound
+from hexhub.storage import ownership
+from hexhub.storage.fence import Destination
 
 
 @dataclass(kw_only=True)
@@ -32,7 +37,42 @@ class DirectorySchedule(Schedule):
         """Whether a backup is due, based on the newest file in the directory."""
         return self._is_due_after(catalog.list_directory(self.folder), now)
 
+    def _open_briefly(self) -> AbstractAsyncContextManager[BackupFolder]:
+        return nullcontext(BackupFolder(self.folder))
+
+    async def _stored_clusters(self) -> set[str]:
+        headers = await BackupFolder(self.folder).read_headers()
+        return {header.cluster for header in headers.values() if header}
+
+    async def _check_ownership(
+        self, destination: Destination, source: write.Source
+    ) -> ownership.Status:
+        """Check the markers, after adopting a directory from a release that wrote none."""
+        guard = self.ownership(source)
+        status = await guard.check(destination)
+        if status.state == "unclaimed" and guard.rule.is_member() and await self._is_ours(source):
+            await ownership.write_claim(destination, guard.rule.marker())
+            return await guard.check(destination)
+        return status
+
+    async def _is_ours(self, source: write.Source) -> bool:
+        """Whether this cluster is the last one that used the unmarked directory."""
+        rule, headers = self.ownership(source).rule, await BackupFolder(self.folder).read_headers()
+        ours = {rule.cluster, *rule.replaced_clusters()}
+        others = [each for each, h in headers.items() if h is None or h.cluster not in ours]
+        if not others:
+            return True
+        if not rule.has_releases():  # it may have backed itself up after a disaster
+            return False
+        # The others are leftovers if this hub has created a backup since, here or on another member.
+        with source.node.store.view() as view:
+            names = [each.file for each in backups.outcomes(view).values()]
+        created = [catalog.parse_name(name, ARCHIVE_SUFFIX) for name in names]
+        return any(each and each.at > max(others).at for each in (*headers, *created))
+
     async def _is_due(self, source: write.Source) -> bool:
+        # Another hub's backups do not count.
+        self.ownership(source).require_usable(await self.read_ownership(source))
         return await asyncio.to_thread(self.due, source.now())
 
     async def _create(self, source: write.Source, progress: Progress, rescan: bool) -> Outcome:
@@ -42,11 +82,13 @@ class DirectorySchedule(Schedule):
     async def create_backup(
         self, source: write.Source, progress: Progress = ignore_progress
     ) -> Path:
-        """Write an archive and delete all but the newest `keep`. Raises OSError, ClusterError.
+        """Write an archive and delete all but the newest `keep`. Raises OSError, NotOwner.
 
         If objects cannot be read, the file is retained and IncompleteBackup is raised.
         """
-        self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
+        folder, guard = BackupFolder(self.folder), self.ownership(source)
+        await self._check_ownership(folder, source)
+        await guard.begin_backup(folder)
         now = source.now()
         path = self.folder / catalog.format_name(now, ARCHIVE_SUFFIX, complete=False)
         missing: list[bytes] = []
@@ -60,23 +102,28 @@ class DirectorySchedule(Schedule):
         if not missing:
             name = catalog.format_name(now, ARCHIVE_SUFFIX, complete=True)
             path, self.last = path.rename(self.folder / name), now
-        await asyncio.to_thread(self._prune)
+        await self._prune(folder, source)
         if missing:
             raise IncompleteBackup(path.name, len(missing))
         return path
 
-    def _prune(self) -> None:
-        """Retain the newest `keep` files, and the newest complete backup.
+    async def _prune(self, folder: BackupFolder, source: write.Source) -> None:
+        """Retain this hub's newest `keep` files, and its newest complete backup.
 
-        That backup may hold the only copy of an object that the later ones lack.
+        That backup may hold the only copy of an object that the later ones lack. A file is deleted
+        only if its header names this cluster, or one that it replaced.
         """
-        entries = catalog.list_directory(self.folder)
+        guard, headers = self.ownership(source), await folder.read_headers()
+        await guard.require_owner(folder)
+        clusters = {guard.rule.cluster, *guard.rule.replaced_clusters()}
+        ours = {each: h for each, h in headers.items() if h and h.cluster in clusters}
+        entries = catalog.order(ours, guard.rule.cluster)
         complete = [each for each in entries if each.complete]
-        # `last` differs from the newest name if a wrong clock dated a file in the future.
+        # `last` is not the newest in log order after a rollback under an older release.
         last = self.last and self.last.replace(microsecond=0)
         for old in entries[: -self.keep]:
             if old not in complete[-1:] and old.at != last:
-                (self.folder / old.name).unlink(missing_ok=True)
+                await asyncio.to_thread((self.folder / old.name).unlink, missing_ok=True)
 
     def find(self, name: str) -> Path:
         """The backup with this file name. Raises NotFound for every other name."""

@@ -142,7 +142,7 @@ async def restore(backup: Backup, old: bytes, target: Target, progress: Progress
     )
     cluster = await _verify_and_rekey(made / CLUSTER, target, header, old)
     copied_tables.mark(made / CLUSTER)
-    if claims and not await backend.list_markers():
+    if claims and not await ownership.list_claims(backend):
         await ownership.write_claim(backend, ownership.Marker(cluster, target.node))
     with contextlib.suppress(FileNotFoundError):
         (target.data_dir / CLUSTER).rmdir()

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import AbstractAsyncContextManager, suppress
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import ClassVar
@@ -15,11 +15,14 @@ import structlog
 from cluster import ClusterError
 from hexhub.backup import Progress, ignore_progress
 from hexhub.backup.catalog import Entry
+from hexhub.backup.ownership import BackupOwnership, NotOwner, describe_problem
 from hexhub.backup.read import Summary
 from hexhub.backup.write import Source
 from hexhub.domain.operations import backups
 from hexhub.domain.operations.backups import BackupRunning, Outcome
 from hexhub.errors import HubError, NotFound, StateConflict
+from hexhub.storage.fence import Destination
+from hexhub.storage.ownership import Status
 from hexhub.task_runner import Task, describe
 
 RETRY_S = 60.0
@@ -42,6 +45,7 @@ class Schedule(ABC):
 
     incremental: ClassVar[bool] = False
     check_interval_s: ClassVar[float] = 60.0
+    token_pause_s: ClassVar[float] = 1.0
 
     every: timedelta
     keep: int
@@ -51,6 +55,8 @@ class Schedule(ABC):
     written_bytes: int = 0
     last: datetime | None = None
     _turn: asyncio.Lock = field(default_factory=asyncio.Lock)
+    _ownership: BackupOwnership | None = None
+    _resumed: asyncio.Event = field(default_factory=asyncio.Event)
 
     @property
     @abstractmethod
@@ -70,6 +76,51 @@ class Schedule(ABC):
 
     @abstractmethod
     async def _create(self, source: Source, progress: Progress, rescan: bool) -> Outcome: ...
+
+    @abstractmethod
+    def _open_briefly(self) -> AbstractAsyncContextManager[Destination]:
+        """Open the destination for a few requests."""
+
+    async def _stored_clusters(self) -> set[str]:
+        """The clusters whose backups a claim must take over, besides those in the markers."""
+        return set()
+
+    async def _check_ownership(self, destination: Destination, source: Source) -> Status:
+        return await self.ownership(source).check(destination)
+
+    def ownership(self, source: Source) -> BackupOwnership:
+        """The guard of the destination, for the source's node."""
+        if self._ownership is None or self._ownership.rule.node is not source.node:
+            self._ownership = BackupOwnership(source.node, source.now)
+        return self._ownership
+
+    async def read_ownership(self, source: Source) -> Status:
+        """Read the destination's ownership markers."""
+        async with self._open_briefly() as destination:
+            return await self._check_ownership(destination, source)
+
+    async def claim(self, source: Source, *, force: bool = False) -> None:
+        """Make this cluster the owner. The previous owner stops before its next change."""
+        found = await self._stored_clusters()
+        async with self._open_briefly() as destination:
+            await self.ownership(source).claim(destination, found, force=force)
+        self._resumed.set()
+
+    def ownership_task(self, source: Callable[[], Source]) -> Task:
+        """Return the task that checks the markers and advances the fencing token."""
+        ownership = self.ownership(source())
+        node = ownership.rule.node
+
+        async def step() -> None:
+            # A bucket is shared, so one member is enough to notice a copy.
+            if self.incremental and not node.leading and ownership.status.state == "owned":
+                return
+            if not node.replica:
+                async with self._open_briefly() as destination:
+                    status = await self._check_ownership(destination, source())
+                    await ownership.rule.renew(destination, status)
+
+        return ownership.rule.fence.task("backup_ownership", step, self.token_pause_s)
 
     async def run(
         self,
@@ -104,10 +155,21 @@ class Schedule(ABC):
     def task(self, source: Callable[[], Source]) -> Task:
         """Return the leader's task that creates due backups."""
 
+        refused = False
+
         async def step() -> None:
+            nonlocal refused
+            if refused and describe_problem(self.ownership(source()).status):
+                return  # `ownership_task` notices a takeover
+            refused = False
             try:
                 async with self._turn:  # a manual backup may be about to finish
                     due = await self._is_due(source())
+            except NotOwner as error:  # reported as the ownership state, not as a task failure
+                refused = True
+                structlog.get_logger().warning("backups are suspended", reason=str(error))
+                await self._record_failure(source(), error)
+                return
             except Exception as error:
                 await self._record_failure(source(), error)
                 raise
@@ -121,6 +183,7 @@ class Schedule(ABC):
             self.check_interval_s,
             initial_delay_s=0,
             leader_only=True,
+            wake=self._resumed,
             retry_s=RETRY_S if self.incremental else None,
         )
 
@@ -128,6 +191,10 @@ class Schedule(ABC):
         # A backup that a wrong clock dated far in the future must not suspend the schedule.
         entries = [each for each in entries if each.at - now < self.every]
         self.last = max((each.at for each in entries if each.complete), default=None)
+        # Until this hub has backed up after a takeover, a restore would select the replaced one.
+        began = self._ownership and self._ownership.rule.fence.read_ledger().epoch_began_at
+        if began and began <= now:
+            entries = [each for each in entries if each.at >= began.replace(microsecond=0)]
         # Incomplete backups count too, or one lost object would cause a backup at every check.
         return all(now - each.at >= self.every for each in entries)
 

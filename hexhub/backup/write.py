@@ -35,7 +35,7 @@ from hexhub.domain.core import encryption, objects, settings
 from hexhub.errors import HubError
 from hexhub.formats import signing_key
 from hexhub.schema import schema
-from hexhub.storage import Storage
+from hexhub.storage import Storage, ledger
 from hexhub.storage.replica_cache import bulk_reads
 
 CHUNK = 1 << 20
@@ -157,6 +157,7 @@ def build_header(
         secrets="none" if passphrase is None else "wrapped",
         tables_only=tables_only,
         keys=keys,
+        epoch=ledger.backup_epoch(view, status.cluster),
     )
 
 

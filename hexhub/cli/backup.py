@@ -250,9 +250,9 @@ def show_run(value: dict[str, Any], as_json: bool) -> None:
 @as_json
 @click.pass_obj
 def claim(options: Options, dry_run: bool, yes: bool, as_json: bool) -> None:
-    """Make this cluster the owner of its backup prefix in S3.
+    """Make this cluster the owner of its HEXHUB_BACKUP_DIR.
 
-    Run this after disaster recovery, and never in a drill. The previous owner can no longer create
+    `hexhub takeover` also claims the storage. Never run this in a drill. The previous owner can no longer create
     backups there, and its backups expire under this cluster's retention policy.
     """
     value = options.request("POST", "/backups/claim", body={"dry_run": True})
@@ -325,8 +325,8 @@ def restore(
     FILE may also be a directory or s3://BUCKET/PREFIX, which selects the newest backup there.
     The node must be stopped. Objects are written to the configured STORAGE_TYPE, so a backup of
     local storage can be restored to S3.
-    If a bucket or shared STORAGE_PATH already holds objects, the restored hub deletes nothing
-    there until you run `hexhub storage claim`.
+    The restored hub neither deletes from the original's storage nor writes to its backup
+    destination until you run `hexhub takeover`.
     Exit code 10: the hub was restored from a directory or bucket without the listed objects.
     """
     passphrase = _passphrase(passphrase_file)
@@ -339,8 +339,8 @@ def restore(
     value = execute("restore", work())
     word = "can be restored" if dry_run else "restored; start the node"
     text = f"{_format_summary(value)}\n{word}, data in {value['data_dir']}"
-    if isinstance(file, S3Url) and not dry_run:
-        text += "\nIf this hub replaces the original, resume backups with `hexhub backup claim`."
+    if not dry_run:
+        text += "\nIf this hub replaces the original, then run `hexhub takeover`."
     show(value, as_json, text)
     _report_missing(file, value)
 

@@ -14,6 +14,7 @@ import click
 
 from cluster import ClusterError
 from hexhub.backup import InvalidBackup, catalog
+from hexhub.backup.folder import BackupFolder
 from hexhub.backup.incremental.bucket import MANIFESTS, BackupBucket, BucketUnavailable, connect
 from hexhub.backup.incremental.download import BucketBackup
 from hexhub.backup.restore import Backup, FileBackup
@@ -22,6 +23,7 @@ from hexhub.cli.node import Failed, Options
 from hexhub.errors import HubError, NotFound
 from hexhub.formats import s3_url
 from hexhub.formats.s3_url import S3Url
+from hexhub.storage import ownership
 
 T = TypeVar("T")
 CORRUPT = 7
@@ -56,18 +58,21 @@ class Selection:
         if isinstance(location, S3Url):
             async with _connect(options, location) as bucket:
                 # Backups share their blobs, so no earlier one has an object that a later one lacks.
-                name = self._choose(await bucket.entries(), include_incomplete=True)
+                name = await self._choose(bucket, include_incomplete=True)
                 backup = BucketBackup(bucket, await bucket.read_manifest(name))
                 yield f"{location}/{MANIFESTS}{name}", backup
             return
         if location.is_dir():
-            entries = catalog.list_directory(location)
-            location /= self._choose(entries, include_incomplete=self.include_incomplete)
+            folder = BackupFolder(location)
+            location /= await self._choose(folder, include_incomplete=self.include_incomplete)
         elif self.at is not None:
             raise Failed("--at requires a directory or an S3 URL instead of a file", 2)
         yield str(location), FileBackup(location)
 
-    def _choose(self, entries: list[catalog.Entry], *, include_incomplete: bool) -> str:
+    async def _choose(
+        self, source: BackupBucket | BackupFolder, *, include_incomplete: bool
+    ) -> str:
+        entries = catalog.order(await source.read_headers(), await ownership.read_owner(source))
         entry, skipped = catalog.select(entries, self.at, include_incomplete=include_incomplete)
         if self.at is None and len(entries) > 1 and entry.at > now() + CLOCK_TOLERANCE:
             raise Failed(

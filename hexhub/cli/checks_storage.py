@@ -6,8 +6,10 @@ from collections.abc import Iterator
 
 from hexhub.cli.checks_local import Finding
 from hexhub.cli.node import Failed, Options
+from hexhub.storage.ownership import RESTORE_ADVICE, describe_empty_hub
 
 CLAIM = "if no other cluster uses this storage, run `hexhub storage claim`"
+TAKEOVER = "stop all but one copy of this hub, then run `hexhub takeover` on the remaining one"
 REVIEW = "review `hexhub storage sweep --dry-run`, then run `hexhub storage sweep`"
 
 
@@ -46,7 +48,11 @@ def _check_collection(options: Options) -> Iterator[Finding]:
     except Failed as error:
         yield Finding(about, "note", f"not checked: {error}")
         return
-    if status["problem"]:
+    if status.get("needs_restore"):
+        yield Finding("storage", "bad", describe_empty_hub("the storage"), RESTORE_ADVICE)
+    elif status.get("diverged"):
+        yield Finding(about, "bad", f"disabled: {status['problem']}", TAKEOVER)
+    elif status["problem"]:
         yield Finding(about, "note", f"disabled: {status['problem']}", CLAIM)
     elif status["halted"]:
         yield Finding(about, "bad", f"halted: {status['halted']}", REVIEW)

@@ -107,6 +107,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "storage migration start": ("--to s3",),
     "storage sweep": ("--dry-run",),
     "storage verify": ("--deep --repair",),
+    "takeover": ("--dry-run",),
     "user create": ("mara --email mara@example.com --admin",),
     "user password": ("mara --password-stdin < password.txt",),
     "publish": ("build/core-1.2.0.tar --hub https://hub.example.com --organization acme",),

@@ -34,6 +34,7 @@ from hexhub.schema import (
     Token,
     User,
 )
+from hexhub.storage import ledger
 
 if TYPE_CHECKING:
     from cluster import Store
@@ -105,6 +106,8 @@ def _affected_slots(change: Change) -> Iterator[int]:
                 yield slot_for(PUBLIC, key[1])
         elif record is Setting and key[0] in (backups.BACKUPS, backups.BACKUP_LEASE):
             continue  # every backup writes these, and no cached value depends on them
+        elif record is Setting and key[0].startswith(ledger.PREFIX):
+            continue
         elif record in GLOBAL_TABLES:
             yield EVERYTHING
         elif record in PER_ROW_TABLES:

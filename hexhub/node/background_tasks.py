@@ -60,6 +60,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         yield LimitExchange(streams, config.node_name, members, hub.limits).task()
     if hub.backups is not None:
         yield hub.backups.task(hub.backup_source)
+        yield hub.backups.ownership_task(hub.backup_source)
     if hub.mirror is not None:
         yield from hub.mirror.tasks()
 

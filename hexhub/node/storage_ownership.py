@@ -13,7 +13,7 @@ from hexhub.domain.core import objects
 from hexhub.local.mounts import mount_point
 from hexhub.storage import Storage
 from hexhub.storage.backends import backend_of
-from hexhub.storage.ownership import Ownership
+from hexhub.storage.ownership import Ownership, Rule
 
 SAMPLE_SIZE = 10
 PREDECESSOR = "predecessor"
@@ -22,13 +22,11 @@ PREDECESSOR = "predecessor"
 class _Tenant:
     def __init__(self, node: Node) -> None:
         self._node = node
-        self.cluster = node.status().cluster
-        self.node = node.settings.name
-        if self.predecessor() == self.cluster:  # a file-level copy joined its original
+        if self.predecessor() == node.status().cluster:  # a file-level copy joined its original
             self.set_predecessor(None)
 
-    def is_member(self) -> bool:
-        return not (self._node.removed or self._node.former_member)
+    def is_copy(self) -> bool:
+        return is_copy(self._node)
 
     def own_objects(self) -> list[bytes]:
         if is_copy(self._node):
@@ -49,7 +47,8 @@ class _Tenant:
 def enforce(config: Config, node: Node, storage: Storage, now: Callable[[], datetime]) -> Ownership:
     """Install the ownership policy that guards writes and deletions in `storage`, and return it."""
     backend = backend_of(storage)
-    ownership = Ownership(backend, _Tenant(node), now, private=is_private(config))
+    rule = Rule(node, "storage", now)
+    ownership = Ownership(backend, rule, _Tenant(node), private=is_private(config))
     backend.guard.policy = ownership
     return ownership
 

@@ -13,7 +13,6 @@ from hexhub.task_runner import Task
 from hexhub.tasks import garbage_collection, replica_objects, storage_integrity
 
 PROBE_INTERVAL_S = 3.0
-OWNERSHIP_INTERVAL_S = 30.0
 REPAIR_INTERVAL_S = 300.0
 FIRST_SCRUB_S = 60.0
 SCAN_RETRY_S = 60.0
@@ -22,8 +21,7 @@ SCAN_RETRY_S = 60.0
 def configured(hub: Hub, config: Config) -> Iterator[Task]:
     """Yield the background tasks that maintain this node's storage."""
     collector, integrity = hub.files.collector, hub.files.integrity
-    ownership = collector.ownership
-    yield Task("storage_ownership", ownership.refresh, OWNERSHIP_INTERVAL_S, initial_delay_s=0)
+    yield collector.ownership.task()
     yield Task(
         "storage_sweep",
         collector.run_scheduled,

@@ -1,9 +1,11 @@
-"""Records which cluster owns a bucket prefix or directory, and allows only that cluster to delete.
+"""The ownership rule for storage and backup destinations: only the owner deletes or backs up.
 
-Two kinds of marker are stored in `.hexhub/` next to the objects:
+These markers are stored next to the objects or backups:
 
-    owner             the cluster that may delete objects
-    writer-CLUSTER    one per cluster that stores objects here, written before its first object
+    owner                 the cluster that may delete
+    writer-CLUSTER        one per cluster that stores objects here, written before its first object
+    writer-CLUSTER-copy   a second history of the owner, such as a clone, uses the destination
+    fence                 the owner's fencing token (see fence.py)
 
 A cluster deletes only while it is the owner and the only writer. Two clusters that claim at the same
 moment therefore block each other, and no conditional write is needed (not every S3 server has one).
@@ -13,26 +15,40 @@ Leaving, restoring and recovering all generate a new cluster ID.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
-from dataclasses import dataclass
+from asyncio import sleep
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Literal, Protocol, TypeAlias
 
 import msgspec
 import structlog
 
+from cluster import ClusterError, Node, markers
 from hexhub.errors import StateConflict
+from hexhub.schema import Release
+from hexhub.storage.fence import Destination, Fence
+from hexhub.storage.ledger import Kind
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.s3 import S3Storage
+from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from hexhub.storage.custom import CustomStorage
 
 Backend: TypeAlias = "LocalStorage | S3Storage | CustomStorage"
-State: TypeAlias = Literal["owned", "empty", "shared", "foreign", "unclaimed", "unknown"]
+State: TypeAlias = Literal["owned", "empty", "shared", "foreign", "unclaimed", "stale", "unknown"]
 
 OWNER = "owner"
 WRITER = "writer-"
+COPY = "-copy"
+EMPTY_PREDECESSOR = "empty-predecessor"
+TOKEN_PAUSE_S = 1.0
+RESTORE_ADVICE = (
+    "If the original hub was lost, stop this node and run `hexhub backup restore`. "
+    "Otherwise join its cluster, or configure another location"
+)
 
 
 class DeletionRefused(StateConflict):
@@ -55,27 +71,159 @@ class Status:
     state: State
     owner: Marker | None = None
     other_writers: tuple[Marker, ...] = ()
+    needs_restore: bool = False
+    """Whether a hub without releases found the data of another hub."""
+
+    @property
+    def diverged(self) -> bool:
+        """Whether two histories of the owner use the destination."""
+        clusters = {each.cluster for each in self.other_writers}
+        copied = self.state == "shared" and self.owner and self.owner.cluster in clusters
+        return self.state == "stale" or bool(copied)
+
+    def displaced(self, cluster: str) -> list[Marker]:
+        """The other clusters, and the copy of this one, that its claim would unregister."""
+        owners = [self.owner] if self.owner and self.owner.cluster != cluster else []
+        return list({each.cluster: each for each in (*owners, *self.other_writers)}.values())
 
     @property
     def problem(self) -> str | None:
         """Why this cluster must not delete objects, or None."""
         writers = ", ".join(map(str, self.other_writers))
         return {
-            "shared": f"the storage has a second writer: {writers}",
+            "shared": f"the storage has a second writer: {writers}"
+            + (", a copy of this hub" if self.diverged else ""),
+            "stale": "this hub is a stale copy: the storage was used with newer or different data",
             "foreign": f"the storage is owned by {self.owner}",
             "unclaimed": "the storage has no owner and held objects before this cluster used it",
-            "unknown": "the ownership marker has not been read",
+            "unknown": "the ownership marker has not been verified",
         }.get(self.state)
+
+
+class Rule:
+    """Applies the ownership rule to one node's storage, or to its backup destination."""
+
+    def __init__(self, node: Node, kind: Kind, now: Callable[[], datetime]) -> None:
+        self.node = node
+        self._kind = kind
+        self.now = now
+        self.fence = Fence(node, kind)
+        self.cluster = self.fence.cluster
+        self.copy_marker = WRITER + self.cluster + COPY
+
+    def marker(self) -> Marker:
+        """This cluster's marker."""
+        return Marker(self.cluster, self.node.settings.name, self.now())
+
+    def is_member(self) -> bool:
+        """Whether this node still belongs to the cluster."""
+        return not (self.node.removed or self.node.former_member)
+
+    def has_releases(self) -> bool:
+        """Whether the hub hosts a release."""
+        with self.node.store.view() as view:
+            return next(view.scan(Release), None) is not None
+
+    def replaced_clusters(self) -> set[str]:
+        """The clusters whose data this one has inherited."""
+        return {*self.fence.read_ledger().replaced, *filter(None, [self._empty_predecessor()])}
+
+    def _empty_predecessor(self) -> str | None:
+        found = markers.read(self.node.settings.directory, EMPTY_PREDECESSOR)
+        return None if found == self.cluster else found
+
+    async def check(self, destination: Destination, *, is_copy: bool) -> Status:
+        """Determine this cluster's status. `is_copy`: the tables were restored or recovered."""
+        status = await evaluate(destination, self.cluster)
+        if status.state == "foreign" and self.is_member() and self._replaces(status.owner):
+            # The takeover ran on another member, which has a different directory.
+            await write_claim(destination, self.marker())
+            for each in filter(self._replaces, (status.owner, *status.other_writers)):
+                assert each is not None
+                await destination.delete_marker(WRITER + each.cluster)
+            status = await evaluate(destination, self.cluster)
+        if status.state in ("owned", "shared"):
+            try:
+                if await self.fence.is_stale(destination):
+                    status = await self._object(destination, status)
+            except ClusterError:
+                return Status("unknown", status.owner, status.other_writers)
+        if status.state in ("foreign", "unclaimed", "stale") and not is_copy:
+            lost = not self.has_releases() and not await destination.is_empty()
+            return replace(status, needs_restore=lost)
+        return status
+
+    def _replaces(self, marker: Marker | None) -> bool:
+        if marker is None:
+            return False
+        at = self.fence.read_ledger().replaced.get(marker.cluster)
+        # A later marker means that the replaced cluster has claimed the destination back.
+        taken_over = at is not None and (marker.since is None or marker.since < at)
+        return taken_over or marker.cluster == self._empty_predecessor()
+
+    async def _object(self, destination: Destination, status: Status) -> Status:
+        """Register this stale history as a second writer, which also blocks the other one.
+
+        Either history may reference objects that the other considers garbage. Backups are
+        self-contained, so only a hub that was overtaken while it ran stops the other's backups.
+        """
+        objects = self._kind == "storage" or self.fence.overtaken
+        if objects and self.is_member() and not await destination.read_marker(self.copy_marker):
+            await destination.write_marker(self.copy_marker, msgspec.json.encode(self.marker()))
+            if not await self.fence.is_stale(destination):  # another member has just taken over
+                await destination.delete_marker(self.copy_marker)
+                return await evaluate(destination, self.cluster)
+        others = tuple(each for each in status.other_writers if each.cluster != self.cluster)
+        return Status("stale", status.owner, others)
+
+    async def renew(self, destination: Destination, status: Status) -> None:
+        """Advance the token of an owner whose data has changed. `status` was just checked."""
+        if status.state in ("owned", "shared") and self.is_member() and not self.node.replica:
+            with suppress(ClusterError):  # without a quorum, the data does not change either
+                await self.fence.advance(destination)
+
+    async def confirm(
+        self, destination: Destination, check: Callable[[], Awaitable[Status]], *, force: bool
+    ) -> Status:
+        """Check the status and advance the token, before a deletion or backup."""
+        if (status := await check()).state == "owned":
+            await self.fence.advance(destination, force=force)
+            if remaining_s := self.fence.probation_s():
+                await sleep(remaining_s)
+                return await check()
+        return status
+
+    async def claim(self, destination: Destination, before: Status, found: set[str]) -> None:
+        """Take ownership. `found` names further clusters whose data is at the destination."""
+        displaced = found | {each.cluster for each in before.displaced(self.cluster)}
+        displaced.discard(self.cluster)
+        supersede = before.state not in ("owned", "empty")
+        await self.fence.record_takeover(destination, displaced, self.now(), supersede=supersede)
+        await self.fence.advance(destination, force=True)
+        if before.state != "owned":
+            await take_over(destination, self.marker())
+
+
+def describe_empty_hub(location: str) -> str:
+    """The problem of a status with `needs_restore`."""
+    return f"this hub has no releases, but {location} holds the data of another hub"
+
+
+def require_claimable(status: Status, location: str, *, force: bool) -> None:
+    """Raise StateConflict if a claim would let an empty hub delete another hub's data."""
+    # After a disaster, replacement nodes may have started before anyone ran a restore.
+    if status.needs_restore and not force:
+        raise StateConflict(
+            f"{describe_empty_hub(location)}. {RESTORE_ADVICE}. "
+            "To let that data expire instead, run `hexhub takeover --force`."
+        )
 
 
 class Tenant(Protocol):
     """The cluster that uses the storage."""
 
-    cluster: str
-    node: str
-
-    def is_member(self) -> bool:
-        """Whether this node still belongs to the cluster."""
+    def is_copy(self) -> bool:
+        """Whether the tables were restored or recovered from another cluster."""
         ...
 
     def own_objects(self) -> list[bytes]:
@@ -91,21 +239,21 @@ class Tenant(Protocol):
 
 
 class Ownership:
-    """`private`: the storage is part of this node's data directory, so it needs no marker until
+    """Guards a node's object storage.
+
+    `private`: the storage is part of this node's data directory, so it needs no marker until
     another cluster leaves one there.
     """
 
-    def __init__(
-        self, backend: Backend, tenant: Tenant, now: Callable[[], datetime], *, private: bool
-    ) -> None:
+    def __init__(self, backend: Backend, rule: Rule, tenant: Tenant, *, private: bool) -> None:
         self._backend = backend
+        self._rule = rule
         self._tenant = tenant
-        self._now = now
         self._private = private
-        self._writer = WRITER + tenant.cluster
+        self._writer = WRITER + rule.cluster
         self._is_writer = False
         self._lock = asyncio.Lock()
-        self.cluster = tenant.cluster
+        self.cluster = rule.cluster
         self.status = Status("owned" if private else "unknown")
         """The result of the last check, for reporting. Deletion always checks again."""
 
@@ -114,16 +262,24 @@ class Ownership:
         if self._private:
             return
         # Never cached: a claim by another cluster deletes the marker at any time.
-        if await self._backend.read_marker(self._writer) is None:
+        name = self._rule.copy_marker if self.status.state == "stale" else self._writer
+        if await self._backend.read_marker(name) is None:
             await self.refresh(writing=True)
         self._is_writer = True
 
     async def require_exclusive(self) -> None:
         """Raise DeletionRefused unless this cluster is the owner and the only writer."""
         self.require_member()
-        if problem := (await self.refresh()).problem:
+        status = await self.refresh()
+        if status.owner is not None and not status.problem:
+            status = await self._rule.confirm(self._backend, self.refresh, force=False)
+        if status.needs_restore:
             raise DeletionRefused(
-                f"objects cannot be deleted: {problem}. If no other cluster uses this storage, "
+                f"objects cannot be deleted: {describe_empty_hub('the storage')}. {RESTORE_ADVICE}."
+            )
+        if status.problem:
+            raise DeletionRefused(
+                f"objects cannot be deleted: {status.problem}. If no other hub uses this storage, "
                 "run `hexhub storage claim`."
             )
 
@@ -131,14 +287,24 @@ class Ownership:
         """Read the markers, and claim the storage automatically where that is safe."""
         async with self._lock:
             await self._succeed_predecessor()
-            names = await self._backend.list_markers()
+            names = await list_claims(self._backend)
             if self._private and not names:
                 return self._update(Status("owned"))
             if self._writer in names:
                 self._is_writer = True
-            elif self._tenant.is_member() and await self._register(names, writing=writing):
-                names = await self._backend.list_markers()
-            return self._update(await evaluate(self._backend, self.cluster, names))
+            elif self._rule.is_member():
+                await self._register(names, writing=writing)
+            is_copy = self._tenant.is_copy()
+            return self._update(await self._rule.check(self._backend, is_copy=is_copy))
+
+    def task(self) -> Task:
+        """Return the task that checks the markers and advances the fencing token."""
+
+        async def step() -> None:
+            if (status := await self.refresh()).owner is not None:
+                await self._rule.renew(self._backend, status)
+
+        return self._rule.fence.task("storage_ownership", step, TOKEN_PAUSE_S)
 
     async def dissolve(self) -> None:
         """Record that this cluster ends, because its only member joins another one.
@@ -146,50 +312,57 @@ class Ownership:
         It may still store objects until it closes, so its markers are replaced after the restart.
         """
         await asyncio.to_thread(self._tenant.set_predecessor, self.cluster)
+        if not self._rule.has_releases():  # its backups are worthless, so they may expire
+            directory = self._rule.node.settings.directory
+            await asyncio.to_thread(markers.write, directory, EMPTY_PREDECESSOR, self.cluster)
 
     async def _succeed_predecessor(self) -> None:
         """Replace the markers of a dissolved cluster, which would block deletion indefinitely."""
         predecessor = self._tenant.predecessor()
-        if predecessor in (None, self.cluster) or not self._tenant.is_member():
+        if predecessor in (None, self.cluster) or not self._rule.is_member():
             return
-        if (await _read(self._backend, OWNER)).cluster == predecessor:
-            await write_claim(self._backend, self._marker())
+        if await read_owner(self._backend) == predecessor:
+            await write_claim(self._backend, self._rule.marker())
         await self._backend.delete_marker(f"{WRITER}{predecessor}")
         await asyncio.to_thread(self._tenant.set_predecessor, None)
 
-    async def _register(self, names: list[str], *, writing: bool) -> bool:
-        """Write this cluster's markers if it uses the storage. Returns whether it does.
+    async def _register(self, names: list[str], *, writing: bool) -> None:
+        """Write this cluster's markers if it uses the storage.
 
         The automatic claim is decided only here, before the first write. Afterwards a newcomer
         references stored objects too, and would look like an upgraded cluster.
         """
         established = self._private or await self._stored_objects_before()
         if not (established or writing or self._is_writer):
-            return False
+            return
         # Another member may have registered and stored an object since `names` was listed.
         first_use = not self._is_writer and await self._backend.read_marker(self._writer) is None
         if OWNER not in names and ((established and first_use) or await self._backend.is_empty()):
             await self._write(OWNER)
         await self._write(self._writer)
         self._is_writer = True
-        return True
 
     async def _stored_objects_before(self) -> bool:
         sample = self._tenant.own_objects()
         return len(await self._backend.missing(sample)) < len(sample)
 
-    async def claim(self) -> Status:
+    async def claim(self, *, force: bool = False) -> Status:
         """Take ownership and unregister all other writers. A running writer registers again."""
         self.require_member()
+        before = await self.refresh()
+        require_claimable(before, "the storage", force=force)
         async with self._lock:
-            if not self._private or await self._backend.list_markers():
-                await take_over(self._backend, self._marker())
+            if self._private and before == Status("owned"):  # other members may have markers
+                now = self._rule.now()
+                await self._rule.fence.record_takeover(self._backend, set(), now, supersede=False)
+            else:
+                await self._rule.claim(self._backend, before, set())
         structlog.get_logger().warning("storage claimed", cluster=self.cluster)
         return await self.refresh()
 
     def require_member(self) -> None:
         """Raise DeletionRefused if this node is no longer a cluster member."""
-        if not self._tenant.is_member():
+        if not self._rule.is_member():
             raise DeletionRefused(
                 "this node is no longer a cluster member: run the command on a member"
             )
@@ -200,16 +373,13 @@ class Ownership:
         self.status = status
         return status
 
-    def _marker(self) -> Marker:
-        return Marker(self.cluster, self._tenant.node, self._now())
-
     async def _write(self, name: str) -> None:
-        await self._backend.write_marker(name, msgspec.json.encode(self._marker()))
+        await self._backend.write_marker(name, msgspec.json.encode(self._rule.marker()))
 
 
-async def _read(backend: Backend, name: str) -> Marker:
+async def _read(destination: Destination, name: str) -> Marker:
     try:
-        return msgspec.json.decode(await backend.read_marker(name) or b"", type=Marker)
+        return msgspec.json.decode(await destination.read_marker(name) or b"", type=Marker)
     except (msgspec.DecodeError, UnicodeDecodeError):
         return Marker("unknown")  # an unreadable marker counts as another cluster's
 
@@ -218,32 +388,44 @@ def _other_writers(cluster: str, names: list[str]) -> list[str]:
     return sorted(name for name in names if name.startswith(WRITER) and name != WRITER + cluster)
 
 
-async def evaluate(backend: Backend, cluster: str, names: list[str]) -> Status:
-    """Determine a cluster's status from the markers with these names."""
-    others = tuple([await _read(backend, name) for name in _other_writers(cluster, names)])
+async def list_claims(destination: Destination) -> list[str]:
+    """The names of the owner and writer markers."""
+    names = await destination.list_markers()
+    return [name for name in names if name == OWNER or name.startswith(WRITER)]
+
+
+async def read_owner(destination: Destination) -> str:
+    """The ID of the owning cluster, or `unknown`."""
+    return (await _read(destination, OWNER)).cluster
+
+
+async def evaluate(destination: Destination, cluster: str) -> Status:
+    """Determine a cluster's status from the owner and writer markers."""
+    names = await list_claims(destination)
+    others = tuple([await _read(destination, name) for name in _other_writers(cluster, names)])
     if OWNER not in names:
-        empty = not others and await backend.is_empty()
+        empty = not others and await destination.is_empty()
         return Status("empty" if empty else "unclaimed", None, others)
-    owner = await _read(backend, OWNER)
+    owner = await _read(destination, OWNER)
     if owner.cluster != cluster:
         return Status("foreign", owner, others)
     return Status("shared" if others else "owned", owner, others)
 
 
-async def take_over(backend: Backend, marker: Marker) -> None:
+async def take_over(destination: Destination, marker: Marker) -> None:
     """Record a cluster as the owner, and unregister all other writers."""
-    names = await backend.list_markers()
-    await write_claim(backend, marker)
+    names = await destination.list_markers()
+    await write_claim(destination, marker)
     for name in _other_writers(marker.cluster, names):
-        await backend.delete_marker(name)
+        await destination.delete_marker(name)
 
 
-async def is_unused(backend: Backend) -> bool:
+async def is_unused(destination: Destination) -> bool:
     """Whether the storage holds neither objects nor markers."""
-    return not await backend.list_markers() and await backend.is_empty()
+    return not await list_claims(destination) and await destination.is_empty()
 
 
-async def write_claim(backend: Backend, marker: Marker) -> None:
+async def write_claim(destination: Destination, marker: Marker) -> None:
     """Record a cluster as a writer and as the owner."""
     for name in (WRITER + marker.cluster, OWNER):
-        await backend.write_marker(name, msgspec.json.encode(marker))
+        await destination.write_marker(name, msgspec.json.encode(marker))

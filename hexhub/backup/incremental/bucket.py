@@ -11,8 +11,9 @@ from typing import NamedTuple, Self, TypeVar
 
 import msgspec
 
-from hexhub.backup import SMALL_MAX, InvalidBackup, catalog
+from hexhub.backup import SMALL_MAX, Header, InvalidBackup, catalog
 from hexhub.backup.incremental import manifest
+from hexhub.backup.incremental.checksums import for_each
 from hexhub.errors import NotFound, Unavailable
 from hexhub.storage import s3_client
 from hexhub.storage.damage import Damaged
@@ -110,6 +111,21 @@ class BackupBucket(S3Storage):
         if data is None:
             raise NotFound("Backup not found.")
         return manifest.decode(name, data)
+
+    async def read_headers(self) -> dict[catalog.Entry, Header | None]:
+        """The header of every backup; None if its manifest is unreadable."""
+        headers: dict[catalog.Entry, Header | None] = {}
+
+        async def read(entry: catalog.Entry) -> None:
+            try:
+                headers[entry] = (await self.read_manifest(entry.name)).header
+            except InvalidBackup:
+                headers[entry] = None
+            except NotFound:  # just pruned
+                pass
+
+        await for_each(await self.entries(), read)
+        return headers
 
     async def write_manifest(self, name: str, data: bytes) -> None:
         await self._write_key(self._key_of(MANIFESTS + name), data)

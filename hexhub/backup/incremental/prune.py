@@ -7,16 +7,16 @@ intent before it confirms its lease, and pruning treats an intent like the backu
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import datetime, timedelta
+from datetime import date, datetime, timedelta
 from typing import TypeVar
 
-from hexhub.backup import InvalidBackup
+from hexhub.backup import InvalidBackup, catalog
 from hexhub.backup.catalog import Entry
 from hexhub.backup.incremental.bucket import INTENTS, BackupBucket
 from hexhub.backup.incremental.checksums import ChecksumSet, for_each
 from hexhub.backup.incremental.exclusion import Lease
 from hexhub.backup.incremental.inventory import Inventory
-from hexhub.backup.incremental.manifest import split_checksums
+from hexhub.backup.incremental.manifest import Manifest, split_checksums
 from hexhub.derived import time_slices
 from hexhub.storage.s3 import DELETE_BATCH_SIZE
 
@@ -27,12 +27,17 @@ RETAIN_ALL = timedelta(hours=24)
 def select_retained(entries: list[Entry], now: datetime, days: int) -> set[Entry]:
     """All backups of the last 24 hours, and the last one of each of `days` days with backups.
 
+    `entries` are in log order. Both that order and the clock may name the last backup of a day.
     Complete backups are also counted separately, so that incomplete ones never displace them.
     """
     retained = {each for each in entries if now - each.at < RETAIN_ALL}
-    past = sorted(each for each in entries if each.at <= now)
-    for group in (past, [each for each in past if each.complete]):
-        retained.update(list({each.at.date(): each for each in group}.values())[-days:])
+    in_log_order = [each for each in entries if each.at <= now]
+    for past in (in_log_order, sorted(in_log_order)):
+        for group in (past, [each for each in past if each.complete]):
+            last_of_day: dict[date, Entry] = {}
+            for each in reversed(group):
+                last_of_day.setdefault(each.at.date(), each)
+            retained.update(list(last_of_day.values())[:days])
     return retained
 
 
@@ -43,7 +48,14 @@ async def prune(
 
     Deletes nothing unless every manifest, and every page of a retained one, can be read.
     """
-    entries = await bucket.entries()
+    manifests: dict[Entry, Manifest] = {}
+
+    async def read_manifest(entry: Entry) -> None:
+        manifests[entry] = await bucket.read_manifest(entry.name)
+
+    await for_each(await bucket.entries(), read_manifest)
+    headers = {entry: backup.header for entry, backup in manifests.items()}
+    entries = catalog.order(headers, lease.owner.cluster)
     now = next((each.at for each in entries if each.name == newest), None)
     if now is None:
         raise InvalidBackup(f"the bucket does not list {newest}, so its listing is unreliable")
@@ -52,9 +64,11 @@ async def prune(
     announced = retained.intersection(intents) | {
         each
         for each in set(intents).difference(entries)
-        if each in select_retained([*entries, each], now, days)
+        if each in select_retained(sorted([*entries, each]), now, days)
     }
-    needed = await _mark(bucket, entries, retained, announced)
+    pages = {page for each in retained for page in manifests[each].pages}
+    manifests.clear()
+    needed = await _mark(bucket, pages, announced)
     # Manifests go first, so that an interruption never leaves one without its blobs.
     for delete, expired in (
         (bucket.delete_manifest, [each.name for each in entries if each not in retained]),
@@ -67,18 +81,10 @@ async def prune(
         await stored.delete(bucket, lease, keys)
 
 
-async def _mark(
-    bucket: BackupBucket, entries: list[Entry], retained: set[Entry], announced: set[Entry]
-) -> ChecksumSet:
-    """The blobs of the retained and the announced backups."""
-    pages: set[bytes] = set()
+async def _mark(bucket: BackupBucket, pages: set[bytes], announced: set[Entry]) -> ChecksumSet:
+    """The blobs of the retained backups, which have these pages, and of the announced ones."""
     announced_pages: set[bytes] = set()
     needed = ChecksumSet()
-
-    async def mark_manifest(entry: Entry) -> None:
-        backup = await bucket.read_manifest(entry.name)
-        if entry in retained:
-            pages.update(backup.pages)
 
     async def mark_intent(entry: Entry) -> None:
         announced_pages.update(await bucket.read_intent(entry.name))
@@ -93,7 +99,6 @@ async def _mark(
         referenced = split_checksums(checksum + page.chunks + page.objects)
         await time_slices.gather(map(needed.add, referenced))
 
-    await for_each(entries, mark_manifest)
     await for_each(announced, mark_intent)
     await for_each(pages | announced_pages, mark_page)
     return needed

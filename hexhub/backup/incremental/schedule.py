@@ -53,6 +53,7 @@ class BucketSchedule(Schedule):
 
     incremental: ClassVar[bool] = True
     check_interval_s: ClassVar[float] = 5.0
+    token_pause_s: ClassVar[float] = 5.0
 
     bucket: Bucket
     scratch: Path
@@ -64,21 +65,11 @@ class BucketSchedule(Schedule):
         return str(S3Url(self.bucket.name, self.bucket.prefix))
 
     async def entries(self) -> list[Entry]:
-        async with self._connect_briefly() as bucket:
+        async with self._open_briefly() as bucket:
             return await bucket.entries()
 
-    async def read_ownership(self, source: Source) -> ownership.Status:
-        """Read the destination's ownership markers."""
-        async with self._connect_briefly() as bucket:
-            return await exclusion.read_status(bucket, exclusion.own_marker(source).cluster)
-
-    async def claim(self, source: Source) -> None:
-        """Make this cluster the owner. The previous owner stops before its next change."""
-        async with self._connect_briefly() as bucket:
-            await ownership.take_over(bucket, exclusion.own_marker(source))
-
     @asynccontextmanager
-    async def _connect_briefly(self) -> AsyncIterator[BackupBucket]:
+    async def _open_briefly(self) -> AsyncIterator[BackupBucket]:
         """Connect for a waiting user, who should not sit through all of the SDK's retries."""
         try:
             async with connect(self.bucket) as bucket, asyncio.timeout(LOOKUP_TIMEOUT_S):
@@ -94,13 +85,17 @@ class BucketSchedule(Schedule):
         if not self._is_due_after(self._known, source.now()):
             return False
         async with connect(self.bucket) as bucket:
-            await exclusion.require_owner(bucket, source)  # another hub's backups do not count
+            # Another hub's backups do not count.
+            await self.ownership(source).require_owner(bucket)
             self._known = await bucket.entries()
         return self._is_due_after(self._known, source.now())
 
     async def _create(self, source: Source, progress: Progress, rescan: bool) -> Outcome:
         before = self.written_bytes
-        async with connect(self.bucket) as bucket, exclusion.hold(bucket, source) as lease:
+        async with (
+            connect(self.bucket) as bucket,
+            exclusion.hold(bucket, source, self.ownership(source)) as lease,
+        ):
             cache = await self._load_cache(bucket, lease, source, rescan)
             name, backup = await cache.uploader.upload(
                 bucket, lease, source, self.passphrase, progress

@@ -51,7 +51,8 @@ shared:
     retired_at: time|null}
   group: &group {group: str, right: str, organization: str|null, role: str, created_at: time}
   storage: &storage {cluster: str, ownership: str, owner: object|null, other_writers: [object],
-    problem: str|null, halted: str|null, damaged: int, missing: int}
+    problem: str|null, needs_restore: bool, diverged: bool,
+    halted: str|null, damaged: int, missing: int}
 
 routes:
   GET /users/{name}/access: {username: str, state: str, admin: bool, organizations: [{name: str,
@@ -219,7 +220,8 @@ routes:
     latest_result: object|null}
   POST /backups: {location: str, node: str, name: str, complete: bool, bytes: int|null,
     warning: str|null}
-  POST /backups/claim: {location: str, cluster: str, claimed: bool, displaced: [object]}
+  POST /backups/claim: {location: str, cluster: str, claimed: bool, displaced: [object],
+    ownership: str, needs_restore: bool}
   POST /sso/scim-token: {token: str|null, url: str|null}
   POST /config/reload: {changed: [str], needs_restart: [str]}
   GET /signing-keys: {url: str, keys: [*signing_key]}

@@ -4,17 +4,14 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
-from hexhub.backup import copied_tables
-from hexhub.backup.incremental import exclusion
-from hexhub.backup.incremental.schedule import BucketSchedule
+from hexhub.backup.ownership import DESTINATION, describe_problem
 from hexhub.backup.schedule import IncompleteBackup, require_schedule
 from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.operations import backups
-from hexhub.errors import MemberTooOld, StateConflict, Unavailable
+from hexhub.errors import MemberTooOld, Unavailable
 from hexhub.http import parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Release
 from hexhub.sites.operator.pipeline import (
     READ,
     WRITE,
@@ -23,6 +20,7 @@ from hexhub.sites.operator.pipeline import (
     operator_pipeline,
 )
 from hexhub.sites.operator.specs import Spec
+from hexhub.storage.ownership import require_claimable
 
 routes = Routes(operator_pipeline)
 
@@ -34,11 +32,9 @@ async def list_backups(call: Call) -> StreamResponse:
     hub, schedule = call.hub, require_schedule(call.hub.backups)
     try:
         entries = await schedule.entries()
+        problem = describe_problem(await schedule.read_ownership(hub.backup_source()))
     except OSError as error:
         raise Unavailable(f"cannot read {schedule.location}: {error.strerror}") from None
-    problem = None
-    if isinstance(schedule, BucketSchedule):
-        problem = exclusion.describe_problem(await schedule.read_ownership(hub.backup_source()))
     with hub.store.view() as view:
         latest = max(backups.outcomes(view).values(), key=lambda each: each.at, default=None)
         if schedule.incremental and not problem:
@@ -82,36 +78,37 @@ async def run_backup(call: Call) -> StreamResponse:
 
 
 @routes.post("/backups/claim", allow=WRITE)
-@Spec(body={"dry_run": bool})
+@Spec(body={"dry_run": bool, "force": bool})
 async def claim_backups(call: Call) -> StreamResponse:
-    """Make this cluster the owner of its backup prefix, and report the displaced clusters."""
+    """Make this cluster the owner of its backup destination, and report the displaced clusters.
+
+    A hub without releases needs `force` to claim existing backups.
+    """
     hub, schedule = call.hub, require_schedule(call.hub.backups)
     dry_run, source = parameters.dry_run(call), hub.backup_source()
-    if not isinstance(schedule, BucketSchedule):
-        raise StateConflict("a backup directory has no owner; only S3 destinations are claimed")
+    force, cluster = parameters.flag(call, "force"), hub.node.status().cluster
     await hub.store.barrier()  # a partitioned node may have been removed from its cluster
-    before, cluster = await schedule.read_ownership(source), hub.node.status().cluster
-    markers = (before.owner, *before.other_writers)
-    displaced = {each.cluster: each for each in markers if each and each.cluster != cluster}
-    if not dry_run and before.state != "owned":
-        with hub.store.view() as view:
-            is_new = next(view.scan(Release), None) is None
-        # After a disaster, replacement nodes may have started before anyone ran a restore.
-        if is_new and not copied_tables.is_copy(hub.node) and await schedule.entries():
-            raise StateConflict(
-                f"this hub has no releases, and its backups would replace those in "
-                f"{schedule.location}: restore one of them first, or choose another prefix"
-            )
-        # Recorded first: a claim allows deletion, so it must never take effect without a record.
-        details = {"about": schedule.location, "displaced": ", ".join(sorted(displaced))}
-        origin = operator_origin(call)
-        await hub.store.transact(audit.record, origin, "backup.claim", details, call.now)
-        await schedule.claim(source)
+    schedule.ownership(source).require_member()
+    try:
+        before = await schedule.read_ownership(source)
+        displaced = before.displaced(cluster)
+        if not dry_run:
+            require_claimable(before, DESTINATION, force=force)
+            # Recorded first: a claim allows deletion, so it must never take effect without a record.
+            names = ", ".join(sorted(each.cluster for each in displaced))
+            details = {"about": schedule.location, "displaced": names}
+            origin = operator_origin(call)
+            await hub.store.transact(audit.record, origin, "backup.claim", details, call.now)
+            await schedule.claim(source, force=force)
+    except OSError as error:
+        raise Unavailable(f"cannot access {schedule.location}: {error.strerror}") from None
     return json_response(
         {
             "location": schedule.location,
             "cluster": cluster,
             "claimed": not dry_run,
-            "displaced": list(displaced.values()),
+            "displaced": displaced,
+            "ownership": before.state,
+            "needs_restore": before.needs_restore,
         }
     )

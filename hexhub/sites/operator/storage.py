@@ -27,6 +27,7 @@ from hexhub.sites.operator.pipeline import (
 )
 from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import storage_sharing
+from hexhub.storage.ownership import require_claimable
 from hexhub.tasks.garbage_collection import GRACE_S
 from hexhub.tasks.storage_integrity import Report
 from hexhub.tasks.storage_migration import Status, StorageMigration
@@ -107,29 +108,28 @@ async def status(call: Call) -> StreamResponse:
 
 
 @routes.post("/storage/claim", allow=WRITE)
-@Spec(body={"dry_run": bool})
+@Spec(body={"dry_run": bool, "force": bool})
 async def claim(call: Call) -> StreamResponse:
     """Make this cluster the owner of the object storage, and report the displaced clusters.
 
-    `dry_run` only reports the effect.
+    `dry_run` only reports the effect. A hub without releases needs `force` for existing objects.
     """
     hub, dry_run = call.hub, parameters.dry_run(call)
     ownership = hub.files.collector.ownership
     await hub.store.barrier()  # a partitioned node may have been removed from its cluster
     before = await ownership.refresh()
-    markers = (before.owner, *before.other_writers)
-    displaced = {m.cluster: m for m in markers if m and m.cluster != ownership.cluster}
+    displaced, force = before.displaced(ownership.cluster), parameters.flag(call, "force")
     if not dry_run:
         ownership.require_member()
+        require_claimable(before, "the storage", force=force)
         # Recorded first: a claim allows deletion, so it must never take effect without a record.
-        details = {"node": hub.node.settings.name, "displaced": ", ".join(sorted(displaced))}
+        names = ", ".join(sorted(each.cluster for each in displaced))
+        details = {"node": hub.node.settings.name, "displaced": names}
         await hub.store.transact(
             audit.record, operator_origin(call), "storage.claim", details, call.now
         )
-        await ownership.claim()
-    return json_response(
-        _status(hub) | {"claimed": not dry_run, "displaced": list(displaced.values())}
-    )
+        await ownership.claim(force=force)
+    return json_response(_status(hub) | {"claimed": not dry_run, "displaced": displaced})
 
 
 def _status(hub: Hub) -> dict[str, object]:
@@ -140,6 +140,8 @@ def _status(hub: Hub) -> dict[str, object]:
         "owner": ownership.status.owner,
         "other_writers": ownership.status.other_writers,
         "problem": ownership.status.problem,
+        "needs_restore": ownership.status.needs_restore,
+        "diverged": ownership.status.diverged,
         "halted": hub.files.collector.halted,
         "damaged": len(hub.storage.damage),
         "missing": hub.storage.damage.missing,

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import re
 
+from hexhub.backup.ownership import DESTINATION
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import BadRequest
 from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.sites.shared import cluster_members, storage_sharing
+from hexhub.storage.ownership import RESTORE_ADVICE, describe_empty_hub
 from hexhub.storage.peers import PeerStorage
 
 NOT_REACHED = "not reachable by other voters"
@@ -71,6 +73,17 @@ async def _not_ready_reason(hub: Hub) -> str | None:
     return None
 
 
+def _lost_data(hub: Hub) -> dict[str, object]:
+    """Report an empty hub that found another hub's data. This does not affect the node's status."""
+    if hub.files.collector.ownership.status.needs_restore:
+        location = "the storage"
+    elif hub.backups and hub.backups.ownership(hub.backup_source()).status.needs_restore:
+        location = DESTINATION
+    else:
+        return {}
+    return {"data": {"ok": False, "reason": describe_empty_hub(location), "advice": RESTORE_ADVICE}}
+
+
 def _upstream(hub: Hub) -> dict[str, object]:
     """Return the upstream's health, which does not affect the node's status."""
     if hub.mirror is None:
@@ -120,6 +133,7 @@ async def components(call: Call) -> Result:
                     "behind": call.hub.storage.behind,
                     **storage_sharing.health(call.hub),
                 },
+                **_lost_data(call.hub),
                 **_upstream(call.hub),
             },
         },

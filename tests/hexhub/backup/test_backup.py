@@ -293,7 +293,7 @@ async def test_scheduled_backups_are_made_when_due_and_the_newest_are_kept(
         made.append(await schedule().create_backup(filled.hub.backup_source()))
         assert not schedule().due(filled.clock())
         filled.clock.ahead += timedelta(hours=6, seconds=1)
-    assert sorted((tmp_path / "kept").iterdir()) == made[2:]
+    assert sorted((tmp_path / "kept").glob("hexhub-*")) == made[2:]
     for path in made[2:]:
         read.verify(path)
     (tmp_path / "kept/notes.txt").write_text("not ours")
@@ -334,7 +334,7 @@ async def test_incomplete_scheduled_backups_fail_and_never_replace_a_complete_on
         assert not schedule.due(filled.clock())
 
     assert (schedule.failures, schedule.last) == (2, last_success)
-    (incomplete,) = set(schedule.folder.iterdir()) - {complete}
+    (incomplete,) = set(schedule.folder.glob("hexhub-*")) - {complete}
     with filled.hub.store.view() as view:
         (outcome,) = backups.outcomes(view).values()
     assert incomplete.name in outcome.error

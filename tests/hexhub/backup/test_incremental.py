@@ -14,7 +14,7 @@ from cluster import View
 from hexhub.backup import reencryption
 from hexhub.backup.incremental import manifest, upload
 from hexhub.backup.incremental.bucket import BackupBucket, connect
-from hexhub.backup.incremental.exclusion import NotOwner
+from hexhub.backup.ownership import NotOwner
 from hexhub.cli.checks_backups import check_backups
 from hexhub.domain.core import mail_queue
 from hexhub.domain.operations import backups
@@ -111,7 +111,7 @@ async def test_a_run_uploads_only_changes_and_the_manifest_last(site, monkeypatc
     site.node.hub.clock.ahead += timedelta(minutes=5)
     site.schedule._cache = None  # as on a new leader
     await run_task(site.node.hub, "backup")
-    assert [method for method, _ in site.faults.seen].count("PUT") == 4
+    assert [method for method, _ in site.faults.seen].count("PUT") == 5  # with the fence
 
 
 async def test_restore_at_a_time_and_resume_backups_after_a_claim(site):
@@ -132,8 +132,8 @@ async def test_restore_at_a_time_and_resume_backups_after_a_claim(site):
         assert (await copy.hub.nobody.get("/tarballs/birch-1.0.0.tar")).body == birch
         assert (await copy.hub.nobody.get("/packages/cedar")).status == 404
         before = await site.keys()
-        with pytest.raises(NotOwner):
-            await run_task(copy.hub, "backup")
+        await run_task(copy.hub, "backup")
+        assert copy.hub.hub.backups.failures == 1
         assert (await copy("backup", "claim", "--dry-run")).code == 0
         assert (await copy("backup", "run")).code == 5
         assert "hexhub backup claim" in await doctor(copy)
@@ -151,7 +151,7 @@ async def test_restore_at_a_time_and_resume_backups_after_a_claim(site):
 async def test_an_empty_replacement_hub_cannot_claim_the_backups(site):
     await site.back_up()
     async with operated(site.folder / "empty", **site.settings) as empty:
-        assert "restore one of them first" in (await empty("backup", "claim", "--yes")).err
+        assert "hexhub backup restore" in (await empty("backup", "claim", "--yes")).err
     await site.back_up()
 
 
@@ -415,8 +415,7 @@ async def test_a_package_that_is_removed_during_a_run_does_not_fail_it(site, mon
 async def test_a_backup_dated_in_the_future_is_not_taken_for_the_newest(site):
     await site.back_up(days=365)
     newest = await site.back_up(days=-365)
-    output = await site.offline("restore")
-    assert (output.code, "dated in the future" in output.err) == (2, True)
+    assert newest.file in (await site.offline("restore")).out
     assert newest.file in (await site.offline("verify", "--at", newest.at.isoformat())).out
     site.node.hub.clock.ahead += timedelta(hours=1)
     assert "overdue" in await doctor(site.node)
@@ -465,11 +464,11 @@ async def test_the_commands_accept_a_directory(tmp_path):
     folder = tmp_path / "backups"
     async with operated(tmp_path, hexhub_backup_dir=str(folder)) as node:
         assert (await node("backup", "run")).code == 0
-        (name,) = (path.name for path in folder.iterdir())
+        (name,) = (path.name for path in folder.glob("hexhub-*"))
         (folder / "hexhub-20269999T000000Z.tar.gz").touch()
         for words in (["list"], ["list", str(folder)], ["verify", str(folder)]):
             assert name in (await node("backup", *words)).out
-        assert (await node("backup", "claim")).code == 5
+        assert (await node("backup", "claim")).code == 0
 
 
 async def test_an_incomplete_file_restores_with_exit_code_0_as_in_earlier_releases(tmp_path):
@@ -477,7 +476,7 @@ async def test_an_incomplete_file_restores_with_exit_code_0_as_in_earlier_releas
     async with operated(tmp_path, hexhub_backup_dir=str(folder), **secret) as node:
         path_of(tmp_path / "data/storage", await publish(node.hub, "acorn")).unlink()
         assert (await node("backup", "run")).code == 10
-    (file,) = folder.iterdir()
+    (file,) = folder.glob("hexhub-*")
     for code, *words in ((0, file), (3, folder), (10, folder, "--include-incomplete")):
         environ = secret | {"DATA_DIR": str(tmp_path / str(code))}
         done = await asyncio.to_thread(run, "backup", "restore", *map(str, words), environ=environ)

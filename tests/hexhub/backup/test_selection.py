@@ -53,7 +53,7 @@ def entry(complete=True, **age):
 def test_a_five_minute_schedule_retains_a_day_of_backups_and_a_week_of_daily_ones():
     entries = [entry(minutes=5 * number) for number in range(288 * 10)]
     daily = {entry(days=day, hours=12, minutes=5) for day in range(6)}
-    assert select_retained(entries, NOON, 7) == {*entries[:288], *daily}
+    assert select_retained(sorted(entries), NOON, 7) == {*entries[:288], *daily}
 
 
 def test_incomplete_and_future_backups_displace_no_complete_one():

@@ -58,18 +58,19 @@ async def back_up(node, path):
     return str(path)
 
 
-async def assert_deletes_nothing(node, folder):
+async def assert_deletes_nothing(node, folder, *, empty=False):
     backdate(folder)
     before = set(folder.glob("??/*"))
     refused = await node("storage", "sweep")
-    assert (refused.code, "hexhub storage claim" in refused.err) == (5, True), refused
+    advice = "hexhub backup restore" if empty else "hexhub storage claim"
+    assert (refused.code, advice in refused.err) == (5, True), refused
     assert "0 would be deleted" in (await node("storage", "sweep", "--dry-run")).out
     await run_task(node.hub, "storage_sweep")
     await run_task(node.hub, "removed_objects")
     with pytest.raises(DeletionRefused):
         await node.hub.hub.storage.sweep([], older_than_s=0)
     assert set(folder.glob("??/*")) == before
-    assert "note: disabled" in await doctor(node)
+    assert ("bad: this hub has no releases" if empty else "note: disabled") in await doctor(node)
     assert await metric(node.hub, "hexhub_storage_gc_enabled") == 0
 
 
@@ -85,7 +86,7 @@ async def test_second_writer_blocks_both_clusters_until_a_claim(start, shared):
     async with start("owner") as owner, start("other") as other:
         await run_task(other.hub, "storage_ownership")  # an idle node claims nothing
         await publish(owner.hub, "acorn")
-        await assert_deletes_nothing(other, shared)
+        await assert_deletes_nothing(other, shared, empty=True)
         assert not any(
             step.wrong for step in await probe(other.hub.hub.storage, other.hub.hub.files.spool)
         )
@@ -108,7 +109,7 @@ async def test_second_writer_blocks_both_clusters_until_a_claim(start, shared):
 async def test_running_owner_blocks_a_mistaken_claim(start, shared):
     async with start("owner") as owner, start("other") as other:
         await publish(owner.hub, "acorn")
-        assert (await other("storage", "claim")).code == 0
+        assert (await other("takeover", "--force")).code == 0
         await run_task(owner.hub, "storage_ownership")
         await assert_deletes_nothing(other, shared)
 

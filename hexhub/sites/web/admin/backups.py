@@ -10,8 +10,7 @@ from aiohttp.web import StreamResponse
 
 from hexhub.backup import InvalidBackup
 from hexhub.backup.directory import DirectorySchedule
-from hexhub.backup.incremental.exclusion import describe_problem
-from hexhub.backup.incremental.schedule import BucketSchedule
+from hexhub.backup.ownership import describe_problem
 from hexhub.backup.schedule import Schedule, require_schedule
 from hexhub.domain.core import audit
 from hexhub.domain.operations import backups
@@ -46,7 +45,7 @@ def routes(used: usage.Usage) -> Routes:
         try:
             async with asyncio.timeout(LISTING_TIMEOUT_S):
                 files = await schedule.entries() if schedule else []
-                if isinstance(schedule, BucketSchedule):
+                if schedule:
                     problem = describe_problem(await schedule.read_ownership(hub.backup_source()))
         except TimeoutError:
             problem = "the backup destination did not respond in time"

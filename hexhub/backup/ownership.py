@@ -1,0 +1,98 @@
+"""Applies the ownership rule to a backup destination, whether a directory or a bucket."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import datetime
+from functools import partial
+
+from cluster import Node
+from hexhub.backup import copied_tables
+from hexhub.errors import StateConflict
+from hexhub.storage import ownership
+from hexhub.storage.fence import Destination
+from hexhub.storage.ownership import Marker, Rule, Status
+
+DESTINATION = "the backup destination"
+
+
+class NotOwner(StateConflict):
+    """This cluster cannot prove that the backups at the destination are its own."""
+
+
+def describe_problem(status: Status) -> str | None:
+    """Why this cluster must not write to the destination, or None."""
+    if status.needs_restore:
+        return f"{ownership.describe_empty_hub(DESTINATION)}. {ownership.RESTORE_ADVICE}"
+    if status.state == "unknown":
+        return f"the owner of {DESTINATION} cannot be verified without a leader"
+    reason = {
+        "foreign": f"belongs to {status.owner}",
+        "shared": f"is also used by {', '.join(map(str, status.other_writers))}"
+        + (", a copy of this hub" if status.diverged else ""),
+        "stale": "was used with newer or different data, so this hub is a stale copy",
+        "unclaimed": "holds backups but has no owner",
+    }.get(status.state)
+    return reason and (
+        f"{DESTINATION} {reason}. If no other hub uses it, run `hexhub takeover` or "
+        "`hexhub backup claim`; otherwise change HEXHUB_BACKUP_DIR"
+    )
+
+
+class BackupOwnership:
+    """Guards a node's backup destination.
+
+    Unlike in a hub's storage, a second cluster never registers as a writer. Its backups would be
+    restored instead of the owner's.
+    """
+
+    def __init__(self, node: Node, now: Callable[[], datetime]) -> None:
+        self.rule = Rule(node, "backups", now)
+        self.status = Status("unknown")
+        """The result of the last check, for reporting."""
+
+    async def check(self, destination: Destination) -> Status:
+        """Read the markers."""
+        is_copy = copied_tables.is_copy(self.rule.node)
+        self.status = await self.rule.check(destination, is_copy=is_copy)
+        return self.status
+
+    async def require_owner(self, destination: Destination) -> Marker:
+        """Return the owner marker, after claiming an empty destination. Raises NotOwner."""
+        return self._owner(await self._check_or_claim(destination))
+
+    async def begin_backup(self, destination: Destination) -> Marker:
+        """Like `require_owner`, but also advance the fencing token."""
+        check = partial(self._check_or_claim, destination)
+        return self._owner(await self.rule.confirm(destination, check, force=True))
+
+    async def claim(self, destination: Destination, found: set[str], *, force: bool) -> None:
+        """Take ownership, also of the backups of the clusters in `found`."""
+        self.require_member()
+        before = await self.check(destination)
+        ownership.require_claimable(before, DESTINATION, force=force)
+        await self.rule.claim(destination, before, found)
+        await self.check(destination)
+
+    def require_member(self) -> None:
+        """Raise NotOwner on a former member."""
+        if not self.rule.is_member():
+            raise NotOwner("this node is no longer a cluster member: run the command on a member")
+
+    def require_usable(self, status: Status) -> None:
+        """Raise NotOwner unless the destination is empty or owned."""
+        if problem := describe_problem(status):
+            raise NotOwner(problem)
+
+    async def _check_or_claim(self, destination: Destination) -> Status:
+        self.require_member()
+        if (status := await self.check(destination)).state != "empty":
+            return status
+        await ownership.write_claim(destination, self.rule.marker())
+        return await self.check(destination)
+
+    def _owner(self, status: Status) -> Marker:
+        self.require_usable(status)
+        if status.owner is None:
+            raise NotOwner(f"{DESTINATION} lost the ownership marker")
+        return status.owner

@@ -1,0 +1,180 @@
+"""Detects copies of a hub that have its cluster ID: snapshots, clones and rollbacks.
+
+The owner of a destination stores a token in the marker `fence`, soon after its data changes and
+before it deletes or backs up. The token is committed to the tables first, so a crash between the
+two writes leaves a known token. Tables that do not include the marker's token are stale.
+
+A copy of an idle hub is not stale, and may store the next token first. The original then finds an
+unknown token and registers as a second writer. A data directory that was moved or copied waits
+`PROBATION_S` for that objection.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import secrets
+import socket
+import time
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager, suppress
+from datetime import datetime
+from pathlib import Path
+from typing import Protocol
+
+import msgspec
+
+from cluster import Change, Node, markers
+from hexhub.schema import AuditRecord, CachedFile, Release
+from hexhub.storage import ledger
+from hexhub.storage.ledger import Kind, Ledger, Token
+from hexhub.task_runner import Task
+
+FENCE = "fence"
+CHECK_INTERVAL_S = 10.0
+PROBATION_S = 2.5 * CHECK_INTERVAL_S
+DATA_TABLES = frozenset({AuditRecord, CachedFile, Release})
+"""Every change by a user is audited. Counters and other housekeeping need no new token."""
+BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
+
+
+class Destination(Protocol):
+    """A directory or bucket prefix that holds objects or backups, and its markers."""
+
+    async def is_empty(self) -> bool: ...
+
+    async def list_markers(self) -> list[str]: ...
+
+    async def read_marker(self, name: str) -> bytes | None: ...
+
+    async def write_marker(self, name: str, content: bytes) -> None: ...
+
+    async def delete_marker(self, name: str) -> None: ...
+
+
+class Fence:
+    """One node's fencing state for one destination."""
+
+    def __init__(self, node: Node, kind: Kind) -> None:
+        self._node = node
+        self._kind: Kind = kind
+        self._session = secrets.token_hex(8)
+        self.cluster = node.status().cluster
+        self.overtaken = False
+        """Whether the token became unknown while this process ran, and not by a takeover."""
+        self._was_current = False
+        self._stored: Token | None = None
+        self._first_token_at: float | None = None
+        self._changed_at = 0
+        self._on_change: Callable[[], None] = lambda: None
+        self._advancing = asyncio.Lock()
+        self._place_marker, self._place = f"place-{kind}", _place(node.settings.directory)
+        self._recorded_place = markers.read(node.settings.directory, self._place_marker)
+        node.store.subscribe(self._note_change)
+
+    def read_ledger(self) -> Ledger:
+        """The ledger in this node's tables."""
+        with self._node.store.view() as view:
+            return ledger.read(view, self._kind, self.cluster)
+
+    async def is_stale(self, destination: Destination) -> bool:
+        """Whether the destination has a token that the tables lack. Raises NoLeader."""
+        try:
+            token = await _read_token(destination)
+        except msgspec.DecodeError:
+            return True
+        self._stored = token if token and token.cluster == self.cluster else None
+        if token and token.cluster == self.cluster and not self.read_ledger().includes(token):
+            await self._node.store.barrier()  # this member may only be lagging
+            if not (current := self.read_ledger()).includes(token):
+                self.overtaken = self._was_current and token.epoch == current.epoch
+                return True
+        self._was_current, self.overtaken = True, False
+        return False
+
+    async def advance(self, destination: Destination, *, force: bool = False) -> None:
+        """Store a new token if the data has changed. Call it only after `is_stale` was false.
+
+        The first call always stores one, which makes copies of the stopped node stale.
+        """
+        if self._node.store.schema_number < ledger.FENCING_SCHEMA:
+            return
+        async with self._advancing:
+            stored, epoch = self._stored, self.read_ledger().epoch
+            covered = stored and stored.epoch == epoch and stored.applied >= self._changed_at
+            if force or not covered or self._first_token_at is None:
+                token = await self._node.store.transact(
+                    ledger.issue_token, self._kind, self.cluster, self._session
+                )
+                await destination.write_marker(FENCE, msgspec.json.encode(token))
+                self._stored = token
+                self._first_token_at = self._first_token_at or time.monotonic()
+            if self._recorded_place != self._place and not self.probation_s():
+                await self._record_place()
+
+    def probation_s(self) -> float:
+        """The time that the original of a copied data directory still has to object."""
+        if self._recorded_place in (None, self._place) or self._first_token_at is None:
+            return 0.0
+        return max(0.0, self._first_token_at + PROBATION_S - time.monotonic())
+
+    async def record_takeover(
+        self, destination: Destination, displaced: set[str], now: datetime, *, supersede: bool
+    ) -> None:
+        """Commit an operator's claim. With `supersede`, all existing tokens become obsolete."""
+        epoch = self.read_ledger().epoch
+        if supersede:
+            with suppress(msgspec.DecodeError):
+                token = await _read_token(destination)
+                epoch = max(epoch, token.epoch if token else 0)
+            epoch += 1
+        await self._node.store.transact(
+            ledger.record_takeover, self._kind, self.cluster, displaced, epoch, now
+        )
+        await self._record_place()  # the operator has confirmed that no original is running
+
+    async def _record_place(self) -> None:
+        directory = self._node.settings.directory
+        await asyncio.to_thread(markers.write, directory, self._place_marker, self._place)
+        self._recorded_place = self._place
+
+    def _note_change(self, change: Change) -> None:
+        if change.keys is None or any(record in DATA_TABLES for record, _ in change.keys):
+            self._changed_at = change.index
+            self._on_change()
+
+    def task(self, name: str, step: Callable[[], Awaitable[object]], pause_s: float) -> Task:
+        """Run `step` periodically. The leader also runs it after a change, once per `pause_s`."""
+        wake = asyncio.Event()
+
+        @asynccontextmanager
+        async def waking() -> AsyncIterator[None]:
+            loop, due = asyncio.get_running_loop(), -math.inf
+
+            def schedule() -> None:
+                nonlocal due
+                if due <= loop.time() and self._node.leading:
+                    due = max(loop.time(), due + pause_s)
+                    loop.call_at(due, wake.set)
+
+            self._on_change = schedule
+            try:
+                yield
+            finally:
+                self._on_change = lambda: None
+
+        return Task(name, step, CHECK_INTERVAL_S, initial_delay_s=0, wake=wake, resources=waking)
+
+
+async def _read_token(destination: Destination) -> Token | None:
+    data = await destination.read_marker(FENCE)
+    return None if data is None else msgspec.json.decode(data.decode("latin-1"), type=Token)
+
+
+def _place(directory: Path) -> str:
+    """A value that survives a restart of the process, but differs for a copy of the directory."""
+    boot = ""
+    with suppress(OSError):
+        boot = BOOT_ID.read_text("ascii").strip()
+    state = directory.stat()
+    return f"{socket.gethostname()} {boot} {state.st_dev} {state.st_ino}"

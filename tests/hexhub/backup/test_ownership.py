@@ -1,0 +1,306 @@
+"""Empty hubs and stale copies neither displace a hub's backups nor delete its objects."""
+
+import asyncio
+import json
+import shutil
+from contextlib import asynccontextmanager
+from datetime import timedelta
+
+import pytest
+
+from hexhub.backup.folder import BackupFolder
+from hexhub.cli.checks_backups import check_backups
+from hexhub.cli.checks_storage import check_storage
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import removals
+from hexhub.storage import fence, ledger
+from hexhub.storage.local import LocalStorage
+from tests.hexhub.cli.commands import operated, run
+from tests.hexhub.storage.maintenance import (
+    backdate,
+    doctor,
+    fast_scans as fast_scans,
+    path_of,
+    plant,
+    publish,
+    run_task,
+)
+
+SECRET = "0123456789abcdef" * 4
+
+
+def printed_json(output):
+    """The in-process hub logs to the same stream."""
+    return json.loads(output.out[output.out.index("{") :])
+
+
+class Site:
+    """The storage and the backup directory that several data directories use."""
+
+    def __init__(self, folder):
+        self.folder, self.storage, self.backups = folder, folder / "shared", folder / "backups"
+        self.elapsed = timedelta()
+        self.settings = {
+            "STORAGE_PATH": str(self.storage),
+            "SECRET_KEY_BASE": SECRET,
+            "HEXHUB_BACKUP_DIR": str(self.backups),
+            "HEXHUB_BACKUP_KEEP": "2",
+        }
+
+    @asynccontextmanager
+    async def start(self, name, **more):
+        async with operated(self.folder / name, **(self.settings | more)) as node:
+            node.hub.clock.ahead = self.elapsed
+            yield node
+
+    def copy(self, source, target):
+        shutil.rmtree(self.folder / target, ignore_errors=True)
+        ignore = shutil.ignore_patterns("*.sock")
+        shutil.copytree(self.folder / source, self.folder / target, ignore=ignore)
+
+    def files(self):
+        return sorted(path.name for path in self.backups.glob("hexhub-*"))
+
+    async def try_backup(self, node, seconds=2):
+        self.elapsed += timedelta(seconds=seconds)
+        node.hub.clock.ahead = self.elapsed
+        return await node("backup", "run", "--json")
+
+    async def back_up(self, node, seconds=2):
+        output = await self.try_backup(node, seconds)
+        assert output.code == 0, output
+        return printed_json(output)["name"]
+
+    async def restore(self, name, *options):
+        """Restore from the directory, and return the name of the selected file."""
+        environ = self.settings | {"DATA_DIR": str(self.folder / name / "data")}
+        words = ("backup", "restore", str(self.backups), "--json", *options)
+        output = await asyncio.to_thread(run, *words, environ=environ)
+        assert output.code == 0, output
+        return printed_json(output)["file"].rpartition("/")[2]
+
+    async def assert_blocked(self, node):
+        backdate(self.storage)
+        before = self.files(), set(self.storage.glob("??/*"))
+        assert (await self.try_backup(node)).code == 5
+        assert (await node("storage", "sweep")).code == 5
+        for task in ("backup", "storage_sweep", "removed_objects"):
+            await run_task(node.hub, task)
+        assert (self.files(), set(self.storage.glob("??/*"))) == before
+        assert (await node("doctor")).code != 0
+
+    async def assert_owner(self, node):
+        garbage = plant(self.storage, b"garbage")
+        backdate(self.storage)
+        assert (await node("storage", "sweep")).code == 0
+        assert not garbage.exists()
+        await self.back_up(node)
+        assert (await node("doctor")).code == 0
+
+
+@pytest.fixture
+def site(tmp_path, monkeypatch, fast_scans):
+    def checks(options):
+        return [*check_storage(options), *check_backups(options)]
+
+    monkeypatch.setattr("hexhub.cli.doctor.run_checks", checks)
+    monkeypatch.setattr(fence, "PROBATION_S", 0)
+    return Site(tmp_path)
+
+
+async def check_ownership(node):
+    for task in ("storage_ownership", "backup_ownership"):
+        await run_task(node.hub, task)
+
+
+async def create_hub(site):
+    async with site.start("hub") as node:
+        await publish(node.hub, "acorn")
+        await site.assert_owner(node)
+
+
+@pytest.mark.parametrize("marked", [True, False])
+@pytest.mark.parametrize("storage", ["shared", "lost"])
+async def test_an_empty_hub_advises_a_restore_and_displaces_nothing(site, marked, storage):
+    await create_hub(site)
+    files = site.files()
+    if not marked:
+        shutil.rmtree(site.backups / ".hexhub-backup")
+    async with site.start("empty", STORAGE_PATH=str(site.folder / storage)) as node:
+        await check_ownership(node)
+        health = json.loads((await node.hub.nobody.get("/health")).body)
+        assert "hexhub backup restore" in health["parts"]["data"]["advice"]
+        assert "hexhub backup restore" in await doctor(node)
+        assert (await node("doctor")).code != 0
+        commands = [("backup", "run"), ("backup", "claim"), ("takeover",)]
+        for command in commands + [("storage", "claim")] * (storage == "shared"):
+            refused = await node(*command)
+            assert (refused.code, "hexhub backup restore" in refused.err) == (5, True), refused
+        assert not (site.folder / "lost/.hexhub").exists()
+        await publish(node.hub, "birch")  # a CI job does not make it the owner
+        assert (await site.try_backup(node)).code == 5
+    assert site.files() == files == [await site.restore("new")]
+
+
+async def test_force_lets_an_empty_hub_start_over(site):
+    await create_hub(site)
+    async with site.start("empty") as node:
+        assert (await node("takeover", "--force")).code == 0
+        await site.assert_owner(node)
+        assert "data" not in json.loads((await node.hub.nobody.get("/health")).body)["parts"]
+
+
+async def test_one_takeover_resumes_collection_and_backups_after_a_restore(site):
+    await create_hub(site)
+    await site.restore("new")
+    async with site.start("new") as node:
+        assert "storage: foreign" in (await node("takeover", "--dry-run")).out
+        await site.assert_blocked(node)
+        assert (await node("takeover", "--yes")).code == 0
+        await site.assert_owner(node)
+        assert [site.files()[-1], await site.back_up(node)] == site.files()
+    async with site.start("hub") as original:
+        await site.assert_blocked(original)
+
+
+async def test_a_takeover_covers_the_directories_of_other_members(site):
+    await create_hub(site)
+    await site.restore("new")
+    elsewhere = {name: str(site.folder / name) for name in ("STORAGE_PATH", "HEXHUB_BACKUP_DIR")}
+    async with site.start("new", **elsewhere) as node:
+        assert (await node("takeover")).code == 0
+    async with site.start("new") as node:
+        await site.assert_owner(node)
+    async with site.start("hub") as original:
+        assert (await original("takeover")).code == 0
+    async with site.start("new") as node:  # the earlier takeover does not undo this one
+        await site.assert_blocked(node)
+
+
+async def test_an_upgraded_hub_adopts_its_directory_but_prunes_only_its_own_files(site):
+    async with site.start("other", STORAGE_PATH=str(site.folder / "other-storage")) as other:
+        foreign = await site.back_up(other)
+    shutil.rmtree(site.backups / ".hexhub-backup")
+    (site.backups / foreign).rename(site.folder / foreign)
+    await create_hub(site)
+    (site.folder / foreign).rename(site.backups / foreign)
+    await site.restore("drill")
+    shutil.rmtree(site.backups / ".hexhub-backup")  # earlier releases wrote no markers
+
+    async with site.start("drill") as drill:
+        await site.assert_blocked(drill)
+    async with site.start("hub") as node:
+        created = [await site.back_up(node) for _ in range(3)]
+    assert site.files() == [foreign, *created[1:]]
+
+
+async def test_a_rolled_back_hub_is_stale_even_after_its_log_has_caught_up(site):
+    await create_hub(site)
+    site.copy("hub", "snapshot")
+    async with site.start("hub") as node:
+        for name in ("birch", "cedar", "dogwood"):
+            await publish(node.hub, name)
+        await check_ownership(node)
+        await site.back_up(node)
+    site.copy("snapshot", "hub")
+    async with site.start("hub") as node:
+        await site.assert_blocked(node)
+        assert "stale copy" in await doctor(node)
+        assert (await node("takeover")).code == 0
+        await site.assert_owner(node)
+    # The replaced history has the higher log index.
+    assert await site.restore("new", "--dry-run") == site.files()[-1]
+
+    site.copy("snapshot", "hub")
+    async with site.start("hub") as node:
+        for _ in range(60):
+            await node.hub.hub.store.transact(ledger.issue_token, "storage", cluster_of(node), "s")
+        await site.assert_blocked(node)
+
+
+def cluster_of(node):
+    return node.hub.hub.node.status().cluster
+
+
+async def test_a_stale_clone_does_not_stop_the_backups_of_the_original(site):
+    await create_hub(site)
+    site.copy("hub", "clone")
+    async with site.start("hub") as original:
+        await check_ownership(original)
+        async with site.start("clone") as clone:
+            await site.assert_blocked(clone)
+            await site.back_up(original)
+            assert (await original("storage", "sweep")).code == 5
+            assert "a copy of this hub" in await doctor(original)
+        assert (await original("takeover")).code == 0
+        await site.assert_owner(original)
+
+
+async def test_an_idle_original_objects_to_a_clone_that_acts_first(site, monkeypatch):
+    async with site.start("hub") as original:
+        acorn = path_of(site.storage, await publish(original.hub, "acorn"))
+        await site.assert_owner(original)
+        site.copy("hub", "clone")
+        async with site.start("clone") as clone:
+            hub, waited = clone.hub.hub, []
+            await hub.store.transact(
+                removals.remove_package, OPERATOR, "hexpm", "acorn", "test", hub.now()
+            )
+
+            async def pass_probation(seconds):
+                waited.append(seconds)
+                await run_task(original.hub, ("storage", "backup")[len(waited) - 1] + "_ownership")
+
+            monkeypatch.setattr(fence, "PROBATION_S", 600)
+            monkeypatch.setattr("hexhub.storage.ownership.sleep", pass_probation)
+            await run_task(clone.hub, "removed_objects")
+            for node in (clone, original):
+                await site.assert_blocked(node)
+            assert acorn.exists() and len(waited) == 2
+        assert (await original("takeover")).code == 0
+        await site.assert_owner(original)
+
+
+async def test_crashes_moves_and_new_names_raise_no_false_alarm(site, monkeypatch):
+    monkeypatch.setattr(ledger, "SESSIONS_MAX", 2)
+    await create_hub(site)
+
+    async def crash(*arguments):
+        raise OSError("crashed before the marker was written")
+
+    for _ in range(3):  # the session of the stored token is eventually forgotten
+        async with site.start("hub") as node:
+            with monkeypatch.context() as patch:
+                for destination in (LocalStorage, BackupFolder):
+                    patch.setattr(destination, "write_marker", crash)
+                for task in ("storage_ownership", "backup_ownership"):
+                    with pytest.raises(OSError, match="crashed"):
+                        await run_task(node.hub, task)
+    site.copy("hub", "moved")
+    async with site.start("moved", NODE_NAME="renamed") as node:
+        await site.assert_owner(node)
+
+
+async def test_the_token_advances_after_a_change_but_not_while_idle(site):
+    await create_hub(site)
+    async with site.start("hub") as node:
+        await check_ownership(node)
+        store, marker = node.hub.hub.store, site.storage / ".hexhub/fence"
+        applied, token = store.applied, marker.read_bytes()
+        await check_ownership(node)
+        assert (store.applied, marker.read_bytes()) == (applied, token)
+        await publish(node.hub, "birch")
+        await check_ownership(node)
+        assert marker.read_bytes() != token
+
+
+async def test_restore_and_pruning_follow_the_log_after_a_clock_correction(site):
+    async with site.start("hub") as node:
+        await publish(node.hub, "acorn")
+        ahead = [await site.back_up(node, seconds) for seconds in (600, 2)]
+        corrected = [await site.back_up(node, seconds) for seconds in (-600, 2)]
+    assert site.files() == corrected and not set(ahead) & set(corrected)
+    async with site.start("hub") as node:
+        await site.back_up(node, 600)
+        newest = await site.back_up(node, -590)
+    assert await site.restore("new", "--dry-run") == newest
