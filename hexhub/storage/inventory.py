@@ -146,7 +146,7 @@ class Inventory:
         missing = await self._local.missing(request.checksums)
         if request.fetch:
             self._wanted.update(dict.fromkeys(missing))
-        missing += [each for each in request.checksums if each in self._local.damage]
+        missing += [each for each in request.checksums if self._local.damage.is_corrupt(each)]
         if request.cached and self._cache is not None:
             return [each for each in missing if each not in self._cache]
         return missing
