@@ -523,10 +523,10 @@ class S3Storage:
     def _raise_if_archived(self, error: Exception, key: str) -> None:
         if error_code(error) == "InvalidObjectState":
             message = (
-                f"{key} is archived in the bucket {self._bucket.name}: restore it, and remove the "
-                "lifecycle rule that archives objects"
+                f"{key} is archived: restore it in the bucket, and remove the lifecycle rule that "
+                "archives objects"
             )
-            structlog.get_logger().warning("archived object not read", reason=message)
+            structlog.get_logger().warning("object is archived", bucket=self._bucket.name, key=key)
             raise Archived(message, 60) from None
 
     async def _write_key(self, key: str, content: bytes) -> None:

@@ -1,8 +1,12 @@
 """A starting voter is ready only when the connected voters can send it objects."""
 
+from dataclasses import replace
+from types import SimpleNamespace
+
 import pytest
 
 from cluster import NoQuorum
+from hexhub.sites.shared import health_checks
 from hexhub.storage import reachability
 from tests.hexhub.storage.several import several
 
@@ -73,3 +77,16 @@ async def test_a_voter_that_is_never_reached_eventually_serves_reads(tmp_path, m
     async with several(tmp_path, 2) as nodes:
         nodes[0].stop_answering()
         assert await delays(nodes[0]) == (False, True)
+
+
+async def test_both_health_checks_fail_until_the_voter_is_reached(hub, nodes):
+    call = SimpleNamespace(hub=replace(hub.hub, storage=nodes[0].storage), query={})
+
+    async def statuses():
+        return [(await check(call))[1] for check in (health_checks.read, health_checks.ready)]
+
+    address = nodes[0].address
+    nodes[0].stop_answering()
+    assert await statuses() == [503, 503]
+    nodes[0].address = address
+    assert await statuses() == [200, 200]

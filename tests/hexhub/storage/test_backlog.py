@@ -1,0 +1,31 @@
+"""Querying the other members for their missing objects."""
+
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
+from hexhub.storage.backfill import Backlog
+from hexhub.storage.backlog import Backlogs
+from tests.hexhub.storage.several import several
+
+
+def serve(one, backlog):
+    node = SimpleNamespace(
+        clustered=True, streams=one.streams, members=one.members, settings=one, store=one
+    )
+    return Backlogs(node, backlog and SimpleNamespace(backlog=AsyncMock(return_value=backlog)))
+
+
+async def test_a_member_that_cannot_report_its_backlog_is_unknown(tmp_path, monkeypatch):
+    monkeypatch.setattr("hexhub.storage.backlog.TIMEOUT_S", 60)
+    behind = Backlog(missing=2, index=9, complete_index=4)
+    async with several(tmp_path, 6) as (local, peer, older, down, moved, partitioned):
+        for one in (peer, older, down, moved, partitioned):
+            serve(one, behind)
+        local.applied, older.schema, partitioned.reachable = 7, 3, False
+        down.stop_answering()
+        moved.address = peer.address
+        assert await serve(local, None).of_members() == {
+            local.name: Backlog(missing=0, index=7, complete_index=7),
+            peer.name: behind,
+            **{one.name: Backlog() for one in (older, down, moved, partitioned)},
+        }
