@@ -1,21 +1,19 @@
 """Online compaction of the state file.
 
-LMDB reuses free pages but never shrinks its file. A snapshot has no free pages, so it is copied in
-the background, catches up from the log a few entries per tick, and replaces the state atomically.
-A failure leaves the state unchanged.
+LMDB reuses free pages but never shrinks its file. A snapshot has no free pages, so it is copied and
+verified in the background, catches up from the log a few entries per tick, and replaces the state
+atomically. A failure leaves the state unchanged.
 """
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
-from pathlib import Path
-from typing import Protocol
 
 from cluster.disk import Generation, State
 from cluster.errors import ClusterError
 from cluster.journal import Journal
 from cluster.message_filter import REGULAR
+from cluster.snapshots import Meta, Snapshots
 
 log = logging.getLogger(__name__)
 
@@ -26,34 +24,33 @@ GENERATION_OFFSET = 2
 """Generation offset for compaction. Offset 1 is reserved for an incoming snapshot."""
 
 
-class BackgroundRunner(Protocol):
-    """Runs work outside the tick thread."""
-
-    def __call__(self, work: Callable[[], None]) -> None: ...
-
-
 def should_compact(used: int, needed: int) -> bool:
     """Whether the state file has enough free pages to justify compaction."""
     return used - needed > max(SPARE_BYTES, needed)
 
 
+def read_batch(journal: Journal, start: int, count: int) -> list[tuple[int, int, bytes | None]]:
+    """Read up to `count` entries as (index, term, commands), to replay them in one transaction."""
+    return [
+        (index, term, entry[1:] if entry[:1] == REGULAR else None)
+        for entry, index, term in journal.read_entries(start, count, BYTES_PER_STEP)
+    ]
+
+
 class Compaction:
     """A compaction in progress. Everything but the copy happens on the tick thread."""
 
-    def __init__(
-        self, state: State, journal: Journal, snapshot: Path, beside: BackgroundRunner
-    ) -> None:
+    def __init__(self, state: State, journal: Journal, snapshots: Snapshots, meta: Meta) -> None:
         self._state = state
         self._journal = journal
-        self._snapshot = snapshot
         self._began_in = state.generation
         self._rows: Generation | None = None
         self._failed = False
-        beside(self._copy)
+        snapshots.run_in_background(lambda: self._copy(snapshots, meta))
 
-    def _copy(self) -> None:
+    def _copy(self, snapshots: Snapshots, meta: Meta) -> None:
         try:
-            self._rows = self._state.prepare(self._snapshot, ahead=GENERATION_OFFSET)
+            self._rows = snapshots.prepare_rows(meta, ahead=GENERATION_OFFSET)
         except (ClusterError, OSError) as error:
             log.warning("compaction failed: %s", error)
             self._failed = True
@@ -84,11 +81,7 @@ class Compaction:
     def _replay(self, rows: Generation, start: int) -> None:
         count = min(self._state.applied[0] + 1 - start, ENTRIES_PER_STEP)
         if count > 0:
-            entries = self._journal.read_entries(start, count, BYTES_PER_STEP)
-            rows.replay(
-                (index, term, entry[1:] if entry[:1] == REGULAR else None)
-                for entry, index, term in entries
-            )
+            rows.replay(read_batch(self._journal, start, count))
 
     def close(self) -> None:
         """Delete the unfinished copy. The background thread must have finished."""

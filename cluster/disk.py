@@ -1,6 +1,6 @@
 """Every LMDB environment: the rows, the journal, and copies of the rows.
 
-The only file that imports LMDB.
+The only file that opens them through LMDB.
 """
 
 from __future__ import annotations
@@ -8,25 +8,32 @@ from __future__ import annotations
 import os
 import threading
 import time
+import zlib
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 import lmdb
-import lmdb.verify
 
-from cluster import log_entries, state_machine
-from cluster.errors import Damaged, DiskFailed, DiskFull, DiskReadOnly
-from cluster.files import copy_file, incarnation, remove_tree, replace_file, sync_directory
+from cluster import file_check, log_entries, state_machine
+from cluster.errors import ClusterError, Damaged, DiskFailed, DiskFull, DiskReadOnly
+from cluster.files import copy_file, remove_tree, rename_durably, replace_file, sync_directory
 from cluster.state_machine import Space
 
 T = TypeVar("T")
 
 DATA = "data.mdb"
 NEW = DATA + ".new"
-MARK = "opened"
-"""Marker that identifies the open state file and the current boot. It need not be durable."""
+CHECKSUM = "checksum"
+"""The checksum of a state file, which exists only between a clean shutdown and the next start."""
+ALWAYS_CHECKED_BYTES: Final = 32 << 20
+"""Up to this size, every start checks the structure, which also finds damage from before a clean
+shutdown. A larger file would delay each restart by seconds."""
+PINS_PER_WINDOW: Final = 128
+WINDOWS_MAX: Final = 3
+"""Together, these limits leave a quarter of LMDB's reader slots for views."""
 STATE_SPACES = tuple(space.name.lower() for space in Space)
 JOURNAL_SPACES = ("entries", "meta")
 
@@ -34,10 +41,31 @@ ReadOnlyHandler = Callable[[], bool]
 """Called when the disk has become read-only; waits, and returns whether to try again."""
 _FULL = ("No space left", "File too large", "Disk quota exceeded")
 _READ_ONLY = "Read-only file system"
+_CORRUPT = (lmdb.CorruptedError, lmdb.PageNotFoundError)
 
 
 class Retired(Exception):
     """This environment was replaced by another one."""
+
+
+class CheckInterrupted(ClusterError):
+    """A check of the tables ended without a result. It can be repeated."""
+
+    def __init__(self) -> None:
+        super().__init__("the check was interrupted by a change of the database file: try again")
+
+
+class Pin:
+    """Keeps the pages of one transaction from being reused, so that they can be checked.
+
+    Unlike a view, a pin never delays the writer, which releases it to remap or close the file.
+    """
+
+    def __init__(self, txn: lmdb.Transaction[bytes], data: Path, meta_pages: bytes) -> None:
+        self.txn = txn
+        self.data = data
+        self.meta_pages = meta_pages
+        self.released = False
 
 
 class Environment:
@@ -89,6 +117,38 @@ class Environment:
         self._views = self._copies = 0
         self._growing = self._retired = False
         self.on_read_only: ReadOnlyHandler = lambda: False
+        self.on_damage: Callable[[str], None] = lambda problem: None
+        self.pin_lock = threading.RLock()
+        """Held during a commit, so that a pin's transaction and meta pages belong together."""
+        self._pins: set[Pin] = set()
+        self._closed = False
+
+    def pin(self) -> Pin:
+        """Pin the newest transaction, from any thread. Raises CheckInterrupted, OSError."""
+        with self.pin_lock:
+            if self._closed:
+                raise CheckInterrupted
+            data = self.path / DATA
+            try:
+                with data.open("rb", buffering=0) as file:
+                    meta_pages = file.read(2 * self._env.stat()["psize"])
+                pin = Pin(self._env.begin(), data, meta_pages)
+            except lmdb.Error:
+                raise CheckInterrupted from None
+            self._pins.add(pin)
+            return pin
+
+    def unpin(self, pin: Pin) -> None:
+        """Release a pin, which also stops its check. It may have been released already."""
+        with self.pin_lock:
+            if not pin.released:
+                pin.released = True
+                self._pins.remove(pin)
+                pin.txn.abort()
+
+    def _unpin_all(self) -> None:
+        for pin in list(self._pins):
+            self.unpin(pin)
 
     def view(self) -> lmdb.Transaction[bytes]:
         """A short read transaction; return it with `leave`. Raises Retired after `retire`."""
@@ -131,7 +191,8 @@ class Environment:
             try:
                 with _writing():
                     result = work(txn)
-                    txn.commit()
+                    with self.pin_lock:
+                        txn.commit()
                 return result
             except lmdb.MapFullError:
                 txn.abort()
@@ -162,10 +223,14 @@ class Environment:
             with _writing():
                 self._env.copyfd(fd, compact=True, txn=txn)
         finally:
-            txn.abort()
-            with self._gate:
-                self._copies -= 1
-                self._gate.notify_all()
+            self.end_copy(txn)
+
+    def end_copy(self, txn: lmdb.Transaction[bytes]) -> None:
+        """End the transaction of `begin_copy`."""
+        txn.abort()
+        with self._gate:
+            self._copies -= 1
+            self._gate.notify_all()
 
     def size(self) -> int:
         """The size of the allocated pages in bytes, an upper bound for a copy."""
@@ -182,7 +247,10 @@ class Environment:
             self._env.sync(True)
 
     def close(self) -> None:
-        self._env.close()
+        with self.pin_lock:
+            self._closed = True
+            self._unpin_all()
+            self._env.close()
 
     def retire(self) -> None:
         """Refuse new readers, wait for the present ones, and close."""
@@ -190,7 +258,7 @@ class Environment:
             self._retired = True
             while self._views or self._copies:
                 self._gate.wait()
-        self._env.close()
+        self.close()
 
     def _pages(self) -> int:
         return (self._env.info()["last_pgno"] + 1) * self._env.stat()["psize"]
@@ -203,7 +271,9 @@ class Environment:
             try:
                 while self._views:
                     self._gate.wait()
-                self._env.set_mapsize(2 * self._env.info()["map_size"])
+                with self.pin_lock:
+                    self._unpin_all()
+                    self._env.set_mapsize(2 * self._env.info()["map_size"])
             finally:
                 self._growing = False
                 self._gate.notify_all()
@@ -235,25 +305,36 @@ class RowReader:
     def get(self, key: bytes) -> bytes | None:
         """Return the stored bytes for a key, or None."""
         self._count_read()
-        return self._txn.get(key, db=self._rows)
+        try:
+            return self._txn.get(key, db=self._rows)
+        except _CORRUPT as error:
+            raise self._report(error) from None
+
+    def _report(self, error: lmdb.Error) -> Damaged:
+        problem = f"{self._env.path / DATA} is damaged: {error}"
+        self._env.on_damage(problem)
+        return Damaged(problem)
 
     def scan(
         self, start: bytes, stop: bytes, *, reverse: bool = False
     ) -> Iterator[tuple[bytes, bytes]]:
         """Rows with start <= key < stop, in key order or backwards."""
         self._count_read()
-        with self._txn.cursor(self._rows) as cursor:
-            if not reverse:
-                if cursor.set_range(start):
-                    for item in cursor.iternext():
-                        if item[0] >= stop:
+        try:
+            with self._txn.cursor(self._rows) as cursor:
+                if not reverse:
+                    if cursor.set_range(start):
+                        for item in cursor.iternext():
+                            if item[0] >= stop:
+                                return
+                            yield item
+                elif cursor.prev() if cursor.set_range(stop) else cursor.last():
+                    for item in cursor.iterprev():
+                        if item[0] < start:
                             return
                         yield item
-            elif cursor.prev() if cursor.set_range(stop) else cursor.last():
-                for item in cursor.iterprev():
-                    if item[0] < start:
-                        return
-                    yield item
+        except _CORRUPT as error:
+            raise self._report(error) from None
 
     def revision(self, start: bytes, stop: bytes) -> tuple[int, int]:
         """How many rows have start <= key < stop, and the index of their last change."""
@@ -350,6 +431,45 @@ class Generation:
         remove_tree(self.env.path)
 
 
+class Window:
+    """Pins the rows at each recent log index, while members agree on the index to compare."""
+
+    def __init__(self, env: Environment) -> None:
+        self.env = env
+        self._pins: deque[tuple[int, Pin]] = deque()
+        self._selected: int | None = None
+        self.newest = -1
+        """The index of the newest entry that was applied while this window was open."""
+
+    def record(self) -> None:
+        """Pin the current rows. Never raises, because it runs on the tick thread."""
+        with self.env.pin_lock, suppress(CheckInterrupted, OSError, lmdb.Error):
+            if self._selected is not None and self.newest >= self._selected:
+                return
+            pin = self.env.pin()
+            self._pins.append((-1, pin))
+            self.newest = state_machine.applied(_RowWriter(pin.txn, self.env))[0]
+            self._pins[-1] = (self.newest, pin)
+            if len(self._pins) > PINS_PER_WINDOW:
+                self.env.unpin(self._pins.popleft()[1])
+
+    def select(self, index: int) -> None:
+        """Stop pinning once `index` is applied, so that its pin is retained."""
+        self._selected = index
+
+    def find(self, index: int) -> Pin | None:
+        """The pin of the rows at exactly this index, if there is one."""
+        with self.env.pin_lock:
+            return next((pin for at, pin in self._pins if at == index), None)
+
+    def close(self) -> None:
+        """Release all pins."""
+        with self.env.pin_lock:
+            self._selected = self.newest
+            while self._pins:
+                self.env.unpin(self._pins.pop()[1])
+
+
 class State:
     """The rows and the applied index, in `state/<generation>/`; `CURRENT` names the valid one.
 
@@ -358,28 +478,38 @@ class State:
     """
 
     def __init__(self, path: Path, *, map_size: int, check: bool = False) -> None:
+        """With `check`, raises Damaged instead of mapping a damaged file."""
         self._path = path
         self._map_size = map_size
         self._retiring: threading.Thread | None = None
         self._on_read_only: ReadOnlyHandler = lambda: False
+        self._windows: list[Window] = []
+        self.damage = ""
+        """The damage that a check found in the open file; empty if there is none."""
+        self.on_damage: Callable[[], None] = lambda: None
+        """Called on the thread that found the damage."""
         path.mkdir(parents=True, exist_ok=True)
         name = _current(path) or self._start(path)
-        self._env = self._open(path / name, check)
+        if check:
+            _check_closed_state(path / name)
+        self._env = self._open(path / name)
         for other in path.iterdir():
             if other.is_dir() and other.name != name:
                 remove_tree(other)
         self._load()
 
-    def _open(self, path: Path, check: bool) -> Environment:
-        """Open a generation. Pass `check` after an unclean shutdown or for a copied file."""
-        data, mark = path / DATA, path / MARK
-        if check:  # only a reboot or a copy can lose pages; killing the process cannot
-            check = not _is_marked(mark, data)
-        env = Environment(path, STATE_SPACES, map_size=self._map_size, metasync=False, check=check)
-        env.on_read_only = self._on_read_only
-        with suppress(OSError):  # without it the next start only checks more
-            mark.write_bytes(incarnation(data))
+    def _open(self, path: Path) -> Environment:
+        if (path / CHECKSUM).exists():
+            (path / CHECKSUM).unlink()
+            sync_directory(path)
+        env = Environment(path, STATE_SPACES, map_size=self._map_size, metasync=False)
+        env.on_read_only, env.on_damage = self._on_read_only, self._record_damage
         return env
+
+    def _record_damage(self, problem: str) -> None:
+        if not self.damage:
+            self.damage = problem
+            self.on_damage()
 
     def set_read_only_handler(self, handler: ReadOnlyHandler) -> None:
         """Set the callback that decides whether to retry a write on a read-only disk."""
@@ -410,25 +540,105 @@ class State:
         )
         self.applied = (index, term)
         self.words = max(self.words, log_entries.version_of(entry))
+        self._record_windows()
         return done
 
     def mark(self, index: int, term: int) -> None:
         """Advance the applied index past an entry that has no commands."""
         self._env.write(lambda txn: state_machine.mark(index, term, _RowWriter(txn, self._env)))
         self.applied = (index, term)
+        self._record_windows()
+
+    def replay(self, entries: Iterable[tuple[int, int, bytes | None]]) -> None:
+        """Apply entries (index, term, content) in one transaction, before Raft starts."""
+        Generation(self._env).replay(entries)
+        self._load()
+
+    def _record_windows(self) -> None:
+        for window in tuple(self._windows):
+            window.record()
+
+    def open_window(self) -> Window:
+        """Pin the current rows and those after each later entry. Raises CheckInterrupted.
+
+        Waits for a commit in progress. The caller must call `close_window`.
+        """
+        window = Window(self._env)
+        with window.env.pin_lock:
+            if len(self._windows) >= WINDOWS_MAX:
+                raise ClusterError("too many checks of the tables are running: try again")
+            self._windows.append(window)
+            window.record()
+        if window.newest < 0:
+            self.close_window(window)
+            raise CheckInterrupted
+        return window
+
+    def close_window(self, window: Window) -> None:
+        """Release the pins of a window, which also stops their checks."""
+        self._windows.remove(window)
+        window.close()
+
+    def check(self, canceled: Callable[[], bool] = lambda: False) -> None:
+        """Verify the structure of the current rows. Slow; raises like `check_pinned`."""
+        env = self._env
+        pin = env.pin()
+        try:
+            self.check_pinned(pin, canceled=canceled)
+        finally:
+            env.unpin(pin)
+
+    def check_pinned(
+        self, pin: Pin, *, digest: bool = False, canceled: Callable[[], bool] = lambda: False
+    ) -> str:
+        """Verify the structure of pinned rows, and return their digest if requested. Slow.
+
+        Raises Damaged, which also sets `damage`, CheckInterrupted or OSError.
+        """
+        if self.damage:
+            raise Damaged(self.damage)
+        try:
+            found = file_check.check(
+                pin.data,
+                meta_pages=pin.meta_pages,
+                digest=digest,
+                canceled=lambda: pin.released or canceled(),
+            )
+        except file_check.Canceled:
+            raise CheckInterrupted from None
+        if pin.released:  # its pages may have been reused during the check
+            raise CheckInterrupted
+        if problem := _state_problem(found):
+            self._record_damage(f"{pin.data} is damaged: {problem}")
+            raise Damaged(self.damage)
+        return found.digest
 
     def read_schema(self) -> tuple[int, bytes]:
         """Return the stored schema number and index definitions."""
         with self._env.reading() as txn:
             return state_machine.schema_of(_RowWriter(txn, self._env))
 
-    def begin_copy(self) -> Callable[[int], None]:
+    def begin_copy(self) -> Callable[[Path], None]:
         """Begin a point-in-time copy.
 
-        Returns a function that writes the copy to a descriptor. Call it once, from any thread.
+        Returns a function that verifies the rows and writes them durably to a new file. Call it
+        once, from any thread.
         """
-        txn = self._env.begin_copy()
-        return lambda fd: self._env.copy(txn, fd)
+        env = self._env
+        txn = env.begin_copy()
+
+        def copy(target: Path) -> None:
+            try:
+                self.check()  # LMDB may abort the process if it copies a damaged page
+                file = target.open("wb")
+            except BaseException:
+                env.end_copy(txn)
+                raise
+            with file:
+                env.copy(txn, file.fileno())
+                os.fsync(file.fileno())
+
+        return copy
 
     def size(self) -> int:
         """The size of the allocated pages in bytes."""
@@ -444,17 +654,26 @@ class State:
         """Flush committed transactions to disk."""
         self._env.sync()
 
-    def install(self, copied: Path) -> None:
-        """Replace the rows with a copy, after checking its pages."""
-        self.switch(self.prepare(copied, check=True))
+    @staticmethod
+    def inspect_copy(data: Path) -> tuple[int, int]:
+        """Verify the structure of a closed state file; return its applied index and term.
+
+        Raises Damaged.
+        """
+        found = file_check.check(data)
+        if problem := _state_problem(found):
+            raise Damaged(f"{data} is damaged: {problem}")
+        return int(found.applied[:16] or "0", 16), int(found.applied[16:] or "0", 16)
 
     @property
     def generation(self) -> str:
         """The name of the current state directory. It changes with each replacement."""
         return self._env.path.name
 
-    def prepare(self, copied: Path, *, check: bool = False, ahead: int = 1) -> Generation:
-        """Copy a state file into the generation `ahead` of the current one, and open it.
+    def prepare(
+        self, source: Path, verify: Callable[[Path], None], *, ahead: int = 1
+    ) -> Generation:
+        """Copy a state file into the generation `ahead` of the current one, verify and open it.
 
         Any thread may call this, but only one at a time for each value of `ahead`.
         """
@@ -463,8 +682,13 @@ class State:
         target = self._path / str(int(self._env.path.name) + ahead)
         remove_tree(target)
         target.mkdir()
-        copy_file(copied, target / DATA)
-        return Generation(self._open(target, check))
+        try:
+            copy_file(source, target / DATA)
+            verify(target / DATA)
+            return Generation(self._open(target))
+        except BaseException:
+            remove_tree(target)
+            raise
 
     def switch(self, rows: Generation) -> None:
         """Switch to a prepared generation. Writing `CURRENT` is the commit point.
@@ -488,6 +712,12 @@ class State:
         self._env.sync()
         self._env.close()
 
+    def record_checksum(self) -> None:
+        """After `close`, store the file's checksum, which the next start verifies quickly."""
+        if not self.damage:
+            folder = self._env.path
+            replace_file(folder / CHECKSUM, b"".join(_checksums(folder / DATA)))
+
 
 class StateSummary(NamedTuple):
     """Applied index, entry version, schema number, index shapes and size of a stored state."""
@@ -507,6 +737,7 @@ def read_state(path: Path) -> StateSummary:
     name = _current(path)
     if name is None or not (path / name / DATA).exists():
         raise Damaged(f"there are no rows in {path}")
+    _check_closed_state(path / name)
     env = Environment(path / name, STATE_SPACES, map_size=0)
     try:
         with env.reading() as txn:
@@ -570,8 +801,7 @@ class Log:
             made.unlink(missing_ok=True)
             raise
         old.close()
-        made.rename(old.path / DATA)
-        sync_directory(old.path)
+        rename_durably(made, old.path / DATA)
         self._env = Environment(old.path, JOURNAL_SPACES, map_size=self._map_size)
         self._env.on_read_only = old.on_read_only
         self._entries, self._meta = self._env.dbs
@@ -624,26 +854,53 @@ def _retire(env: Environment) -> None:
     remove_tree(env.path)
 
 
-def _is_marked(mark: Path, data: Path) -> bool:
-    try:
-        return incarnation(data) == mark.read_bytes() != b""
-    except OSError:
-        return False
+def _check_closed_state(folder: Path) -> None:
+    """Verify a generation before it is mapped. Raises Damaged.
+
+    After a clean shutdown, its checksum is faster than the structure check and also covers values.
+    """
+    data = folder / DATA
+    if not data.exists() or not data.stat().st_size:
+        return
+    with suppress(OSError):  # no checksum, or a read error that the structure check reports
+        recorded = (folder / CHECKSUM).read_bytes()
+        meta_pages, content = _checksums(data)
+        if recorded == meta_pages + content:
+            if data.stat().st_size > ALWAYS_CHECKED_BYTES:
+                return
+        # Other meta pages mean that an older program, which ignores the checksum, has written.
+        elif recorded.startswith(meta_pages):
+            State.inspect_copy(data)
+            raise Damaged(
+                f"{data} is damaged: it differs from its checksum at shutdown ({folder / CHECKSUM})"
+            )
+    State.inspect_copy(data)
+
+
+def _checksums(data: Path) -> tuple[bytes, bytes]:
+    """The CRC32 of a file's meta pages, and of the whole file."""
+    with data.open("rb", buffering=0) as file:
+        head = crc = zlib.crc32(file.read(2 * os.sysconf("SC_PAGE_SIZE")))
+        while chunk := file.read(1 << 20):
+            crc = zlib.crc32(chunk, crc)
+    return b"%08x " % head, b"%08x\n" % crc
+
+
+def _state_problem(found: file_check.Result) -> str:
+    """The damage of a state file. LMDB would silently recreate a database with a damaged name."""
+    unknown = set(found.spaces).difference(STATE_SPACES)
+    return found.problem or (f"unknown database {min(unknown)!r}" if unknown else "")
 
 
 def check_structure(data: Path) -> None:
     """Verify the page structure of a closed LMDB file before it is mapped. Raises Damaged."""
-    try:
-        found = lmdb.verify.verify(str(data), subdir=False)  # type: ignore[no-untyped-call]
-    except (lmdb.verify.VerifyError, OSError) as error:
-        found = [str(error)]
-    if found:
-        raise Damaged(f"{data} is damaged: {found[0]}")
+    if problem := file_check.check(data).problem:
+        raise Damaged(f"{data} is damaged: {problem}")
 
 
 def _current(path: Path) -> str | None:
     try:
-        name = (path / "CURRENT").read_text("ascii").strip()
+        name = (path / "CURRENT").read_text("ascii", "replace").strip()
     except FileNotFoundError:
         return None
     if not name.isdigit():

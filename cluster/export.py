@@ -111,8 +111,9 @@ class Exporter(Generic[T]):
         """Export the current rows. `describe` receives a view of exactly the exported state.
 
         `commit` must commit any write. A change is visible shortly before it is announced, and a
-        later commit proves that all announcements have arrived. Raises Conflict.
+        later commit proves that all announcements have arrived. Raises Conflict or Damaged.
         """
+        await self._store.check_rows()
         for _ in range(ATTEMPTS):
             for _ in range(2):  # the second pass reads the changes made during the first
                 await self._in_thread(lambda: self._refresh(None))

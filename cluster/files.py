@@ -41,19 +41,6 @@ def used_bytes(folder: Path) -> int:
     return total
 
 
-def incarnation(path: Path) -> bytes:
-    """Identify a file by boot ID, device and inode; empty if the system has no boot ID.
-
-    While the result is unchanged, no write to the file was lost, even if the process was killed.
-    """
-    try:
-        boot = Path("/proc/sys/kernel/random/boot_id").read_bytes().strip()
-    except OSError:
-        return b""
-    found = path.stat()
-    return b"%s %d %d" % (boot, found.st_dev, found.st_ino)
-
-
 def is_read_only(path: Path) -> bool:
     """Whether this existing file cannot be opened for writing.
 
@@ -74,8 +61,18 @@ def replace_file(path: Path, content: bytes) -> None:
         file.write(content)
         file.flush()
         os.fsync(file.fileno())
-    temporary.rename(path)
-    sync_directory(path.parent)
+    rename_durably(temporary, path)
+
+
+def rename_durably(source: Path, target: Path) -> None:
+    """Rename a file or directory, and make the new name survive a power cut.
+
+    The content must already be durable. An existing file at `target` is replaced.
+    """
+    os.replace(source, target)
+    for directory in dict.fromkeys((target.parent, source.parent)):
+        with suppress(PermissionError):  # a write-only directory cannot be opened for an fsync
+            sync_directory(directory)
 
 
 def copy_file(source: Path, target: Path) -> None:

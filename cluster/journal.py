@@ -29,6 +29,9 @@ FORMAT = 1
 """The data directory format. Older directories are upgraded when opened."""
 RECENT_BYTES_MAX = 4 << 20
 NO_OP = b"\x01"
+CHECKSUM = b"opened"
+"""The key of the metadata's checksum. Programs without checksums write an empty value there at
+every start, so a rollback cannot leave an outdated one behind."""
 
 
 class Identity(msgspec.Struct, frozen=True):
@@ -58,6 +61,7 @@ class Journal:
         self._unsynced = 0  # the number of entries at the end that are not on disk yet
         self._cut = self._drop = (0, 0)  # indexes to delete at the next sync
         self._values: dict[bytes, bytes] = {}  # to write at the next sync
+        self._stored: dict[bytes, bytes] = {}  # the metadata on disk
         self.commit_floor = 0
         self.syncs = Durations()
         """Durations of making entries durable."""
@@ -259,7 +263,7 @@ class Journal:
 
     def check_writable(self) -> None:
         """Write something now, so that a failing disk is noticed. Raises DiskFull or DiskFailed."""
-        self._values[b"opened"] = b""
+        self._values[CHECKSUM] = b""
         self.sync()
 
     def sync(self) -> None:
@@ -272,8 +276,11 @@ class Journal:
             (index, _encode_entry(command, index, term))
             for command, index, term in self._entries(start, len(self._terms))
         ]
+        if self._values:
+            self._values[CHECKSUM] = _metadata_checksum(self._stored | self._values)
         began = time.monotonic()
         self._log.write(self._cut, self._drop, entries, self._values)
+        self._stored |= self._values
         self.syncs.add(time.monotonic() - began)
         self._unsynced, self._cut, self._drop, self._values = 0, (0, 0), (0, 0), {}
         while self._recent_bytes > RECENT_BYTES_MAX:
@@ -321,10 +328,11 @@ class Journal:
         self.identity = identity
 
     def _load(self) -> None:
-        values = self._log.values()
+        values = self._stored = self._log.values()
         self._commit = int.from_bytes(values.get(b"commit", b""), "big")
         self._term, self._vote = 0, None
         try:
+            _verify_metadata(values)
             if b"term" in values:
                 self._term, self._vote = msgspec.msgpack.decode(
                     values[b"term"], type=tuple[int, str | None]
@@ -349,6 +357,29 @@ class Journal:
             elif term < self._terms[-1]:
                 raise Damaged(f"the journal's term decreases at entry {index}")
             self._track_entry(index, term, command)
+
+
+def _metadata_checksum(values: dict[bytes, bytes]) -> bytes:
+    """Encode a CRC32 of the metadata, with the identity that it belongs to."""
+    covered = sorted(item for item in values.items() if item[0] != CHECKSUM)
+    crc = zlib.crc32(msgspec.msgpack.encode(covered))
+    return msgspec.msgpack.encode((crc, values.get(b"identity", b"")))
+
+
+def _verify_metadata(values: dict[bytes, bytes]) -> None:
+    checksum = values.get(CHECKSUM)
+    if not checksum or checksum == _metadata_checksum(values):
+        return
+    # An older program's `recover` leaves the checksum in place, and replaces both random IDs.
+    before, now = (
+        msgspec.msgpack.decode(identity, type=Identity)
+        for identity in (
+            msgspec.msgpack.decode(checksum, type=tuple[int, bytes])[1],
+            values.get(b"identity", b""),
+        )
+    )
+    if before.cluster == now.cluster or before.member == now.member:
+        raise Damaged("the journal metadata (term, vote and members) is damaged")
 
 
 def _encode_entry(command: bytes, index: int, term: int) -> bytes:

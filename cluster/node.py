@@ -31,6 +31,7 @@ from cluster.errors import (
 from cluster.files import free_bytes, is_read_only, used_bytes
 from cluster.forming import join_or_form
 from cluster.handshake import PROTOCOL, Address, Hello, Link, close_socket, format_address
+from cluster.integrity import Integrity
 from cluster.lock import LOCK, acquire_lock
 from cluster.membership import Membership
 from cluster.migrate import check_schema_supported, migrate
@@ -65,6 +66,7 @@ class Node:
         self.schema = schema
         self.store = Store(rows, schema, room=DiskSpaceCheck(settings))
         self.store.members = self.members
+        self.integrity = Integrity(self.members)
         self.closed = False
         self.removed = False
         self.former_member = markers.read(settings.directory, markers.FORMER_MEMBER) is not None
@@ -553,8 +555,12 @@ class Node:
         def done(index: int | None) -> None:
             self.store.post(_resolve, future, index)
 
+        # An idle node returns its existing snapshot.
+        await self.integrity.verify_snapshot(since=self.store.applied)
         self.raft.snapshot(done)
         if await future is None:
+            if self.integrity.damage:
+                raise Damaged(self.integrity.damage)
             raise ClusterError("the snapshot could not be written; see the log for details")
         return self.settings.directory / recovery.SNAPSHOTS
 
@@ -682,6 +688,7 @@ class Node:
             on_installed=store.invalidate_all,
             on_members=lambda change: store.post(self._on_members, change),
         )
+        self.integrity.attach(opened.state, opened.snapshots, self._streams)
         opened.snapshots.addresses = lambda: dict(self._book.addresses)
         for change in opened.journal.changes.values():
             if change.kind == REMOVE or change.member in raft.members:

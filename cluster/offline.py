@@ -7,8 +7,10 @@ from pathlib import Path
 from cluster import recovery
 from cluster.configuration import name_of
 from cluster.connection_manager import ADDRESSES, AddressBook
+from cluster.disk import DATA, State
 from cluster.handshake import Address
 from cluster.lock import hold_lock
+from cluster.migrate import check_schema_supported
 from cluster.plan import Plan, plan as build_plan
 from cluster.table import Schema
 
@@ -19,6 +21,25 @@ def restore(directory: Path, snapshot: Path, *, name: str) -> int:
     Returns the index of its last entry. Raises Damaged or DataInUse.
     """
     return recovery.restore(directory, snapshot, name)
+
+
+def open_snapshot(folder: Path, schema: Schema) -> State:
+    """Open a scratch copy of a snapshot in place, after the checks of `restore` and of a start.
+
+    The folder is no snapshot afterwards. Raises Damaged or SchemaTooNew.
+    """
+    meta = recovery.verify_snapshot(folder)
+    generation = folder / recovery.STATE / "1"
+    generation.mkdir(parents=True)
+    (folder / meta.file).rename(generation / DATA)
+    state = State(generation.parent, map_size=0)
+    try:
+        recovery.check_entry_version(state.words)
+        check_schema_supported(state.read_schema()[0], schema)
+    except BaseException:
+        state.close()
+        raise
+    return state
 
 
 def members_on_disk(directory: Path) -> tuple[str, ...]:

@@ -644,10 +644,7 @@ class Raft:
         if self._compaction is None and meta is not None:
             if not self.snapshots.has_room(2 * meta.size):
                 return False
-            path = self.snapshots.path / meta.file
-            self._compaction = Compaction(
-                self._state, self.journal, path, self.snapshots.run_in_background
-            )
+            self._compaction = Compaction(self._state, self.journal, self.snapshots, meta)
         return self._compaction is not None
 
     def _compact(self) -> None:
@@ -693,6 +690,8 @@ class Raft:
             if self.snapshots.recipients & self.others:
                 self._core.send_more()
         progress, leader = self.snapshots.progress(), self.leader
+        if leader is not None and self.snapshots.must_reconnect(self._clock()):
+            self.carrier.drop(leader)
         if progress is not None and leader is not None:
             transfer, number = progress
             self._send(leader, {"type": "taken", "transfer": transfer, "number": number})

@@ -1,7 +1,7 @@
 """Startup recovery: opens the journal, state and snapshot, and checks that they are consistent.
 
-Any state that a crash can leave is repaired. Other inconsistencies raise Damaged. Recovery never
-deletes the journal.
+Any state that a crash can leave is repaired, and damaged tables are rebuilt from the snapshot and
+the journal. Other inconsistencies raise Damaged. Recovery never deletes the journal.
 """
 
 from __future__ import annotations
@@ -17,11 +17,12 @@ from pathlib import Path
 
 import msgspec
 
-from cluster import log_entries, markers, snapshots as snapshot_files
+from cluster import damaged_tables, log_entries, markers, snapshots as snapshot_files
+from cluster.compaction import read_batch
 from cluster.configuration import NO_NON_VOTERS, Configuration
-from cluster.disk import DATA, MARK, Log, State, check_structure
+from cluster.disk import DATA, Log, State
 from cluster.errors import Damaged, DataInUse, SchemaTooNew
-from cluster.files import copy_file, remove_tree, replace_file, sync_directory
+from cluster.files import copy_file, remove_tree, rename_durably, replace_file, sync_directory
 from cluster.journal import NO_OP, Identity, Journal, LogEntry
 from cluster.message_filter import REGULAR
 from cluster.snapshots import Meta, Snapshots
@@ -34,6 +35,11 @@ DEPARTURE_RECORDED = "recorded"
 """The content of ALONE. Releases without the former-member marker left the file empty."""
 FIRST = ((NO_OP, 0, 0), (NO_OP, 1, 0))
 """Every journal begins after these two empty entries, which count as applied."""
+REPLAY_ENTRIES = 4096
+
+
+class TablesLost(Damaged):
+    """The journal is intact, but the tables can only come from another member or a backup."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,8 +57,8 @@ class OpenData:
             self.journal.close()
         finally:
             self.state.close()
-        with suppress(OSError):  # without the mark the next start only checks more
-            replace_file(self.directory / CLOSED, b"")
+        with suppress(OSError):  # without it, the next start only checks more
+            self.state.record_checksum()
 
 
 def is_fresh(directory: Path) -> bool:
@@ -73,8 +79,7 @@ def adopt_joined_data(directory: Path) -> None:
         if (made / part).is_dir():
             if (directory / part).is_dir():
                 shutil.rmtree(directory / part)
-            os.rename(made / part, directory / part)
-            sync_directory(directory)
+            rename_durably(made / part, directory / part)
     for mark in (PROMISE, ALONE, markers.FORMER_MEMBER):
         (directory / mark).unlink(missing_ok=True)
     shutil.rmtree(made)
@@ -90,8 +95,7 @@ def archive_data(directory: Path) -> None:
     markers.clear(directory, markers.DRAINED)
     for part in (RAFT, STATE, SNAPSHOTS):
         if (directory / part).is_dir():
-            os.rename(directory / part, left / part)
-    sync_directory(directory)
+            rename_durably(directory / part, left / part)
 
 
 class JoinCopy:
@@ -109,14 +113,10 @@ class JoinCopy:
         (self._made / STATE / "1").mkdir(parents=True)
         (self._made / SNAPSHOTS).mkdir()
         self._file = (self._made / STATE / "1" / DATA).open("wb")
-        self._digest = snapshot_files.new_digest()
-        self._size = 0
 
     def write(self, piece: bytes) -> None:
         """Write the next piece of the snapshot."""
         self._file.write(piece)
-        self._digest.update(piece)
-        self._size += len(piece)
 
     def end(self) -> None:
         """Check the snapshot, and begin a journal after it.
@@ -127,18 +127,14 @@ class JoinCopy:
         self._file.flush()
         os.fsync(self._file.fileno())
         self._file.close()
-        if (self._digest.digest(), self._size) != (meta.digest, meta.size):
-            raise Damaged("the received snapshot is damaged or incomplete: try again")
-        replace_file(self._made / STATE / "CURRENT", b"1")
-        state = State(self._made / STATE, map_size=0)
-        applied = state.applied
-        state.close()
-        # The file came from another member, so make the next start verify its structure.
-        (self._made / STATE / "1" / MARK).unlink(missing_ok=True)
-        if applied != (meta.index, meta.term):
+        try:
+            snapshot_files.verify(self._made / STATE / "1" / DATA, meta)
+        except Damaged as error:
             raise Damaged(
-                f"snapshot metadata is at {(meta.index, meta.term)}, its data at {applied}"
-            )
+                f"the received snapshot is damaged or incomplete ({error}): try again"
+            ) from None
+        sync_directory(self._made / STATE / "1")
+        replace_file(self._made / STATE / "CURRENT", b"1")
         self._journal = Journal(Log(self._made / RAFT, map_size=1 << 20))
         identity = Identity(
             meta.cluster, self._member, meta.members, joins_as_replica=self._replica
@@ -165,8 +161,7 @@ class JoinCopy:
         made = self._directory / JOINING
         if made.exists():
             shutil.rmtree(made)
-        os.rename(self._made, made)
-        sync_directory(self._directory)
+        rename_durably(self._made, made)
 
     def close(self) -> None:
         """Close the snapshot file and the journal without marking the copy as complete."""
@@ -216,16 +211,12 @@ def recover(directory: Path, name: str) -> tuple[int, int]:
 def reconcile(
     directory: Path, name: str, *, map_size: int, room: Callable[[int], bool]
 ) -> OpenData:
-    """Open a data directory, or create one in an empty directory. Raises Damaged.
+    """Open a data directory, or create one in an empty directory.
 
-    After an unclean shutdown, every page of the state file is verified. That check is skipped if
-    only the process was killed, which loses no pages.
+    Both database files are verified before they are mapped. Raises Damaged or TablesLost.
     """
     adopt_joined_data(directory)
-    closed = directory / CLOSED
-    unclean = not closed.exists()
-    closed.unlink(missing_ok=True)
-    sync_directory(directory)
+    markers.clear(directory, CLOSED)  # an older program would trust it after a rollback
     log_ = Log(directory / RAFT, map_size=map_size)
     try:
         journal = Journal(log_)
@@ -233,7 +224,7 @@ def reconcile(
         log_.close()
         raise
     try:
-        state = State(directory / STATE, map_size=map_size, check=unclean)
+        state = _open_state(directory, journal, map_size)
         try:
             meta = snapshot_files.load(directory / SNAPSHOTS)
             if len(journal) < len(FIRST):
@@ -241,6 +232,7 @@ def reconcile(
             check_entry_version(state.words)
             journal.raise_format()
             _ensure_consistent(journal, state, meta, directory)
+            _replay_committed(journal, state)
             journal.commit_floor = state.applied[0]
             journal.check_writable()
             snapshots = Snapshots(directory / SNAPSHOTS, state, journal, room=room)
@@ -253,6 +245,17 @@ def reconcile(
     return OpenData(directory, journal, state, snapshots)
 
 
+def verify_snapshot(folder: Path) -> Meta:
+    """Verify the snapshot in a folder with META and the file that it names. Raises Damaged."""
+    meta = snapshot_files.load(folder)
+    if meta is None:
+        raise Damaged(f"{folder} holds no snapshot: there is no {snapshot_files.META}")
+    if Path(meta.file).name != meta.file:
+        raise Damaged(f"{folder / snapshot_files.META} names a file outside its folder")
+    snapshot_files.verify(folder / meta.file, meta)
+    return meta
+
+
 def restore(directory: Path, source: Path, name: str) -> int:
     """Make `directory` (missing or empty) the data of a new cluster of one, from a snapshot.
 
@@ -261,28 +264,45 @@ def restore(directory: Path, source: Path, name: str) -> int:
     """
     if directory.exists() and any(directory.iterdir()):
         raise DataInUse(f"{directory} is not empty; a snapshot is restored into an empty directory")
-    meta = snapshot_files.load(source)
-    if meta is None:
-        raise Damaged(f"{source} holds no snapshot: there is no {snapshot_files.META}")
-    copied = snapshot_files.verify_file(source, meta)
+    meta = verify_snapshot(source)
     made = directory.with_name(directory.name + ".restoring")
     for part in (made / STATE / "1", made / STATE, made / RAFT, made):
         remove_tree(part)
     (made / STATE / "1").mkdir(parents=True)
-    copy_file(copied, made / STATE / "1" / DATA)
-    check_structure(made / STATE / "1" / DATA)
+    copy_file(source / meta.file, made / STATE / "1" / DATA)
     replace_file(made / STATE / "CURRENT", b"1")
-    state = State(made / STATE, map_size=0)
-    applied = state.applied
-    state.close()
-    if applied != (meta.index, meta.term):
-        raise Damaged(f"snapshot metadata is at {(meta.index, meta.term)}, its data at {applied}")
     journal = Journal(Log(made / RAFT, map_size=1 << 20))
     journal.begin((meta.before, meta.last), _identity(name))
     journal.close()
     directory.parent.mkdir(parents=True, exist_ok=True)
-    os.rename(made, directory)
+    rename_durably(made, directory)
     return meta.index
+
+
+def _open_state(directory: Path, journal: Journal, map_size: int) -> State:
+    """Open the tables. Damaged ones are set aside if they can be rebuilt, and open as empty."""
+    try:
+        return State(directory / STATE, map_size=map_size, check=True)
+    except Damaged as error:
+        if len(journal) < len(FIRST):
+            raise
+        damage = str(error)
+    meta = snapshot_files.load(directory / SNAPSHOTS)
+    if journal.first_index > FIRST[0][1]:
+        try:
+            if meta is None or meta.index <= journal.first_index:
+                raise Damaged("there is no snapshot")
+            snapshot_files.verify(directory / SNAPSHOTS / meta.file, meta)
+        except Damaged as error:
+            raise TablesLost(f"{damage}. The tables cannot be rebuilt, because {error}") from None
+    damaged_tables.set_aside(directory, directory / STATE, damage)
+    return State(directory / STATE, map_size=map_size)
+
+
+def _replay_committed(journal: Journal, state: State) -> None:
+    """Apply the entries known to be committed, so that rebuilt tables never serve old rows."""
+    while (count := journal.getRaftCommitIndex() - state.applied[0]) > 0:
+        state.replay(read_batch(journal, state.applied[0] + 1, min(count, REPLAY_ENTRIES)))
 
 
 def _begin(journal: Journal, state: State, meta: Meta | None, directory: Path, name: str) -> None:
@@ -341,7 +361,7 @@ def _finish_snapshot_install(journal: Journal, state: State, meta: Meta, directo
         return
     if state.applied[0] < meta.index:
         log.warning("tables are at %d; installing the snapshot at %d", state.applied[0], meta.index)
-        state.install(snapshot_files.verify_file(directory / SNAPSHOTS, meta))
+        _install(state, meta, directory)
     if state.applied == (meta.index, meta.term):
         log.warning("the journal begins after the snapshot at %d", meta.index)
         journal.clear()
@@ -355,7 +375,7 @@ def _reinstall(
     journal: Journal, state: State, meta: Meta | None, directory: Path, base: int
 ) -> None:
     if meta is None or journal.term_at(meta.index) != meta.term or meta.index < base:
-        raise Damaged(
+        raise TablesLost(
             f"the rows in {directory} are at entry {state.applied[0]}, the journal begins at "
             f"{base}, and no snapshot is in between: restore one into an empty directory"
         )
@@ -364,4 +384,11 @@ def _reinstall(
         state.applied[0],
         base,
     )
-    state.install(snapshot_files.verify_file(directory / SNAPSHOTS, meta))
+    _install(state, meta, directory)
+
+
+def _install(state: State, meta: Meta, directory: Path) -> None:
+    try:
+        state.switch(snapshot_files.prepare_rows(state, directory / SNAPSHOTS, meta))
+    except Damaged as error:
+        raise TablesLost(f"the tables cannot be rebuilt, because {error}") from None

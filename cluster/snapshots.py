@@ -2,7 +2,8 @@
 
 Replaces PySyncObj's serializer. `META` is the commit record: a snapshot is valid once META holds its
 name, size and digest. A follower that is behind the start of the leader's journal receives one in
-chunks, and installs it in the background except for the final switch.
+chunks, and installs it in the background except for the final switch. Every use of a snapshot
+file is preceded by `verify`.
 """
 
 from __future__ import annotations
@@ -12,7 +13,8 @@ import logging
 import os
 import secrets
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import IO, Any, Final
@@ -21,7 +23,8 @@ import msgspec
 
 from cluster.configuration import NO_NON_VOTERS, Configuration, NonVoters
 from cluster.disk import Generation, State
-from cluster.errors import DECODE_ERRORS, Damaged
+from cluster.errors import DECODE_ERRORS, Damaged, DiskFull
+from cluster.file_check import UNREADABLE
 from cluster.files import replace_file, sync_directory
 from cluster.journal import Journal, LogEntry
 
@@ -37,6 +40,7 @@ WINDOW: Final = 64
 """Flow control: the maximum number of chunks that the receiver has not yet written."""
 PIECES_PER_TICK: Final = 8
 """Keeps a tick short while a snapshot is sent."""
+RETRY_TRANSFER_SECONDS: Final = 3.0
 
 
 class Meta(msgspec.Struct, frozen=True):
@@ -101,9 +105,7 @@ class _IncomingTransfer:
     meta: Meta
     path: Path
     file: IO[bytes]
-    digest: Any
     number: int = 0
-    size: int = 0
     pending: list[bytes] = field(default_factory=list)
     written: int = 0
     told: int = 0
@@ -152,6 +154,9 @@ class Snapshots:
         self._last: _IncomingTransfer | None = None
         self._installing = False
         self._arrived: ReceivedSnapshot | None = None
+        self._failure = (0, "")  # the snapshot index and error of the last failed transfer
+        self._sender_waits = False  # for acknowledgments of a transfer that was abandoned
+        self._restart_at: float | None = None
         self.lent = 0
         """How many joining nodes copy the newest snapshot; the journal after it is kept for them.
         """
@@ -194,9 +199,11 @@ class Snapshots:
             try:
                 self._take(copy, last, before, members, addresses)
                 self._phase = DONE
-            except Exception:
-                log.exception("snapshot at %d failed", last[1])
-                self._remove_others()
+            except Exception as error:
+                unexpected = not isinstance(error, Damaged)
+                log.error("snapshot at %d failed: %s", last[1], error, exc_info=unexpected)
+                with suppress(OSError):
+                    self._remove_others()
                 self._phase = FAILED
 
         self._run(work)
@@ -220,10 +227,28 @@ class Snapshots:
             self.cancelTransmisstion(member)
         self._abort_receiving()  # nothing is written from here on
         if self._last is not None:
-            self._last.file.close()
+            with suppress(OSError):
+                self._last.file.close()
         if self._arrived is not None:
             self._arrived.rows.discard()
             self._arrived = None
+
+    # Using the newest snapshot
+
+    def discard_if_damaged(self, meta: Meta) -> None:
+        """Verify a snapshot, and discard it if it is damaged. Slow; from any thread."""
+        try:
+            verify(self.path / meta.file, meta, self._state.inspect_copy)
+        except Damaged:
+            self.discard_damaged(meta)
+
+    def prepare_rows(self, meta: Meta, *, ahead: int) -> Generation:
+        """Copy a snapshot into a new generation of the state. A damaged one is discarded."""
+        try:
+            return prepare_rows(self._state, self.path, meta, ahead=ahead)
+        except Damaged:
+            self.discard_damaged(meta)
+            raise
 
     # Sending the newest to a member that is too far behind
 
@@ -280,17 +305,24 @@ class Snapshots:
             return None
         sending = self._sending.get(node)
         if sending is None:
-            if self.meta is None:
+            if (meta := self.meta) is None:
                 return None
-            file = (self.path / self.meta.file).open("rb")
+            try:
+                file = (self.path / meta.file).open("rb")
+            except OSError:
+                self.discard_damaged(meta)
+                return None
             id_, digest = secrets.token_bytes(8), new_digest()
-            sending = self._sending[node] = _OutgoingTransfer(id_, self.meta, file, digest)
-            log.info("sending %s the snapshot at %d", node.id, self.meta.index)
-            return _piece(sending, msgspec.msgpack.encode(self.meta)), True, False
+            sending = self._sending[node] = _OutgoingTransfer(id_, meta, file, digest)
+            log.info("sending %s the snapshot at %d", node.id, meta.index)
+            return _piece(sending, msgspec.msgpack.encode(meta)), True, False
         if sending.sent_in_tick >= PIECES_PER_TICK or sending.must_wait:
             return None
         sending.sent_in_tick += 1
-        content = sending.file.read(PIECE_BYTES)
+        try:
+            content = sending.file.read(PIECE_BYTES)
+        except OSError:
+            content = b""  # ends the transfer with a digest mismatch
         sending.digest.update(content)
         last = not content or sending.file.tell() >= sending.meta.size
         if last:
@@ -320,9 +352,35 @@ class Snapshots:
         """Whether a snapshot has arrived and is about to be installed."""
         return self._installing
 
+    @property
+    def transfer_failure(self) -> str:
+        """Why the last transfer failed, until this member has caught up; otherwise empty."""
+        index, error = self._failure
+        return error if self._state.applied[0] < index else ""
+
+    def must_reconnect(self, now: float) -> bool:
+        """Whether to close the connection to the leader, so that it restarts a failed transfer.
+
+        A sender of any version otherwise waits forever for its chunks to be acknowledged.
+        """
+        receiving = self._receiving
+        if receiving is not None and receiving.given_up:
+            self._receiving, self._sender_waits = None, True
+        elif receiving is not None and receiving.meta.index <= self._state.applied[0]:
+            self._abort_receiving()  # another leader has sent the entries instead
+        if not self._sender_waits:
+            self._restart_at = None
+        elif self._restart_at is None:
+            self._restart_at = now + RETRY_TRANSFER_SECONDS
+        elif now >= self._restart_at:
+            self._sender_waits = False
+            return True
+        return False
+
     def setTransmissionData(self, data: tuple[bytes, bool, bool]) -> bool:
         """Store a chunk. Always returns False, because `Raft` installs the snapshot later."""
         content, first, last = data
+        self._sender_waits = not last  # unless this chunk is accepted below
         if self._installing:
             return False
         try:
@@ -330,23 +388,25 @@ class Snapshots:
             if first:
                 self._begin_receiving(piece)
                 return False
-        except (*DECODE_ERRORS, Damaged, OSError) as error:
+        except DECODE_ERRORS as error:
             log.warning("failed to receive a snapshot: %s", error)
             return False
         receiving = self._receiving
-        if receiving is None or (piece.transfer, piece.number) != (
-            receiving.id,
-            receiving.number + 1,
-        ):
+        if receiving is None:
+            return False
+        if (piece.transfer, piece.number) != (receiving.id, receiving.number + 1):
             return False  # of another transfer, or a piece is missing: the sender starts again
         receiving.number += 1
         with self._lock:
+            if receiving.given_up:
+                self._receiving = None
+                return False
             receiving.pending.append(piece.content)
-            receiving.whole = last
+            receiving.whole = self._installing = last
             starts, receiving.busy = not receiving.busy, True
+        self._sender_waits = False
         if last:
             self._receiving = None
-            self._installing = True
         if starts:
             self._run(lambda: self._write(receiving))
         return False
@@ -410,55 +470,62 @@ class Snapshots:
                         break
                 for content in pieces:
                     receiving.file.write(content)
-                    receiving.digest.update(content)
-                    receiving.size += len(content)
                     receiving.written += 1
         except OSError as error:
-            log.warning("failed to receive a snapshot: %s", error)
-            receiving.given_up = whole = True
+            self._fail(receiving, error)
+            return
         if receiving.given_up:
             _discard(receiving)
+        elif whole:
+            self._prepare(receiving)
+
+    def _fail(self, receiving: _IncomingTransfer, error: Exception) -> None:
+        """Abandon a transfer from its background job. The leader then sends it again."""
+        self._record_failure(receiving.meta, error)
+        _discard(receiving)
+        with self._lock:
+            receiving.given_up, receiving.busy, receiving.pending = True, False, []
             if receiving.whole:
                 self._installing = False
-        elif whole:
-            receiving.file.close()
-            self._prepare(receiving)
+
+    def _record_failure(self, meta: Meta, error: Exception) -> None:
+        if self._failure != (meta.index, str(error)):
+            log.warning("failed to receive a snapshot; will retry: %s", error)
+        self._failure = (meta.index, str(error))
 
     def _begin_receiving(self, piece: Piece) -> None:
         self._abort_receiving()
         meta = msgspec.msgpack.decode(piece.content, type=Meta)
-        if meta.cluster != self._cluster:
-            raise Damaged("it belongs to another cluster")
-        if not self._room(2 * meta.size):
-            raise Damaged(f"not enough disk space: {2 * meta.size} bytes are needed")
         name = f"snap-{meta.index}-{secrets.token_hex(4)}.mdb"
         meta = msgspec.structs.replace(meta, file=name)  # never overwrite the current snapshot
         path = self.path / name
-        receiving = _IncomingTransfer(piece.transfer, meta, path, path.open("wb"), new_digest())
-        self._receiving = self._last = receiving
+        try:
+            if meta.cluster != self._cluster:
+                raise Damaged("it belongs to another cluster")
+            if not self._room(2 * meta.size):
+                raise DiskFull(f"not enough disk space: {2 * meta.size} bytes are needed")
+            file = path.open("wb")
+        except (Damaged, DiskFull, OSError) as error:
+            self._record_failure(meta, error)
+            return
+        self._receiving = self._last = _IncomingTransfer(piece.transfer, meta, path, file)
+        self._sender_waits = False
         log.info("receiving the snapshot at %d, %d bytes", meta.index, meta.size)
 
     def _prepare(self, receiving: _IncomingTransfer) -> None:
-        meta = receiving.meta
         try:
-            with receiving.path.open("rb+") as file:
+            with receiving.file as file:
+                file.flush()
                 os.fsync(file.fileno())
-            found = (receiving.digest.digest(), receiving.size)
-            if found != (meta.digest, meta.size):
-                raise Damaged("size or checksum mismatch")
-            rows = self._state.prepare(receiving.path)
-            if rows.applied != (meta.index, meta.term):
-                rows.discard()
-                raise Damaged(f"unexpected applied entry {rows.applied}")
-            self._arrived = ReceivedSnapshot(meta, rows)
-        except Exception:
-            log.exception("failed to install the snapshot at %d", meta.index)
-            receiving.path.unlink(missing_ok=True)
-            self._installing = False
+            rows = prepare_rows(self._state, self.path, receiving.meta)
+        except Exception as error:
+            self._fail(receiving, error)
+        else:
+            self._arrived = ReceivedSnapshot(receiving.meta, rows)
 
     def _take(
         self,
-        copy: Callable[[int], None],
+        copy: Callable[[Path], None],
         last: LogEntry,
         before: LogEntry,
         members: Configuration,
@@ -466,14 +533,14 @@ class Snapshots:
     ) -> None:
         name = f"snap-{last[1]}-{secrets.token_hex(4)}.mdb"
         target = self.path / name
-        with target.open("w+b") as file:
-            copy(file.fileno())
-            os.fsync(file.fileno())
+        copy(target)
         digest, size = _digest(target)
+        voters, rest = members.to_stored()
+        meta = Meta(name, size, digest, last, before, voters, self._cluster, addresses, rest)
+        verify(target, meta, self._state.inspect_copy)
         sync_directory(self.path)
         self._state.sync()  # durable up to here, before the journal is truncated
-        voters, rest = members.to_stored()
-        self._count(Meta(name, size, digest, last, before, voters, self._cluster, addresses, rest))
+        self._count(meta)
 
     def _count(self, meta: Meta) -> None:
         with self._lock:
@@ -502,8 +569,10 @@ class Snapshots:
 
 
 def _discard(receiving: _IncomingTransfer) -> None:
-    receiving.file.close()
-    receiving.path.unlink(missing_ok=True)
+    with suppress(OSError):  # closing writes the buffer, which fails again on a full disk
+        receiving.file.close()
+    with suppress(OSError):
+        receiving.path.unlink()
 
 
 _decode_piece = msgspec.msgpack.Decoder(Piece).decode
@@ -531,16 +600,45 @@ def load(path: Path) -> Meta | None:
         raise Damaged(f"{path / META} cannot be read: {error}") from None
 
 
-def verify_file(path: Path, meta: Meta) -> Path:
-    """Verify a snapshot's size and digest, and return its file. Raises Damaged."""
-    file = path / meta.file
-    try:
+def verify(
+    file: Path, meta: Meta, inspect: Callable[[Path], tuple[int, int]] = State.inspect_copy
+) -> None:
+    """Verify the size, digest, structure and log position of a snapshot or its copy.
+
+    Never maps the file. Raises Damaged, or OSError for a failure that is not caused by the file.
+    """
+    with _reading(file):
         found = _digest(file)
+    if found != (meta.digest, meta.size):
+        raise Damaged(f"the snapshot {file} is damaged: size or checksum mismatch")
+    if (applied := inspect(file)) != (meta.index, meta.term):
+        raise Damaged(f"snapshot metadata is at {(meta.index, meta.term)}, its data at {applied}")
+
+
+def prepare_rows(state: State, folder: Path, meta: Meta, *, ahead: int = 1) -> Generation:
+    """Copy a snapshot into a new generation of the state, and verify the copy. Raises Damaged."""
+
+    def verify_copy(copy: Path) -> None:
+        try:
+            verify(copy, meta, state.inspect_copy)
+        except Damaged as error:
+            raise Damaged(str(error).replace(str(copy), str(source))) from None
+
+    source = folder / meta.file
+    with _reading(source):
+        return state.prepare(source, verify_copy, ahead=ahead)
+
+
+@contextmanager
+def _reading(file: Path) -> Iterator[None]:
+    try:
+        yield
     except FileNotFoundError:
         raise Damaged(f"the snapshot {file} is missing") from None
-    if found != (meta.digest, meta.size):
-        raise Damaged(f"the snapshot {file} is damaged")
-    return file
+    except OSError as error:
+        if error.errno not in UNREADABLE:
+            raise
+        raise Damaged(f"the snapshot {file} is damaged: {error.strerror}") from None
 
 
 def _complete(path: Path, meta: Meta) -> bool:

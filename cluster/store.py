@@ -7,6 +7,7 @@ import heapq
 import logging
 import random
 import secrets
+import threading
 from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
@@ -208,6 +209,17 @@ class Store:
     def read_rows(self) -> RowReader:
         """Open a reader on the encoded rows, for exports. The caller must call its `leave`."""
         return self._state.read()
+
+    async def check_rows(self) -> None:
+        """Verify the structure of the local tables off the event loop.
+
+        Raises Damaged, or ClusterError or OSError if the check could not be completed.
+        """
+        canceled = threading.Event()
+        try:
+            await asyncio.to_thread(self._state.check, canceled.is_set)
+        finally:
+            canceled.set()
 
     def subscribe(
         self, callback: Callable[[Change], None], *, at_once: bool = False

@@ -55,6 +55,26 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations: {summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left; writes stop at 64 MiB"}
+      - alert: HexHubTablesDiffer
+        expr: hexhub_tables_differing_members{job="hexhub"} > 0
+        labels: {severity: page}
+        annotations: {summary: "{{ $labels.instance }} found members with different rows: see docs/operations/table-integrity.md#members-with-different-rows"}
+      - alert: HexHubTablesUnchecked
+        expr: >-
+          hexhub_tables_unchecked_members{job="hexhub"} > 0
+          unless on (instance) hexhub_raft_role{job="hexhub",role="replica"} == 1
+        for: 1d
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} cannot check the tables of every member: run hexhub tables check"}
+      - alert: HexHubTablesRebuilt
+        expr: time() - hexhub_tables_rebuild_timestamp_seconds{job="hexhub"} < 86400
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} rebuilt its damaged tables: check its disk"}
+      - alert: HexHubSnapshotTransferFailing
+        expr: hexhub_snapshot_transfer_failing{job="hexhub"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations: {summary: "{{ $labels.instance }} cannot receive a snapshot: run hexhub doctor"}
       - alert: HexHubDamagedObjects
         expr: hexhub_storage_damaged{job="hexhub"} > 0
         labels: {severity: warning}

@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 
+from cluster.files import rename_durably
 from hexhub.backup import Progress, catalog, ignore_progress, read, write
 from hexhub.backup.catalog import ARCHIVE_SUFFIX, Entry
 from hexhub.backup.folder import BackupFolder
@@ -101,7 +102,8 @@ class DirectorySchedule(Schedule):
         await write.to_file(path, _with_progress(pieces, progress))
         if not missing:
             name = catalog.format_name(now, ARCHIVE_SUFFIX, complete=True)
-            path, self.last = path.rename(self.folder / name), now
+            await asyncio.to_thread(rename_durably, path, self.folder / name)
+            path, self.last = self.folder / name, now
         await self._prune(folder, source)
         if missing:
             raise IncompleteBackup(path.name, len(missing))

@@ -22,11 +22,15 @@ from hexhub.backup import (
     OBJECTS,
     SECRET,
     SMALL_MAX,
+    TABLES,
     FileSum,
     Header,
     InvalidBackup,
     Manifest,
+    Progress,
+    ignore_progress,
     secret as backup_secret,
+    table_check,
 )
 from hexhub.domain.core import settings
 from hexhub.errors import Malformed
@@ -69,9 +73,30 @@ class VerifiedBackup:
         return Summary(self.header, files, self.objects, self.size, missing)
 
 
-def verify(path: Path) -> VerifiedBackup:
-    """Read the whole backup and verify every checksum. Raises InvalidBackup."""
-    return walk(path, lambda name, pieces: None)
+def verify(path: Path, progress: Progress = ignore_progress) -> VerifiedBackup:
+    """Verify every checksum, and check the tables as a restore does.
+
+    Raises InvalidBackup, or Unavailable if there is no space to unpack the tables.
+    """
+    with table_check.scratch_directory() as folder:
+        write_error: OSError | None = None
+
+        def take(name: str, pieces: Iterator[bytes]) -> None:
+            nonlocal write_error
+            for piece in pieces:
+                if name.startswith(TABLES) and write_error is None:
+                    try:
+                        with (folder / name.removeprefix(TABLES)).open("ab") as file:
+                            file.write(piece)
+                    except OSError as error:  # `walk` would report it as a damaged backup
+                        write_error = error
+                progress(len(piece))
+
+        backup = walk(path, take)
+        if write_error is not None:
+            raise write_error
+        table_check.check_tables(folder, backup.header)
+    return backup
 
 
 def walk(path: Path, take: Callable[[str, Iterator[bytes]], None]) -> VerifiedBackup:

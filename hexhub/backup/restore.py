@@ -28,8 +28,8 @@ from hexhub.backup import (
     copied_tables,
     read,
     reencryption,
+    table_check,
 )
-from hexhub.domain.core import settings
 from hexhub.schema import schema
 from hexhub.storage import Spooled, Storage, ownership
 from hexhub.storage.backends import backend_of
@@ -76,14 +76,13 @@ class FileBackup:
     async def verify(self, progress: Progress) -> read.Summary:
         loop, ended = asyncio.get_running_loop(), threading.Event()
 
-        def take(member: str, pieces: Iterator[bytes]) -> None:
-            for piece in pieces:
-                if ended.is_set():
-                    raise InvalidBackup("verification was canceled")
-                loop.call_soon_threadsafe(progress, len(piece))
+        def report(size: int) -> None:
+            if ended.is_set():
+                raise InvalidBackup("verification was canceled")
+            loop.call_soon_threadsafe(progress, size)
 
         try:
-            return (await asyncio.to_thread(read.walk, self._path, take)).summary
+            return (await asyncio.to_thread(read.verify, self._path, report)).summary
         finally:
             ended.set()
 
@@ -192,9 +191,7 @@ async def _verify_and_rekey(folder: Path, target: Target, header: Header, old: b
     )
     try:
         with node.store.view() as view:
-            found = settings.get(view, settings.SIGNING_KEY)
-        if found != header.keys[settings.SIGNING_KEY]:
-            raise InvalidBackup("the signing key in the tables does not match the backup header")
+            table_check.check_signing_key(view, header)
         if old != target.root:
             await reencryption.rotate(node.store, old, target.root)
         return node.status().cluster

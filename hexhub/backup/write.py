@@ -17,6 +17,7 @@ from pathlib import Path
 import msgspec
 
 from cluster import Node, Status, View
+from cluster.files import rename_durably
 from hexhub import __version__
 from hexhub.backup import (
     FORMAT,
@@ -225,7 +226,7 @@ async def to_file(path: Path, pieces: AsyncIterator[bytes]) -> int:
                 await asyncio.to_thread(file.write, piece)
             file.flush()
             await asyncio.to_thread(os.fsync, file.fileno())
-        part.rename(path)
+        await asyncio.to_thread(rename_durably, part, path)
     finally:
         part.unlink(missing_ok=True)
     return size

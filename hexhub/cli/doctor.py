@@ -17,6 +17,7 @@ from hexhub.cli.checks_storage import check_storage
 from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, show
+from hexhub.cli.tables import check_tables
 
 LEVELS = {"ok": "ok  ", "note": "note", "bad": "BAD "}
 NOT_FOUND = 3
@@ -61,6 +62,7 @@ def _check_hub(options: Options) -> Iterator[Finding]:
         ("set-up", check_hub_config),
         ("membership", checks_cluster.check_membership),
         ("members", checks_network.check_members),
+        ("tables", check_tables),
         ("backups", check_backups),
         ("tasks", checks_cluster.check_background_tasks),
     ):

@@ -18,6 +18,7 @@ from hexhub.cli import (
     retention,
     secret,
     storage,
+    tables,
 )
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
@@ -105,6 +106,7 @@ def _printers(
         "storage stats": lambda: storage.show_stats(value, as_json),
         "storage sweep": lambda: storage.show_sweep(value, as_json),
         "storage verify": lambda: storage.show_verification(value, as_json, "repair" in arguments),
+        "tables check": lambda: tables.show_check(value, as_json),
     }
 
 

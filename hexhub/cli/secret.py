@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -51,7 +50,7 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
         file = config.secret_file
     in_file = config.secret_key_base is None and file.is_file()
     if in_file:
-        _replace(file, new)
+        private_files.replace(file, new + "\n")
     text = f"{value['rewrapped']} secrets are encrypted with the new SECRET_KEY_BASE; restart every node"
     text += f" ({file} was updated)" if in_file else " with it"
     text += _unreadable(value)
@@ -92,14 +91,6 @@ def _unreadable(value: dict[str, Any]) -> str:
         "\nThese values are encrypted with an earlier root secret. Recover them with "
         "`hexhub secret repair --from-file FILE`, or replace them:"
     ) + "".join(f"\n  {row['name']}: {row['fix']}" for row in value["unreadable"])
-
-
-def _replace(file: Path, secret: str) -> None:
-    new = file.with_name(file.name + ".new")
-    with suppress(FileNotFoundError):
-        new.unlink()
-    private_files.create(new, secret + "\n")
-    new.rename(file)
 
 
 COMMANDS = (secret,)

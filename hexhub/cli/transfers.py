@@ -40,6 +40,8 @@ class Upload:
 @contextmanager
 def replacing(target: Path, mode: int = 0o600) -> Iterator[BinaryIO]:
     """Yield a temporary file that replaces `target` only if the block succeeds."""
+    from cluster.files import rename_durably  # only here: importing `cluster` is slow
+
     if target.exists() and not target.is_file():
         raise OSError(f"{target} is not a regular file")
     partial = target.with_name(f"{target.name}.{secrets.token_hex(4)}.part")
@@ -48,7 +50,7 @@ def replacing(target: Path, mode: int = 0o600) -> Iterator[BinaryIO]:
             yield file
             file.flush()
             os.fsync(file.fileno())
-        partial.replace(target)
+        rename_durably(partial, target)
     finally:
         partial.unlink(missing_ok=True)
 

@@ -55,6 +55,8 @@ ROUTES = {
     "POST /cluster/members/{name}/promote": Behavior(job="cluster promote"),
     "POST /cluster/members/{name}/demote": Behavior(job="cluster demote"),
     "POST /compact": Behavior(Scope.NODE, "compact"),
+    "GET /tables": Behavior(Scope.NODE_STATE),
+    "POST /tables/check": Behavior(Scope.NODE_STATE, "tables check", stoppable=True),
     "POST /config/reload": Behavior(Scope.NODE),
     "GET /health/{check}": Behavior(Scope.NODE_STATE),
     "GET /whoami": Behavior(Scope.NODE_STATE),

@@ -13,3 +13,13 @@ def create(path: Path, text: str) -> None:
         file.write(text)
         file.flush()
         os.fsync(file.fileno())
+
+
+def replace(path: Path, text: str) -> None:
+    """Create or replace a file with mode 0600, atomically and durably. Raises OSError."""
+    from cluster.files import rename_durably  # only here: importing `cluster` is slow
+
+    new = path.with_name(path.name + ".new")
+    new.unlink(missing_ok=True)
+    create(new, text)
+    rename_durably(new, path)

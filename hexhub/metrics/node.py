@@ -21,6 +21,7 @@ from cluster import Figures
 from cluster.files import used_bytes
 from hexhub.backup.schedule import Schedule
 from hexhub.derived import table_scans
+from hexhub.metrics.tables import table_metrics
 from hexhub.metrics.tasks import task_metrics
 from hexhub.schema import PUBLIC, CachedFile, Mail, Release
 from hexhub.storage.backends import cache_usage
@@ -90,6 +91,7 @@ class NodeCollector(Collector):
         yield from _membership(self.hub)
         yield from task_metrics(self.hub.tasks)
         yield from _disk(self.hub)
+        yield from table_metrics(self.hub.node)
         yield from _storage(self.hub)
         if self._summed:
             yield from self._objects()

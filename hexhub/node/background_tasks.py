@@ -21,6 +21,7 @@ from hexhub.tasks import (
     retention,
     sso_group_roles,
     sso_rechecks,
+    table_integrity,
 )
 from hexhub.tasks.advisory_feed import AdvisoryFeed
 from hexhub.tasks.projects_checks import ProjectChecks
@@ -35,6 +36,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield Task("key_upgrade", partial(_upgrade_keys, hub), None)
     yield hub.counters.task()
     yield audit_chain.task(store)
+    yield from table_integrity.tasks(hub.node, hub.reopen)
     yield Eraser(store, hub.storage, hub.files.unpacked).task()
     yield expired_rows.task(store, now)
     yield expiring_keys.task(store, now)

@@ -11,6 +11,7 @@ import structlog
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
 
 from cluster import Store
+from cluster.files import sync_directory
 from hexhub.config import Config
 from hexhub.domain.core import settings
 from hexhub.domain.operations import signing_keys
@@ -78,6 +79,7 @@ def _create_secret_file(path: Path, secret: str | None = None) -> None:
         pass
     finally:
         new.unlink()
+    sync_directory(path.parent)  # the keys that this secret encrypts are durable
 
 
 async def open_signing_key(config: Config, store: Store, root: bytes) -> RSAPrivateKey:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from cluster import files
 from cluster.files import Durations
 
 
@@ -13,3 +14,15 @@ def test_each_time_is_counted_in_the_first_bound_that_holds_it() -> None:
     assert durations.counts[-2:] == [1, 2]
     assert sum(durations.counts) == 6
     assert durations.seconds == sum((0.0, 0.0005, 0.0006, 2.5, 2.6, 100.0))
+
+
+def test_a_rename_syncs_both_directories_afterwards(tmp_path, monkeypatch):
+    source, target = tmp_path / "old/file", tmp_path / "file"
+    source.parent.mkdir()
+    source.touch()
+    synced = []
+    monkeypatch.setattr(
+        files, "sync_directory", lambda path: synced.append((path, target.exists()))
+    )
+    files.rename_durably(source, target)
+    assert synced == [(tmp_path, True), (source.parent, True)]

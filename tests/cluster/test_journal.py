@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 from hypothesis import settings, strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
@@ -45,6 +47,45 @@ def test_term_and_vote_are_durable_when_they_are_set(journal: Journal, tmp_path:
     assert (again.getCurrentTerm(), again.getVotedForNodeId()) == (7, "1/a")
     assert again.identity == ME
     again.close()
+
+
+def overwrite_metadata(path: Path, values: dict[bytes, bytes]) -> None:
+    """Write metadata without updating the checksum, like a bad disk or an older program."""
+    log = Log(path, map_size=64 << 10)
+    log.write(None, None, [], values)
+    log.close()
+
+
+def test_every_flipped_bit_in_the_metadata_is_detected(journal: Journal, tmp_path: Path) -> None:
+    journal.setRaftCommitIndex(1)
+    journal.setCurrentTerm(7, "1/a")
+    values = journal._log.values()
+    journal.close()
+    assert {b"term", b"commit", b"identity", b"base"} <= values.keys()
+    for key, value in values.items():
+        for at in range(len(value)):
+            flipped = value[:at] + bytes([value[at] ^ 1 << at % 8]) + value[at + 1 :]
+            overwrite_metadata(tmp_path / "raft", values | {key: flipped})
+            with closing(Log(tmp_path / "raft", map_size=64 << 10)) as log, pytest.raises(Damaged):
+                Journal(log)
+
+
+@pytest.mark.parametrize(
+    "written",
+    [{b"opened": b""}, {b"identity": msgspec.msgpack.encode(Identity("new", "2/a", ("2/a",)))}],
+    ids=["start", "recover"],
+)
+def test_an_older_program_may_write_the_metadata(
+    journal: Journal, tmp_path: Path, written: dict[bytes, bytes]
+) -> None:
+    journal.close()
+    overwrite_metadata(tmp_path / "raft", written | {b"term": msgspec.msgpack.encode((9, None))})
+    with closing(open_journal(tmp_path / "raft")) as again:
+        assert again.getCurrentTerm() == 9
+        again.check_writable()
+    overwrite_metadata(tmp_path / "raft", {b"term": msgspec.msgpack.encode((8, None))})
+    with closing(Log(tmp_path / "raft", map_size=64 << 10)) as log, pytest.raises(Damaged):
+        Journal(log)
 
 
 def test_the_commit_index_is_never_past_the_end_nor_behind_what_is_applied(

@@ -303,9 +303,11 @@ async def test_a_damaged_snapshot_is_taken_over_by_nobody_and_another_is_sent(
 
 
 async def test_nobody_joins_with_a_damaged_snapshot_and_the_next_one_is_whole(
-    members: Members,
+    members: Members, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     a = await members.open("a")
+    # As if the file were damaged after the leader verified it.
+    monkeypatch.setattr(a.raft.snapshots, "discard_if_damaged", lambda meta: None)
     await a.store.transact(increment, "c")
     await a.snapshot()
     garble(a)

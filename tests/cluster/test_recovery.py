@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster import Damaged, DataInUse, Node, disk, recovery, restore, snapshots
+from cluster import Damaged, DataInUse, Node, disk, restore
 from cluster.disk import Log, State
 from cluster.files import replace_file
 from cluster.journal import Journal
@@ -179,10 +179,17 @@ DAMAGE: dict[str, tuple[bool, Hand, str]] = {
         lambda data: os.truncate(data / JOURNAL, 0),
         "holds no journal",
     ),
-    "the rows' file cut short": (
-        False,
-        lambda data: shorten(data / ROWS, 0.5),
-        "is damaged",
+    "the rows' file cut short, without a snapshot": (
+        True,
+        in_turn(remove("snapshots"), lambda data: shorten(data / ROWS, 0.5)),
+        "is damaged.*cannot be rebuilt, because there is no snapshot",
+    ),
+    "the rows' file cut short and the snapshot changed": (
+        True,
+        in_turn(
+            lambda data: shorten(data / ROWS, 0.5), lambda data: flip(snapshot_file(data), OLD, NEW)
+        ),
+        "data.mdb is damaged.*cannot be rebuilt, because the snapshot .* is damaged",
     ),
     "the journal ends before the rows": (False, drop_tail, "acknowledged are missing"),
     "the journal's end is of another history": (False, rewrite_tail, "not of the same history"),
@@ -207,8 +214,8 @@ DAMAGE: dict[str, tuple[bool, Hand, str]] = {
         "META cannot be read",
     ),
     "CURRENT garbled": (
-        False,
-        lambda data: replace_file(data / "state/CURRENT", b"../x"),
+        True,
+        in_turn(remove("snapshots"), lambda data: replace_file(data / "state/CURRENT", b"../x")),
         "names no generation",
     ),
 }
@@ -232,7 +239,7 @@ async def test_a_garbled_page_never_serves_other_rows(
 ) -> None:
     await written(open_node)
     if not closed:
-        (data / "closed").unlink()
+        (data / "state/1" / disk.CHECKSUM).unlink()
     refused = 0
     pages = (data / JOURNAL).stat().st_size // 4096
     for page in range(2, pages):
@@ -247,49 +254,6 @@ async def test_a_garbled_page_never_serves_other_rows(
             assert titles(node) == ["0", "1", "2", "3", "4"]  # the page was a free one
             await node.close()
     assert refused
-
-
-@pytest.mark.parametrize(
-    ("since", "checked"),
-    [("nothing", False), ("a power cut", True), ("a copy", True), ("an older version", True)],
-)
-async def test_rows_are_checked_after_what_can_tear_them(
-    open_node: OpenNode, data: Path, monkeypatch: pytest.MonkeyPatch, since: str, checked: bool
-) -> None:
-    await written(open_node)
-    (data / "closed").unlink()  # as after a kill
-    mark, rows = data / "state/1/opened", data / "state/1/data.mdb"
-    match since:
-        case "a power cut":
-            mark.write_bytes(b"another-boot" + mark.read_bytes()[36:])
-        case "a copy":
-            shutil.copy(rows, data / "copy")
-            os.replace(data / "copy", rows)
-        case "an older version":
-            mark.unlink()
-    seen: list[Path] = []
-    monkeypatch.setattr(disk, "check_structure", seen.append)
-    node = await open_node()
-    assert titles(node) == ["0", "1", "2", "3", "4"]
-    assert (rows in seen) == checked
-
-
-async def test_rows_from_another_member_are_checked_before_they_are_used(
-    open_node: OpenNode, data: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    await written(open_node, snapshot=True)
-    meta = snapshots.load(data / "snapshots")
-    assert meta is not None
-    directory = tmp_path / "joining"
-    directory.mkdir()
-    copy = recovery.JoinCopy(directory, meta, meta.members[0])
-    copy.write(snapshot_file(data).read_bytes())
-    copy.end()
-    copy.finish()
-    seen: list[Path] = []
-    monkeypatch.setattr(disk, "check_structure", seen.append)
-    await open_node(directory=directory)
-    assert directory / "state/1/data.mdb" in seen
 
 
 async def test_a_damaged_snapshot_that_is_not_needed_is_taken_anew(

@@ -47,6 +47,16 @@ def outcomes(done: state_machine.Applied) -> list[Outcome]:
     return [outcome for _, outcome in done.outcomes]
 
 
+def test_a_range_conflicts_after_the_deletion_of_a_row_that_is_not_its_newest() -> None:
+    rows = Rows()
+    state_machine.apply(1, 1, entry(Commit((), (), (Write(b"t\0a", b"old"),))), rows)
+    state_machine.apply(2, 1, entry(Commit((), (), (Write(b"t\0b", b"new"),)), first=1), rows)
+    reader = Commit((), (Range(b"t\0", b"t\x01", rows=2, newest=2),), (Write(b"u\0n", b"2"),))
+    deletion = Commit((), (), (Write(b"t\0a", None),))
+    done = state_machine.apply(3, 1, entry(reader, deletion, reader, first=2), rows)
+    assert outcomes(done) == [Outcome.COMMITTED, Outcome.COMMITTED, Outcome.CONFLICT]
+
+
 def test_a_proposal_is_applied_once_however_often_it_is_in_the_log() -> None:
     rows = Rows()
     once = entry(Commit((), (), (Write(b"t\0k\0", b"1"),)))

@@ -7,8 +7,9 @@ import zlib
 from collections.abc import Awaitable, Callable, Iterator
 from pathlib import Path
 
+from cluster import Damaged as DamagedTables
 from cluster.export import write_snapshot
-from hexhub.backup import TABLES, Header, InvalidBackup, Progress
+from hexhub.backup import TABLES, Header, InvalidBackup, Progress, table_check
 from hexhub.backup.incremental.bucket import BackupBucket
 from hexhub.backup.incremental.checksums import ChecksumSet, for_each
 from hexhub.backup.incremental.manifest import Manifest, split_checksums
@@ -30,22 +31,15 @@ class BucketBackup:
         self.secret = manifest.secret
 
     async def verify(self, progress: Progress) -> Summary:
-        """Download and verify every blob."""
-
-        async def verify_chunk(checksum: bytes) -> int:
-            return len(await self._bucket.read_table_blob(checksum))
-
-        summary, _ = await self._walk(verify_chunk, self._bucket.verify, progress)
+        """Download and verify every blob, and check the tables as a restore does."""
+        with table_check.scratch_directory() as folder:
+            summary = await self._download(folder, self._bucket.verify, progress)
+            await asyncio.to_thread(table_check.check_tables, folder / TABLES, self.header)
         return summary
 
     async def unpack(self, folder: Path, storage: Storage, progress: Progress) -> Summary:
         """Write the tables as a snapshot below `folder`, and the objects to `storage`."""
-        downloads = folder / "downloads"
-        spool = Spool(downloads)
-
-        async def save_chunk(checksum: bytes) -> int:
-            data = await self._bucket.read_table_blob(checksum)
-            return await asyncio.to_thread((downloads / checksum.hex()).write_bytes, data)
+        spool = Spool(folder / "downloads")
 
         async def save_object(checksum: bytes) -> int:
             blob = await self._bucket.open(checksum)
@@ -53,9 +47,24 @@ class BucketBackup:
                 await storage.keep(spooled)
             return blob.size
 
-        summary, chunks = await self._walk(save_chunk, save_object, progress)
+        return await self._download(folder, save_object, progress)
+
+    async def _download(
+        self, folder: Path, take_object: Callable[[bytes], Awaitable[int]], progress: Progress
+    ) -> Summary:
+        downloads = folder / "downloads"
+        downloads.mkdir(exist_ok=True)
+
+        async def save_chunk(checksum: bytes) -> int:
+            data = await self._bucket.read_table_blob(checksum)
+            return await asyncio.to_thread((downloads / checksum.hex()).write_bytes, data)
+
+        summary, chunks = await self._walk(save_chunk, take_object, progress)
         rows = _decompress(downloads, chunks)
-        await asyncio.to_thread(write_snapshot, folder / TABLES, self._manifest.metadata, rows)
+        try:
+            await asyncio.to_thread(write_snapshot, folder / TABLES, self._manifest.metadata, rows)
+        except DamagedTables as error:
+            raise InvalidBackup(str(error)) from None
         return summary
 
     async def _walk(

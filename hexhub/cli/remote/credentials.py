@@ -64,11 +64,8 @@ class CredentialFile:
 
     def write(self, login: Login) -> None:
         """Replace the file atomically. Raises Failed."""
-        temporary = self.path.with_suffix(".new")
         with self._write_errors():
-            temporary.unlink(missing_ok=True)
-            private_files.create(temporary, msgspec.json.encode(login).decode())
-            temporary.replace(self.path)
+            private_files.replace(self.path, msgspec.json.encode(login).decode())
 
     def delete(self) -> None:
         """Delete the file. Raises Failed."""

@@ -243,4 +243,8 @@ routes:
   POST /storage/migration/start: *migration
   POST /storage/migration/finish: *migration
   POST /storage/migration/cancel: *migration
+  GET /tables: &tables {node: str, comparison: str, checked_at: time|null, index: int|null,
+    digests: {"*": str}, differing: [str], majority: bool, not_compared: {"*": str},
+    damage: str|null, snapshot_transfer_error: str|null, rebuild: object|null}
+  POST /tables/check: *tables
   POST /compact: {bytes_before: int, bytes_after: int}

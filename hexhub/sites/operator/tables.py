@@ -1,19 +1,39 @@
-"""Operator route for database compaction."""
+"""Operator routes for checking and compacting the database."""
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from aiohttp.web import StreamResponse
 
+from cluster import Damaged
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import (
+    READ,
     WRITE,
     json_response,
     operator_pipeline,
 )
 from hexhub.sites.operator.specs import Spec
+from hexhub.tasks import table_integrity
 
 routes = Routes(operator_pipeline)
+
+
+@routes.get("/tables", allow=READ)
+async def show(call: Call) -> StreamResponse:
+    """The result of the last check of the tables that this node took part in."""
+    return json_response(table_integrity.report(call.hub.node))
+
+
+@routes.post("/tables/check", allow=WRITE)
+@Spec(audit=True)
+async def check(call: Call) -> StreamResponse:
+    """Verify every member's tables, and compare their rows at one log index."""
+    with suppress(Damaged):  # it is part of the report
+        await table_integrity.check(call.hub.node)
+    return json_response(table_integrity.report(call.hub.node))
 
 
 @routes.post("/compact", allow=WRITE)

@@ -30,6 +30,8 @@ async def read(call: Call) -> Result:
     With `max_stale`, the node's data must be at most that many seconds old.
     """
     reason = cluster_members.out_of_service(call.hub) or storage_sharing.mismatch(call.hub)
+    if call.hub.node.integrity.damage or not call.hub.node.replica:  # a replica has `max_stale`
+        reason = reason or _table_problem(call.hub)
     if (max_stale := call.query.get("max_stale")) is not None:
         if not re.fullmatch(r"[0-9]{1,9}", max_stale):
             raise BadRequest("max_stale must be a whole number of seconds")
@@ -54,7 +56,7 @@ async def ready(call: Call) -> Result:
 
 async def _not_ready_reason(hub: Hub) -> str | None:
     """Return the reason why this node cannot accept writes, or None."""
-    if reason := cluster_members.out_of_service(hub):
+    if reason := cluster_members.out_of_service(hub) or _table_problem(hub):
         return reason
     state = hub.node.status()
     if state.disk_read_only:
@@ -82,6 +84,12 @@ def _lost_data(hub: Hub) -> dict[str, object]:
     else:
         return {}
     return {"data": {"ok": False, "reason": describe_empty_hub(location), "advice": RESTORE_ADVICE}}
+
+
+def _table_problem(hub: Hub) -> str | None:
+    if hub.node.integrity.damage:
+        return "tables damaged"
+    return "snapshot transfer failed" if hub.node.integrity.transfer_failure else None
 
 
 def _upstream(hub: Hub) -> dict[str, object]:
@@ -123,7 +131,7 @@ async def components(call: Call) -> Result:
                         else {}
                     ),
                 },
-                "tables": {"ok": room, "applied": state.applied},
+                "tables": {"ok": room and not _table_problem(call.hub), "applied": state.applied},
                 "storage": {
                     "ok": writable and call.hub.storage.damaged == 0,
                     "writable": writable,

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import bisect
-import os
 from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 
@@ -128,11 +127,11 @@ class MemoryState:
     def rows(self) -> dict[bytes, bytes]:
         return self.tables[Space.ROWS]
 
-    def begin_copy(self) -> Callable[[int], None]:
+    def begin_copy(self) -> Callable[[Path], None]:
         encoded = msgspec.msgpack.encode(self.tables)
 
-        def copy(fd: int) -> None:
-            os.write(fd, encoded)
+        def copy(target: Path) -> None:
+            target.write_bytes(encoded)
 
         return copy
 
@@ -141,11 +140,15 @@ class MemoryState:
 
     def sync(self) -> None: ...
 
-    def prepare(self, copied: Path, *, check: bool = False) -> MemoryGeneration:
-        return MemoryGeneration(copied)
+    @staticmethod
+    def inspect_copy(data: Path) -> tuple[int, int]:
+        return MemoryGeneration(data).applied
+
+    def prepare(
+        self, source: Path, verify: Callable[[Path], None], *, ahead: int = 1
+    ) -> MemoryGeneration:
+        verify(source)
+        return MemoryGeneration(source)
 
     def switch(self, rows: MemoryGeneration) -> None:
         self.tables, self.applied = rows.tables, rows.applied
-
-    def install(self, copied: Path) -> None:
-        self.switch(self.prepare(copied))

@@ -1,0 +1,53 @@
+"""Checks the tables of a backup as a restore does, so that a verified backup can be restored."""
+
+from __future__ import annotations
+
+import os
+import tempfile
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+from cluster import Damaged, DiskFailed, DiskFull, SchemaTooNew, View
+from cluster.files import free_bytes
+from cluster.offline import open_snapshot
+from hexhub.backup import Header, InvalidBackup
+from hexhub.domain.core import settings
+from hexhub.errors import Unavailable
+from hexhub.schema import schema
+
+
+def check_tables(folder: Path, header: Header) -> None:
+    """Verify an unpacked snapshot, which is consumed. Raises InvalidBackup."""
+    try:
+        with closing(open_snapshot(folder, schema)) as state, View(state.read, schema) as view:
+            check_signing_key(view, header)
+    except (Damaged, SchemaTooNew) as error:
+        problem = str(error).replace(f"{folder}{os.sep}", "")
+        raise InvalidBackup(f"the tables of this backup cannot be restored: {problem}") from None
+
+
+def check_signing_key(view: View, header: Header) -> None:
+    """Raise InvalidBackup unless the tables belong to this header."""
+    found = settings.get(view, settings.SIGNING_KEY)
+    if found is None or found != header.keys.get(settings.SIGNING_KEY):
+        raise InvalidBackup("the signing key in the tables does not match the backup header")
+
+
+@contextmanager
+def scratch_directory() -> Iterator[Path]:
+    """Yield a private directory for a backup's tables. Raises Unavailable if a write fails.
+
+    The system's temporary directory is small in containers, where DATA_DIR has more space.
+    """
+    parent, data_dir = Path(tempfile.gettempdir()), os.environ.get("DATA_DIR", "")
+    if os.access(data_dir, os.W_OK) and free_bytes(Path(data_dir)) > 2 * free_bytes(parent):
+        parent = Path(data_dir)
+    try:
+        with tempfile.TemporaryDirectory(prefix="hexhub-verify-", dir=parent) as folder:
+            yield Path(folder)
+    except (OSError, DiskFull, DiskFailed) as error:
+        raise Unavailable(
+            f"cannot unpack the backup's tables into {parent} to verify them ({error}): "
+            "set TMPDIR to a directory with more space"
+        ) from None
