@@ -13,7 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from cluster import duplicates, log_entries, markers, recovery, resync, roles
+from cluster import duplicates, log_entries, markers, rebuild, recovery, resync, roles
 from cluster.configuration import EXPIRE, FORGET, REMOVE, MemberChange, name_of
 from cluster.connection_manager import ADDRESSES, POLL_SECONDS, AddressBook, ConnectionManager
 from cluster.discovery import Peer
@@ -118,7 +118,14 @@ class Node:
             if empty and settings.replica and not listens:
                 raise NotJoined("a replica needs the cluster secret and a bind address")
             fresh = empty and listens and (settings.clustering or settings.replica)
-            opened = None if fresh or copying else await _reconcile(settings)
+            opened = None
+            try:
+                opened = None if fresh or copying else await _reconcile(settings)
+            except recovery.TablesLost as error:
+                problem = str(error)
+                pending = await asyncio.to_thread(
+                    rebuild.after_loss, directory, problem, listens=listens
+                )
             rows = State(directory / EMPTY, map_size=1 << 20) if opened is None else opened.state
         except BaseException:
             os.close(lock)
@@ -439,6 +446,16 @@ class Node:
             await asyncio.to_thread(resync.request, directory, reason, identity, source)
         finally:
             self.reopen_requested.set()
+
+    async def rebuild(self) -> None:
+        """Resynchronize on an operator's request. Raises NotJoined, NoLeader, OSError."""
+        rebuild.require_source(self.members(), self.integrity.differing)
+        if self.leading:
+            await self.transfer()
+        await self.store.barrier()  # proves that another member leads a majority
+        rebuild.require_source(self.members(), self.integrity.differing)
+        await asyncio.to_thread(rebuild.delete_earlier_files, self.settings.directory)
+        await self.resynchronize(rebuild.REQUESTED)
 
     def set_aside(self) -> dict[str, str]:
         """The directories with the data from before a resynchronization, and each one's reason."""
@@ -925,6 +942,8 @@ async def _reconcile(settings: NodeSettings) -> OpenData:
             map_size=settings.map_size,
             room=settings.room,
         )
+    except recovery.TablesLost:
+        raise
     except Damaged as error:
         raise Damaged(f"{error}. {RECOVERY_HINT}") from error
 

@@ -377,7 +377,7 @@ def _reinstall(
     if meta is None or journal.term_at(meta.index) != meta.term or meta.index < base:
         raise TablesLost(
             f"the rows in {directory} are at entry {state.applied[0]}, the journal begins at "
-            f"{base}, and no snapshot is in between: restore one into an empty directory"
+            f"{base}, and no snapshot is in between"
         )
     log.warning(
         "tables are at %d, the journal starts at %d; installing the snapshot",

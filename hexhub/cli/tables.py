@@ -46,6 +46,20 @@ def show_check(value: dict[str, Any], as_json: bool) -> None:
         raise Failed(with_hub(f"{finding.said}: {finding.fix}"), 7 if finding.level == "bad" else 6)
 
 
+@tables.command("rebuild")
+@as_json
+@click.pass_obj
+def rebuild(options: Options, as_json: bool) -> None:
+    """Replace this member's tables with the leader's.
+
+    Use it on a member whose rows differ from the majority's. The other voters must form a
+    majority. The member keeps its objects, and serves no requests until the copy is complete.
+    """
+    value = options.request("POST", "/tables/rebuild")
+    text = f"{value['node']} is copying the leader's tables. When it is ready, run `hexhub tables check`."
+    show(value, as_json, with_hub(text))
+
+
 def check_tables(options: Options) -> Iterator[Finding]:
     """Report the last comparison, a rebuild, and a failed snapshot transfer."""
     try:

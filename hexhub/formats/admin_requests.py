@@ -57,6 +57,7 @@ ROUTES = {
     "POST /compact": Behavior(Scope.NODE, "compact"),
     "GET /tables": Behavior(Scope.NODE_STATE),
     "POST /tables/check": Behavior(Scope.NODE_STATE, "tables check", stoppable=True),
+    "POST /tables/rebuild": Behavior(Scope.NODE),
     "POST /config/reload": Behavior(Scope.NODE),
     "GET /health/{check}": Behavior(Scope.NODE_STATE),
     "GET /whoami": Behavior(Scope.NODE_STATE),

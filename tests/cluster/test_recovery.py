@@ -196,7 +196,7 @@ DAMAGE: dict[str, tuple[bool, Hand, str]] = {
     "rows behind the journal, without a snapshot": (
         True,
         in_turn(remove("state"), remove("snapshots")),
-        "restore one into an empty directory",
+        "no snapshot is in between.*restore a backup into an empty data directory",
     ),
     "rows lost and the snapshot changed": (
         True,

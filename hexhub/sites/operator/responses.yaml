@@ -247,4 +247,5 @@ routes:
     digests: {"*": str}, differing: [str], majority: bool, not_compared: {"*": str},
     damage: str|null, snapshot_transfer_error: str|null, rebuild: object|null}
   POST /tables/check: *tables
+  POST /tables/rebuild: {node: str}
   POST /compact: {bytes_before: int, bytes_after: int}

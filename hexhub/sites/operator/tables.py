@@ -6,7 +6,8 @@ from contextlib import suppress
 
 from aiohttp.web import StreamResponse
 
-from cluster import Damaged
+from cluster import Damaged, NotJoined
+from hexhub.errors import StateConflict
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.sites.operator.pipeline import (
@@ -34,6 +35,17 @@ async def check(call: Call) -> StreamResponse:
     with suppress(Damaged):  # it is part of the report
         await table_integrity.check(call.hub.node)
     return json_response(table_integrity.report(call.hub.node))
+
+
+@routes.post("/tables/rebuild", allow=WRITE)
+@Spec(audit=True)
+async def rebuild(call: Call) -> StreamResponse:
+    """Start to replace this member's tables with the leader's. It serves no requests meanwhile."""
+    try:
+        await call.hub.node.rebuild()
+    except NotJoined as error:
+        raise StateConflict(str(error)) from None
+    return json_response({"node": call.hub.node.settings.name})
 
 
 @routes.post("/compact", allow=WRITE)

@@ -85,6 +85,7 @@ WRITE = (
     "POST /cluster/undrain",
     "POST /compact",
     "POST /tables/check",
+    "POST /tables/rebuild",
     "POST /config/reload",
     "POST /hooks",
     "DELETE /hooks/{id}",
