@@ -14,7 +14,7 @@ from cachetools import LRUCache
 
 from cluster import Change, Record
 from hexhub.derived.change_counters import EVERYTHING, NETWORKS, ChangeCounters, Stamp, slot_for
-from hexhub.domain.operations import backups
+from hexhub.domain.operations import backups, storage_locations
 from hexhub.schema import (
     PUBLIC,
     Advisory,
@@ -107,6 +107,8 @@ def _affected_slots(change: Change) -> Iterator[int]:
         elif record is Setting and key[0] in (backups.BACKUPS, backups.BACKUP_LEASE):
             continue  # every backup writes these, and no cached value depends on them
         elif record is Setting and key[0].startswith(ledger.PREFIX):
+            continue
+        elif record is Setting and key[0] == storage_locations.LOCATIONS:
             continue
         elif record in GLOBAL_TABLES:
             yield EVERYTHING

@@ -102,7 +102,7 @@ class StorageMigration:
         migration = self.sharing.migration
         if migration is None:
             raise StateConflict("no storage migration is in progress")
-        if migration.state == "copying" and not cancel:
+        if migration.state == "copying" and not (cancel or force):
             raise StateConflict(
                 "not all objects have been copied: wait for "
                 f"`hexhub storage migration start --to {migration.target}` to complete"

@@ -81,6 +81,7 @@ class StorageSharing:
         self._session = secrets.token_hex(8)
         self._wake = asyncio.Event()
         self._contacted: dict[str, float] = {}
+        self._sample_again_at = 0.0
         self._logged: set[str] = set()
         self._comparison = Comparison(node.streams, self, self._wake)
         pair.primary.policy = self
@@ -321,7 +322,10 @@ class StorageSharing:
     async def _holds_objects(self) -> bool:
         with self._node.store.view() as view:
             sample = list(islice(objects.referenced_checksums(view), SAMPLE_SIZE))
-        return bool(sample) and 2 * len(await self.pair.primary.missing(sample)) < len(sample)
+        if not sample or time.monotonic() < self._sample_again_at:
+            return False
+        self._sample_again_at = time.monotonic() + RETRY_S
+        return 2 * len(await self.pair.primary.missing(sample)) < len(sample)
 
     def _log_changes(self) -> None:
         log, problem = structlog.get_logger(), self.problem()

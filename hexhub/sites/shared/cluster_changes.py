@@ -25,8 +25,8 @@ from cluster import ClusterError, DiskFull, DiskReadOnly, NoLeader, NotJoined, O
 from hexhub.domain.core import audit, cluster_version
 from hexhub.errors import NoResponse, NotFound, StateConflict, Unavailable
 from hexhub.hub import Hub
+from hexhub.sites.shared import storage_sharing
 from hexhub.sites.shared.cluster_objects import LostObject, ObjectCopy, References, describe_lost
-from hexhub.storage.peers import PeerStorage
 
 Action: TypeAlias = Literal["leave", "remove", "promote", "demote"]
 
@@ -109,9 +109,9 @@ async def _apply(hub: Hub, change: MemberChange, references: References) -> Outc
     await _check_quorum(hub, change)
 
     copy = None
-    if isinstance(hub.storage, PeerStorage):
+    if disk := storage_sharing.disk_for_member_change(hub, leaving=change.action == "leave"):
         copy = ObjectCopy(
-            inventory=hub.storage.inventory,
+            inventory=disk.inventory,
             members=node.members,
             targets=sorted(after),
             # Removing a read replica leaves the quorum as it is, and only endangers last copies.

@@ -9,6 +9,7 @@ from contextlib import closing
 from cluster import NoLeader
 from hexhub.errors import Unavailable
 from hexhub.hub import Hub
+from hexhub.sites.shared import storage_sharing
 from hexhub.sites.shared.cluster_objects import LostObject, ObjectCopy, References, describe_lost
 from hexhub.storage.peers import PeerStorage
 
@@ -39,6 +40,8 @@ async def _require_safe(hub: Hub, wait_s: float) -> list[LostObject]:
     node = hub.node
     if node.former_member or node.members()[0].role == "joining":
         raise Unavailable(f"{node.settings.name} is not a cluster member")
+    if reason := storage_sharing.not_ready_reason(hub):
+        raise Unavailable(f"{reason} on {node.settings.name}: run `hexhub doctor` there")
     await hub.store.barrier()
     index, voter_ids = hub.store.applied, node.voter_ids
     await _require_voters(hub, index)

@@ -1,7 +1,8 @@
-"""Reports whether the members share their storage, for the health checks and `hexhub doctor`."""
+"""Reports whether the members share their storage, for health checks and membership changes."""
 
 from __future__ import annotations
 
+from hexhub.errors import StateConflict
 from hexhub.hub import Hub
 from hexhub.storage.peers import PeerStorage
 from hexhub.tasks.storage_sharing import MISMATCH, MemberStatus, Problem
@@ -24,6 +25,23 @@ def replicated_disk(hub: Hub) -> PeerStorage | None:
         return hub.storage
     sharing = hub.files.migration and hub.files.migration.sharing
     return sharing.pair.disk if sharing and sharing.migration else None
+
+
+def disk_for_member_change(hub: Hub, *, leaving: bool) -> PeerStorage | None:
+    """The storage to copy to the new voters; None if a bucket holds every object.
+
+    STORAGE_TYPE is no evidence on a node with other storage than its cluster. Such a node can only
+    leave, and raises StateConflict for any other change.
+    """
+    sharing = hub.files.migration and hub.files.migration.sharing
+    if not sharing or not (problem := sharing.problem()):
+        return hub.storage if isinstance(hub.storage, PeerStorage) else None
+    if not leaving:
+        raise StateConflict(f"run this command on another member: {problem.message}")
+    if migration := sharing.migration:
+        on_disks = migration.state == "copying" and migration.source == "local"
+        return sharing.pair.disk if on_disks else None
+    return sharing.pair.disk if sharing.uses_second() or problem.reason != MISMATCH else None
 
 
 def health(hub: Hub) -> dict[str, object]:
