@@ -4,6 +4,7 @@ import asyncio
 import hashlib
 import json
 import random
+import shutil
 import zlib
 from datetime import timedelta
 
@@ -11,7 +12,7 @@ import msgspec
 import pytest
 
 from cluster import View
-from hexhub.backup import reencryption
+from hexhub.backup import InvalidBackup, reencryption
 from hexhub.backup.incremental import manifest, upload
 from hexhub.backup.incremental.bucket import BackupBucket, connect
 from hexhub.backup.ownership import NotOwner
@@ -419,6 +420,49 @@ async def test_a_backup_dated_in_the_future_is_not_taken_for_the_newest(site):
     assert newest.file in (await site.offline("verify", "--at", newest.at.isoformat())).out
     site.node.hub.clock.ahead += timedelta(hours=1)
     assert "overdue" in await doctor(site.node)
+
+
+async def test_the_last_backup_of_a_day_is_the_last_in_the_log(site):
+    now = site.hub.now()
+    site.node.hub.clock.ahead += now.replace(hour=12) + timedelta(days=1) - now
+    site.schedule.keep = 2
+    await site.back_up(minutes=10)
+    corrected = await site.back_up(minutes=-10)
+    assert corrected.file in (await site.offline("verify")).out
+    await site.back_up(days=3)
+    assert corrected.file in await site.names()
+
+
+async def test_pruning_stops_at_an_unreadable_page_of_a_retained_backup(site, monkeypatch):
+    site.schedule.keep = 2
+    first = await site.back_up()
+    pages = (await site.bucket.read_manifest(first.file)).pages
+    await site.delete_releases()  # only the first backup references the tarball now
+    read_page = BackupBucket.read_page
+
+    async def fail_for_first(bucket, page):
+        if page in pages:
+            raise InvalidBackup("table data is missing or damaged")
+        return await read_page(bucket, page)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(BackupBucket, "read_page", fail_for_first)
+        assert "not pruned" in (await site.back_up(days=2)).warning
+    assert "DELETE" not in dict(site.faults.seen)
+    assert (await site.schedule.verify(first.file, lambda _: None)).objects == 1
+
+
+async def test_a_stale_copy_cannot_back_up_to_the_bucket(site):
+    shutil.copytree(
+        site.folder / "old", site.folder / "clone", ignore=shutil.ignore_patterns("*.sock")
+    )
+    await site.back_up()
+    before = await site.keys()
+    async with operated(site.folder / "clone", **site.settings) as clone:
+        assert (await clone("backup", "run")).code == 5
+        assert "stale copy" in await doctor(clone)
+    assert await site.keys() == before
+    await site.back_up()
 
 
 async def test_the_bucket_holds_no_queued_password_reset_link(site):

@@ -8,6 +8,7 @@ from datetime import timedelta
 
 import pytest
 
+from cluster import NoLeader
 from hexhub.backup.folder import BackupFolder
 from hexhub.cli.checks_backups import check_backups
 from hexhub.cli.checks_storage import check_storage
@@ -15,6 +16,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.storage import fence, ledger
 from hexhub.storage.local import LocalStorage
+from hexhub.storage.ownership import EMPTY_PREDECESSOR
 from tests.hexhub.cli.commands import operated, run
 from tests.hexhub.storage.maintenance import (
     backdate,
@@ -279,6 +281,38 @@ async def test_crashes_moves_and_new_names_raise_no_false_alarm(site, monkeypatc
     site.copy("hub", "moved")
     async with site.start("moved", NODE_NAME="renamed") as node:
         await site.assert_owner(node)
+
+
+async def test_a_lagging_member_catches_up_before_it_reports_a_stale_copy(site, monkeypatch):
+    await create_hub(site)
+    async with site.start("hub") as node:
+        store, ownership = node.hub.hub.store, node.hub.hub.files.collector.ownership
+        marker = site.storage / ".hexhub/fence"
+        token = json.loads(marker.read_text())
+        marker.write_text(
+            json.dumps(token | {"session": "leader", "counter": token["counter"] + 1})
+        )
+
+        async def fail():
+            raise NoLeader("there is no leader")
+
+        async def catch_up():
+            await store.transact(ledger.issue_token, "storage", cluster_of(node), "leader")
+
+        for barrier, state in ((fail, "unknown"), (catch_up, "owned")):
+            monkeypatch.setattr(store, "barrier", barrier)
+            assert (await ownership.refresh()).state == state
+
+
+async def test_a_cluster_inherits_the_directory_of_an_empty_node_that_joined(site):
+    await create_hub(site)
+    own = {"HEXHUB_BACKUP_DIR": str(site.folder / "own")}
+    async with site.start("joining", **own) as node:
+        await site.back_up(node)
+        await node.hub.hub.files.collector.ownership.dissolve()
+    shutil.copy(node.data_dir / "cluster" / EMPTY_PREDECESSOR, site.folder / "hub/data/cluster")
+    async with site.start("hub", **own) as node:
+        await site.back_up(node)
 
 
 async def test_the_token_advances_after_a_change_but_not_while_idle(site):

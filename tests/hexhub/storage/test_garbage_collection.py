@@ -4,6 +4,7 @@ from datetime import timedelta
 
 import pytest
 
+from hexhub.schema import Release
 from tests.hexhub import hubs
 from tests.hexhub.cli.commands import operated
 from tests.hexhub.packages import docs, package
@@ -74,3 +75,18 @@ async def test_object_uploaded_again_after_the_listing_is_kept(tmp_path, s3_serv
         monkeypatch.setattr(storage, "names", outdated_listing)
         assert await storage.sweep([], older_than_s=3600) == 0
         assert await storage.missing([checksum]) == []
+
+
+async def test_a_lagging_member_catches_up_before_it_sweeps(tmp_path, monkeypatch):
+    folder = tmp_path / "data/storage"
+    async with operated(tmp_path) as node:
+        tarball, store = path_of(folder, await publish(node.hub, "acorn")), node.hub.hub.store
+        with store.view() as view:
+            (release,) = view.scan(Release)
+        # The member has the object, but applies the release only in the barrier.
+        await store.transact(lambda tx: tx.delete(release))
+        monkeypatch.setattr(store, "barrier", lambda: store.transact(lambda tx: tx.put(release)))
+        garbage = plant(folder, b"garbage")
+        backdate(folder)
+        await node.hub.hub.files.collector.sweep(3600)
+    assert (tarball.exists(), garbage.exists()) == (True, False)
