@@ -72,7 +72,7 @@ def recover(
         as_json,
         f"Recovered all data up to index {index}, term {term}. Writes that only "
         f"{', '.join(others)} acknowledged are lost. Start this node, then join new nodes to it. "
-        "With a bucket or a shared STORAGE_PATH, then run `hexhub storage claim`.",
+        "With shared storage or scheduled backups, then run `hexhub takeover`.",
     )
 
 
