@@ -33,13 +33,14 @@ class MemberNode(RunningNode):
 
     program = ("-c", PATIENT)
     show_seconds = PATIENCE_S
+    prepare = ""
 
     def __init__(
         self, folder: Path, name: str, settings: Mapping[str, str], root: Path = ROOT
     ) -> None:
         folder.mkdir()
         self.name = name
-        self.copied = {"nursery": name, "show_seconds": self.show_seconds}
+        self.copied = {"nursery": name, "show_seconds": self.show_seconds, "prepare": self.prepare}
         given = {"NODE_NAME": name, "SECRET_KEY_BASE": SECRET, **settings}
         super().__init__(folder, given, root)
 

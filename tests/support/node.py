@@ -116,7 +116,8 @@ class RunningNode:
     def __init__(self, directory: Path, settings: Mapping[str, str], root: Path = ROOT) -> None:
         self.root = root
         """The checkout whose code it runs."""
-        self.port, cluster_port = free_ports(2)
+        port, cluster_port = free_ports(2)
+        self.port = int(settings.get("PORT", port))
         self.url = f"http://127.0.0.1:{self.port}"
         self.log = directory / "node.log"
         home = directory / "home"
@@ -138,6 +139,11 @@ class RunningNode:
         self._start()
 
     def _start(self) -> None:
+        self.launch()
+        self.wait_until_live()
+
+    def launch(self) -> None:
+        """Start the process without waiting for it."""
         with self.log.open("ab") as log, open(os.devnull, "rb") as nothing:
             if nursery.may_copy(self.root, self.environment):
                 streams = nothing.fileno(), log.fileno(), log.fileno()
@@ -151,6 +157,8 @@ class RunningNode:
                     stdout=log,
                     stderr=subprocess.STDOUT,
                 )
+
+    def wait_until_live(self) -> None:
         deadline = time.monotonic() + START_S
         while not self._is_live():
             if self.process.poll() is not None:

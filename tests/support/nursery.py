@@ -10,7 +10,9 @@ from __future__ import annotations
 
 import atexit
 import gc
+import importlib
 import json
+import math
 import os
 import select
 import signal
@@ -58,19 +60,22 @@ class Started:
         self.returncode: int | None = None
         self._ended = ended
         """Where its exit code will come from."""
+        self._lock = threading.Lock()
+        """Several threads may poll, and only one may read and close the descriptor."""
 
     def poll(self) -> int | None:
-        if self.returncode is None and _readable(self._ended, 0):
-            self._read()
+        with self._lock:
+            if self.returncode is None and _readable(self._ended, 0):
+                self._read()
         return self.returncode
 
     def wait(self, timeout: float | None = None) -> int:
-        if self.returncode is None:
-            if not _readable(self._ended, timeout):
+        deadline = time.monotonic() + (math.inf if timeout is None else timeout)
+        while (code := self.poll()) is None:
+            if time.monotonic() >= deadline:
                 raise subprocess.TimeoutExpired("hexhub", timeout or 0)
-            self._read()
-        assert self.returncode is not None
-        return self.returncode
+            _readable(self._ended, 0.1)
+        return code
 
     def _read(self) -> None:
         code = os.read(self._ended, CODE.size)
@@ -105,13 +110,17 @@ def start(
     *,
     nursery: str = "",
     show_seconds: float = 0.0,
+    prepare: str = "",
 ) -> Started:
-    """Run `hexhub ARGUMENTS` in the checkout; `show_seconds` as in members.PATIENT."""
+    """Run `hexhub ARGUMENTS` in the checkout; `show_seconds` as in members.PATIENT.
+
+    `prepare` names a module whose `install` function runs in the new process first.
+    """
     with _one_at_a_time:
         way = _nursery(nursery)
     ended, end = os.pipe()
     try:
-        job = json.dumps([list(arguments), dict(environment), show_seconds]).encode()
+        job = json.dumps([list(arguments), dict(environment), show_seconds, prepare]).encode()
         with _one_at_a_time:
             socket.send_fds(way, [CODE.pack(len(job))], [*streams, end])
             way.sendall(job)
@@ -220,7 +229,9 @@ def _main() -> None:
     gc.freeze()
     job = _next_job(socket.socket(fileno=int(sys.argv[1])))
     if job is not None:
-        arguments, environment, show_seconds = job
+        arguments, environment, show_seconds, prepare = job
+        if prepare:
+            importlib.import_module(prepare).install()
         if show_seconds:
             store.VISIBILITY_SECONDS = show_seconds  # type: ignore[misc]
         os.environ.clear()

@@ -1,0 +1,178 @@
+"""Steps that copy, restore, move or delete data.
+
+A step returns False if it does not apply to the current state.
+"""
+
+import itertools
+import shutil
+import signal
+from contextlib import suppress
+
+from hexhub.local import control_socket
+from tests.operator_model.ledger import ORGANIZATION, tarball_path
+from tests.operator_model.membership_steps import add_member, delete_departed, succeed
+from tests.operator_model.site import PATIENCE_S, USER
+from tests.support.members import until
+
+UPLOAD_S_MAX = 20
+"""No publish takes this long, so a sweep with this age limit spares uploads in progress."""
+TAKE_OVER = ("takeover", "--yes")
+_numbers = itertools.count()
+
+
+def _copy(source, target):
+    shutil.copytree(source, target, ignore=shutil.ignore_patterns("*.sock"))
+
+
+def _all_running(site):
+    return len(site.live()) == len(site.members)
+
+
+def revoke(site, random):
+    name, node = f"key{next(_numbers)}", random.choice(site.live())
+    key = node.create_key(USER, "repositories", name=name)
+    for each in site.live():  # fills every node's permission cache
+        until(lambda each=each: each.status(tarball_path("pkg0"), key) == 200, "the key works")
+    succeed(node, "key", "revoke", name, "--user", USER)
+    site.ledger.revoked_keys.append(key)
+
+
+def sweep(site, random):
+    for node in site.live(site.voters):
+        _sweep(node, UPLOAD_S_MAX)
+
+
+def _sweep(node, older_than_s):
+    body = {"older_than_s": older_than_s}
+    status, result = control_socket.request(
+        node.data, "POST", "/storage/sweep", body, timeout_s=PATIENCE_S
+    )
+    assert status != 500, result
+
+
+def back_up(site, random):
+    before = site.ledger.copy()
+    node = random.choice(site.live(site.voters))
+    # A scheduled backup may be running, which is refused with another exit code.
+    outputs = []
+    until(
+        lambda: outputs.append(node.try_command("backup", "run")) or outputs[-1].code == 0,
+        "a backup succeeds",
+        PATIENCE_S,
+    )
+    site.backed_up = before
+
+
+def clone(site, random):
+    """Start a copy of a running voter's volume with production's settings, and use it carelessly."""
+    source = random.choice(site.live(site.voters))
+    copy = site.start_machine("staging")
+    copy.erase()
+    source.process.send_signal(signal.SIGSTOP)
+    try:
+        _copy(source.data, copy.data)
+    finally:
+        source.process.send_signal(signal.SIGCONT)
+    site.check()  # production moves on
+    copy.environment["NODE_NAME"] = random.choice(["staging", source.name])
+    with suppress(AssertionError):  # it may refuse to start
+        copy.start()
+    if copy.runs:
+        copy.try_command("package", "remove", f"{ORGANIZATION}/pkg1", "--reason=test", "--yes")
+        with suppress(OSError):
+            _sweep(copy, 0)
+        for _ in range(2):
+            copy.try_command("backup", "run")
+    copy.erase()
+    succeed(source, *TAKE_OVER)  # the copy may have registered as a second writer
+
+
+def roll_back_follower(site, random):
+    """Return one of three voters to an earlier volume snapshot. No write may be lost."""
+    if len(site.voters) < 3 or not _all_running(site):
+        return False
+    member = random.choice(site.voters)
+    succeed(member, "cluster", "status", "--wait")
+    _while_stopped([member], _take_snapshot)
+    site.check()
+    revoke(site, random)
+    succeed(member, "cluster", "status", "--wait")
+    return _while_stopped([member], _return_to_snapshot)
+
+
+def roll_back(site, random):
+    """Return all voters to an earlier volume snapshot, while the replicas keep running."""
+    if not _all_running(site):
+        return False
+    with site.publisher.paused():
+        _while_stopped(site.voters, _take_snapshot)
+        at_snapshot = site.ledger.copy()
+    for _ in range(3):
+        site.check()
+    with site.publisher.paused():
+        _while_stopped(site.voters, _return_to_snapshot)
+        site.ledger = at_snapshot
+    site.wait_until_ready()
+    revoke(site, random)
+    succeed(site.voters[0], *TAKE_OVER)
+    return back_up(site, random)
+
+
+def _while_stopped(nodes, action):
+    for node in nodes:
+        node.kill()
+    for node in nodes:
+        action(node.data)
+    for node in nodes:
+        node.launch()
+    for node in nodes:
+        node.wait_until_live()
+
+
+def _take_snapshot(data):
+    _copy(data, data.with_name("snapshot"))
+
+
+def _return_to_snapshot(data):
+    shutil.rmtree(data)
+    data.with_name("snapshot").rename(data)
+
+
+def restore(site, random):
+    """Lose every member, and recover from the backup directory."""
+    if site.backed_up is None:
+        back_up(site, random)
+        site.check()
+    delete_departed(site, random)
+    count, first = len(site.voters), site.voters[0]
+    with site.publisher.paused():
+        for member in site.members:
+            member.erase()
+        site.voters, site.replicas, site.ledger = [], [], site.backed_up.copy()
+    if random.random() < 0.5:  # the service restarts on the empty volume before anyone notices
+        first.start()
+        for _ in range(2):
+            first.try_command("backup", "run")
+        first.erase()
+    first.command("backup", "restore", str(site.backups), "--passphrase-file", str(site.passphrase))
+    first.start()
+    site.voters.append(first)
+    for _ in range(count - 1):
+        add_member(site, first, replica=False)
+    succeed(first, *TAKE_OVER)
+
+
+def migrate(site, random):
+    """Move the objects between the disks and the bucket, by the manual's procedure."""
+    if not _all_running(site):
+        return False
+    target = "s3" if site.settings["STORAGE_TYPE"] == "local" else "local"
+    succeed(random.choice(site.voters), "storage", "migration", "start", "--to", target)
+    site.settings["STORAGE_TYPE"] = target
+    for member in site.members:
+        assert member.stop() == 0
+        member.environment["STORAGE_TYPE"] = target
+        member.start()
+        site.check()
+    succeed(random.choice(site.voters), "storage", "migration", "finish")
+    return back_up(site, random)  # an older backup expects its objects in the former storage

@@ -1,0 +1,54 @@
+"""Runs one seed: a random sequence of steps, with the invariants checked after each."""
+
+from random import Random
+
+from tests.operator_model import data_steps, membership_steps
+from tests.operator_model.site import Site
+
+STEPS = 10
+WEIGHTS = {
+    membership_steps.join: 4,
+    membership_steps.join_replica: 2,
+    membership_steps.replace: 3,
+    membership_steps.leave: 2,
+    membership_steps.remove: 3,
+    membership_steps.promote: 3,
+    membership_steps.demote: 2,
+    membership_steps.kill: 3,
+    membership_steps.mistake_the_dead_member: 4,
+    membership_steps.restart: 4,
+    membership_steps.delete_departed: 3,
+    data_steps.revoke: 2,
+    data_steps.sweep: 2,
+    data_steps.back_up: 2,
+    data_steps.clone: 2,
+    data_steps.roll_back_follower: 2,
+    data_steps.roll_back: 2,
+    data_steps.restore: 2,
+    data_steps.migrate: 2,
+}
+
+
+def run(seed, folder):
+    """Run a seed, and return the names of its steps. The seed determines the steps, not the timing."""
+    random, site, steps = Random(seed), Site(folder), []
+    try:
+        site.open()
+        for _ in range(random.choice([0, 2, 2])):
+            membership_steps.join(site, random)
+        while len(steps) < STEPS:
+            (step,) = random.choices(list(WEIGHTS), list(WEIGHTS.values()))
+            steps.append(step.__name__)
+            if step(site, random) is False:
+                steps.pop()
+            else:
+                site.check()
+        site.check(everywhere=True)
+        for machine in site.machines:
+            assert "Traceback" not in machine.log_text(), machine.log
+    except Exception as error:
+        error.add_note(f"seed {seed}, steps: {', '.join(steps)}; logs are in {folder}")
+        raise
+    finally:
+        site.close()
+    return steps

@@ -1,0 +1,169 @@
+"""The machines of one hub, the membership that the operator expects, and the invariants."""
+
+import shutil
+from pathlib import Path
+
+from tests.end_to_end.minio import Minio
+from tests.operator_model.ledger import (
+    ORGANIZATION,
+    UNREACHABLE,
+    Ledger,
+    Publisher,
+    checksum,
+    tarball_path,
+)
+from tests.ports import free_ports
+from tests.support.members import MemberNode, until
+
+PATIENCE_S = 60.0
+NAMES = [f"hub{number}" for number in range(1, 7)]
+INITIAL_RELEASES = 40
+USER = "mara"
+
+
+class Machine(MemberNode):
+    """A node with slow object transfers, and the usual wait for a write to become visible."""
+
+    show_seconds = 0.0
+    prepare = "tests.operator_model.slow_transfer"
+    program = ("-c", f"import {prepare} as m, hexhub.cli as c; m.install(); c.main()")
+
+    @property
+    def data(self):
+        return Path(self.environment["DATA_DIR"])
+
+    @property
+    def address(self):
+        return f"{self.name}@127.0.0.1:{self.environment['CLUSTER_PORT']}"
+
+    def stores(self, digest):
+        return (self.data / "storage" / digest[:2] / digest).exists()
+
+    def status(self, path, key=None):
+        """The response's status, or 0 if the node does not respond."""
+        try:
+            return self.request("GET", path, key=key).status
+        except UNREACHABLE:
+            return 0
+
+    def erase(self):
+        self.kill()
+        shutil.rmtree(self.data)
+
+
+class Site:
+    def __init__(self, folder):
+        self.folder = folder
+        self.backups, self.passphrase = folder / "backups", folder / "passphrase"
+        self.backups.mkdir()
+        self.passphrase.write_text("correct horse battery\n")
+        self._bucket = Minio(folder / "minio")
+        self._bucket.start()
+        self.settings = self._bucket.settings | {
+            "STORAGE_TYPE": "local",
+            "HEXHUB_README_PICTURES": "false",
+            "RATE_LIMITS": "false",
+            "HEXHUB_BACKUP_DIR": str(self.backups),
+            "HEXHUB_BACKUP_KEEP": "2",
+            "HEXHUB_BACKUP_PASSPHRASE_FILE": str(self.passphrase),
+        }
+        self._ports = dict(zip(NAMES, free_ports(len(NAMES)), strict=True))
+        self.machines = []
+        """Every node that was ever started."""
+        self.voters, self.replicas, self.departed = [], [], []
+        self.ledger = Ledger()
+        self.backed_up = None
+        """The writes that the latest backup must contain."""
+        self.publisher = Publisher(self)
+
+    def open(self):
+        """Start a single node that has some history."""
+        first = self.start_machine()
+        self.voters.append(first)
+        first.create_user(USER)
+        first.create_organization(ORGANIZATION, USER)
+        self.key = first.create_key(USER, "api", "repositories")
+        for _ in range(INITIAL_RELEASES):
+            assert self.publisher.publish(first)
+        self.publisher.start()
+
+    def close(self):
+        for machine in self.machines:
+            machine.kill()
+        self.publisher.stop()
+        self._bucket.stop()
+
+    def start_machine(self, name=None, **settings):
+        """Start an empty node, by default under the first unused name."""
+        name = name or self.unused_names()[0]
+        folder = self.folder / f"{len(self.machines)}-{name}"
+        port = {"CLUSTER_PORT": str(self._ports[name])} if name in self._ports else {}
+        self.machines.append(Machine(folder, name, self.settings | port | settings))
+        return self.machines[-1]
+
+    def unused_names(self):
+        used = {each.name for each in self.members + self.departed}
+        return [name for name in NAMES if name not in used]
+
+    @property
+    def members(self):
+        return self.voters + self.replicas
+
+    def live(self, among=None):
+        return [each for each in (self.members if among is None else among) if each.runs]
+
+    def has_quorum(self, voters):
+        return len(self.live(voters)) > len(voters) // 2
+
+    def wait_until_ready(self):
+        """Wait until every running member is ready and reports the expected membership."""
+        expected = {each.name: each in self.replicas for each in self.members}
+        running = {each.name for each in self.live()}
+
+        def is_ready(node):
+            members = node.state().get("members", [])
+            return (
+                {each["name"]: each["replica"] for each in members} == expected
+                and {each["name"] for each in members if each["reachable"]} == running
+                and node.status("/health/ready") == 200
+            )
+
+        for node in self.live():
+            try:
+                until(lambda node=node: is_ready(node), f"{node.name} is ready", PATIENCE_S)
+            except AssertionError as error:
+                raise AssertionError(f"{error} among {expected}: {node.state()}") from None
+
+    def check(self, *, everywhere=False):
+        """Assert the invariants.
+
+        A download makes a node fetch a missing object, which would hide a lack of copies from the
+        next step. Each release is therefore requested from a member that stores it, if one does.
+        """
+        self._check_revocations()
+        self.wait_until_ready()
+        nodes = self.live()
+        for number, (name, digest) in enumerate(self.ledger.copy().releases.items()):
+            holders = [each for each in self.live(self.voters) if each.stores(digest)] or nodes
+            for node in nodes if everywhere else [holders[number % len(holders)]]:
+                self._check_download(node, name, digest)
+        name = until(lambda: self.publisher.publish(nodes[0]), "a publish succeeds", PATIENCE_S)
+        for node in nodes:
+            self._check_download(node, name, self.ledger.releases[name])
+        self._check_revocations()
+        assert self.publisher.internal_errors == []
+
+    def _check_download(self, node, name, digest):
+        def download():
+            response = node.request("GET", tarball_path(name), key=self.key)
+            assert response.status != 500
+            return response.status == 200 and response.body
+
+        content = until(download, f"{node.name} serves the acknowledged {name}", PATIENCE_S)
+        assert checksum(content) == digest
+
+    def _check_revocations(self):
+        for node in self.live():
+            for key in self.ledger.revoked_keys:
+                status = node.status(tarball_path("pkg0"), key)
+                assert status not in (200, 500), f"{node.name} returns {status} to a revoked key"
