@@ -15,11 +15,11 @@ pytestmark = pytest.mark.release
 
 def check(node):
     result = node.try_command("tables", "check", "--json")
-    return result.code, json.loads(result.out or "{}")
+    return result.code, json.loads(result.stdout or "{}")
 
 
 def doctor(node):
-    return node.try_command("doctor").out
+    return node.try_command("doctor").stdout
 
 
 def tables(node):
