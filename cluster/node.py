@@ -435,15 +435,20 @@ class Node:
             log.error("cannot record that this node is no longer a member: %s", error)
         self.store.invalidate_all(self.store.applied)  # subscribers drop what they have cached
 
-    async def resynchronize(self, reason: str, source: Address | None = None) -> None:
+    async def resynchronize(
+        self, reason: str, source: Address | None = None, *, abandon: bool = False
+    ) -> None:
         """Suspend this node. Its next open sets its data aside and copies the leader's.
 
-        That needs a leader among the other members. Raises OSError.
+        That needs a leader among the other members. With `abandon`, it joins the cluster of one of
+        `find_restored_peers` instead. Raises OSError.
         """
         directory, identity = self.settings.directory, self.raft.journal.identity
         self._suspend(f"resynchronizing, because {reason}")
         try:
-            await asyncio.to_thread(resync.request, directory, reason, identity, source)
+            await asyncio.to_thread(
+                resync.request, directory, reason, identity, source, abandon=abandon
+            )
         finally:
             self.reopen_requested.set()
 
@@ -456,6 +461,22 @@ class Node:
         rebuild.require_source(self.members(), self.integrity.differing)
         await asyncio.to_thread(rebuild.delete_earlier_files, self.settings.directory)
         await self.resynchronize(rebuild.REQUESTED)
+
+    async def find_restored_peers(self) -> dict[str, Address]:
+        """The discovered nodes, by name, whose cluster was restored from another one's data.
+
+        A node that left a cluster finds none, because it must not return automatically.
+        """
+        discovery, cluster = self.settings.discovery, self.raft.journal.identity.cluster
+        if discovery is None or (self.settings.directory / recovery.ALONE).exists():
+            return {}
+        found = {}
+        for address in {(p.host, p.port) for p in await discovery.peers() if p.port} - {self._at}:
+            with suppress(OSError, TimeoutError, LinkRefused):
+                peer, _ = await self._require_membership().query_state(address)
+                if resync.is_unrelated_restore(peer, cluster):
+                    found[peer.name] = address
+        return found
 
     def set_aside(self) -> dict[str, str]:
         """The directories with the data from before a resynchronization, and each one's reason."""

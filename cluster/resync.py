@@ -48,15 +48,29 @@ class Resync(msgspec.Struct, frozen=True):
     replica: bool = False
     copied: bool = False
     """Whether the leader's data is in place, so that only catching up remains."""
+    abandon: bool = False
+    """Whether the member gives up its cluster for a restored one."""
 
     def accepts(self, peer: Hello) -> bool:
-        """Whether a node's data may replace this member's. Only a replica changes clusters."""
+        """Whether a node's data may replace this member's. A replica may change clusters."""
         cluster = self.identity.cluster
+        if self.abandon:
+            return is_unrelated_restore(peer, cluster)
         return peer.cluster == cluster or (self.replica and cluster in peer.ancestors)
 
 
+def is_unrelated_restore(peer: Hello, cluster: str) -> bool:
+    """Whether a node's cluster was restored or recovered, and not from `cluster`."""
+    return bool(peer.ancestors) and cluster not in (peer.cluster, *peer.ancestors)
+
+
 def request(
-    directory: Path, reason: str, identity: Identity | None = None, source: Address | None = None
+    directory: Path,
+    reason: str,
+    identity: Identity | None = None,
+    source: Address | None = None,
+    *,
+    abandon: bool = False,
 ) -> None:
     """Make the next start resynchronize, preferably from `source`. Raises OSError, Damaged.
 
@@ -68,7 +82,7 @@ def request(
     name = folder = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
     while (directory / SET_ASIDE / folder).exists():
         folder = f"{name}-{time.time_ns()}"
-    _save(directory, Resync(reason, identity, folder, source))
+    _save(directory, Resync(reason, identity, folder, source, abandon=abandon))
 
 
 def prepare(directory: Path, *, listens: bool = True) -> Resync | None:

@@ -9,7 +9,7 @@ from hexhub import __version__
 from hexhub.config import Config
 from hexhub.hub import Hub
 from hexhub.limits.rate_limit_sync import LimitExchange
-from hexhub.node import hub_config_watcher, startup_message, storage_tasks
+from hexhub.node import empty_hub, hub_config_watcher, startup_message, storage_tasks
 from hexhub.sites.shared import cluster_join_audit, hub_config
 from hexhub.task_runner import Task
 from hexhub.tasks import (
@@ -54,6 +54,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield hub_config_watcher.task(hub, shared=config.apply_shared)
     yield hub_config.task(hub)
     yield from cluster_join_audit.tasks(hub)
+    yield from empty_hub.tasks(hub)
     yield from storage_tasks.configured(hub, config)
     if config.advisories_url is not None and not config.offline:
         yield AdvisoryFeed(hub.node, config.advisories_url, now, config.upstream_ca_file).task()

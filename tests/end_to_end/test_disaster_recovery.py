@@ -1,7 +1,4 @@
-"""The disaster recovery drill, with the commands of docs/operations/s3-backups.md.
-
-Three nodes and their storage server are deleted in the middle of a backup to a second MinIO.
-"""
+"""The disaster recovery drills, with the commands of docs/operations/s3-backups.md and backup.md."""
 
 import re
 import select
@@ -21,7 +18,7 @@ from tests.support import members
 from tests.support.members import PATIENCE_S, until
 from tests.support.node import ROOT
 
-pytestmark = [pytest.mark.release, pytest.mark.mix, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.release, pytest.mark.timeout(600)]
 
 
 class StallingProxy(socketserver.ThreadingTCPServer):
@@ -48,19 +45,25 @@ class StallingProxy(socketserver.ThreadingTCPServer):
                 (server if source is client else client).sendall(data)
 
 
-def manual(heading, folder):
+def manual(heading, folder, name="s3-backups.md"):
     """The lines of a section's code blocks, with the test's bucket and directory."""
-    page = (ROOT / "docs/operations/s3-backups.md").read_text("utf-8")
+    page = (ROOT / "docs/operations" / name).read_text("utf-8")
     section = page.split(f"\n## {heading}\n")[1].partition("\n## ")[0]
     code = "".join(re.findall(r"^```\w+\n(.*?)^```", section, flags=re.M | re.S))
     return code.replace("hexhub-backups", BUCKET).replace("/etc/hexhub", str(folder)).splitlines()
 
 
-def follow(node, lines):
+def follow(node, lines, others=()):
+    """Run the lines on `node`. The stopped `others` start together with it."""
     for line in lines:
         if line == "systemctl start hexhub":
-            node.start()
-            until(lambda: node.healthy_among(1), "the restored node is ready")
+            with ThreadPoolExecutor() as pool:
+                list(pool.map(members.MemberNode.start, (*others, node)))
+            until(lambda: node.request("GET", "/health/ready").status == 200, "a ready node")
+        elif line == "systemctl stop hexhub":
+            assert node.stop() == 0
+        elif line == "rm -rf /var/lib/hexhub/*":
+            shutil.rmtree(node.environment["DATA_DIR"])
         else:
             node.command(*line.removeprefix("hexhub ").split())
 
@@ -73,7 +76,9 @@ def developer(home, node, key, pem):
     return mix
 
 
+@pytest.mark.mix
 def test_a_lock_file_installs_after_the_loss_of_all_nodes_and_their_storage(tmp_path):
+    """Three nodes and their storage server are deleted during a backup to a second MinIO."""
     site, interrupted = tmp_path / "site", package("interrupted")
     site.mkdir()
     (tmp_path / "passphrase").write_text("correct horse battery\n")
@@ -135,9 +140,7 @@ def test_a_lock_file_installs_after_the_loss_of_all_nodes_and_their_storage(tmp_
         assert storage.checksums() == set()
         for each in cluster:  # the root secret was lost with the machines
             each.environment["SECRET_KEY_BASE"] = "n" * 64
-        follow(node, manual("Disaster recovery", tmp_path))
-        for each in others:
-            each.start()
+        follow(node, manual("Disaster recovery", tmp_path), others)
         cluster.wait_until_healthy()
 
         shutil.rmtree(project / "deps")
@@ -153,3 +156,50 @@ def test_a_lock_file_installs_after_the_loss_of_all_nodes_and_their_storage(tmp_
         metrics = others[1].request("GET", "/metrics").body.decode()
         assert re.search(r"^hexhub_backup_written_bytes_total [1-9]", metrics, flags=re.M)
         assert "hexhub_backup_prune_failures_total 0.0" in metrics
+
+
+def test_nodes_that_formed_an_empty_hub_join_the_restored_one(tmp_path):
+    (tmp_path / "passphrase").write_text("correct horse battery\n")
+    backups, acorn = tmp_path / "backups", package("acorn")
+    cluster = members.start(
+        tmp_path,
+        3,
+        HEXHUB_README_PICTURES="false",
+        STORAGE_PATH=str(tmp_path / "storage"),
+        HEXHUB_BACKUP_DIR=str(backups),
+        HEXHUB_BACKUP_PASSPHRASE_FILE=str(tmp_path / "passphrase"),
+    )
+    try:
+        cluster.wait_until_healthy()
+        node = cluster.leader
+        node.create_user("mara")
+        key, fingerprint = node.create_key("mara", "api"), node.fingerprint()
+        node.must_publish(acorn, key)
+        node.command("backup", "run")
+        files = set(backups.glob("*.tar.gz"))
+
+        for each in cluster:
+            each.kill()
+            shutil.rmtree(each.environment["DATA_DIR"])
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(members.MemberNode.start, cluster))
+        cluster.wait_until_healthy()
+        node.create_user("admin")  # as the settings of many hubs do
+        until(lambda: b"backup restore" in node.request("GET", "/health").body, "advice")
+        assert node.try_command("takeover").code == node.try_command("backup", "run").code == 5
+        assert set(backups.glob("*.tar.gz")) == files
+
+        steps = manual("Disaster recovery", tmp_path, "backup.md")
+        follow(node, [line.replace("/backup/hub.tar.gz", str(backups)) for line in steps])
+
+        until(lambda: node.healthy_among(3), "the other nodes have joined")
+        cluster.wait_until_healthy()
+        for each in cluster:
+            assert each.fingerprint() == fingerprint
+            assert each.request("GET", "/tarballs/acorn-1.0.0.tar").body == acorn
+            each.command("backup", "run")
+            each.command("storage", "sweep")
+            each.command("doctor")
+        cluster.others(node)[0].must_publish(package("birch"), key)
+    finally:
+        cluster.stop()

@@ -258,7 +258,7 @@ async def test_an_idle_original_objects_to_a_clone_that_acts_first(site, monkeyp
             await run_task(clone.hub, "removed_objects")
             for node in (clone, original):
                 await site.assert_blocked(node)
-            assert acorn.exists() and len(waited) == 2
+            assert (acorn.exists(), len(waited)) == (True, 2)
         assert (await original("takeover")).code == 0
         await site.assert_owner(original)
 
@@ -333,7 +333,8 @@ async def test_restore_and_pruning_follow_the_log_after_a_clock_correction(site)
         await publish(node.hub, "acorn")
         ahead = [await site.back_up(node, seconds) for seconds in (600, 2)]
         corrected = [await site.back_up(node, seconds) for seconds in (-600, 2)]
-    assert site.files() == corrected and not set(ahead) & set(corrected)
+    assert site.files() == corrected
+    assert min(ahead) > max(corrected)
     async with site.start("hub") as node:
         await site.back_up(node, 600)
         newest = await site.back_up(node, -590)

@@ -1,0 +1,52 @@
+"""Moves the members of a hub that formed empty after a disaster into the restored cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+
+from hexhub.backup import copied_tables
+from hexhub.domain.operations import empty_node
+from hexhub.hub import Hub
+from hexhub.schema import Release
+from hexhub.task_runner import Task
+
+INTERVAL_S = 3.0
+REASON = "its empty hub was replaced by a restored one"
+
+
+def tasks(hub: Hub) -> Iterator[Task]:
+    """Yield the task that looks for a restored hub, if this node discovers its cluster."""
+    if hub.node.clustered and hub.node.settings.clustering:
+        yield Task("restored_hub", partial(join_restored_hub, hub), INTERVAL_S)
+
+
+async def join_restored_hub(hub: Hub) -> None:
+    """Set this node's tables aside if its hub is empty, and a restored hub replaces it."""
+    node = hub.node
+    if node.suspended or not _is_empty(hub):
+        return
+    with hub.store.view() as view:
+        unused = empty_node.is_blank(view)
+    # Settings create accounts in an empty hub too, but a hub that only mirrors is in real use.
+    replaceable = unused or _found_other_data(hub)
+    absent = {member.name for member in node.members() if not member.reachable}
+    if not (replaceable or absent):
+        return
+    for name, address in (await node.find_restored_peers()).items():
+        if (replaceable or name in absent) and _is_empty(hub):
+            await hub.files.collector.ownership.dissolve()
+            await node.resynchronize(REASON, address, abandon=True)
+            return
+
+
+def _is_empty(hub: Hub) -> bool:
+    with hub.store.view() as view:
+        return next(view.scan(Release), None) is None and not copied_tables.is_copy(hub.node)
+
+
+def _found_other_data(hub: Hub) -> bool:
+    statuses = [hub.files.collector.ownership.status]
+    if hub.backups is not None:
+        statuses.append(hub.backups.ownership(hub.backup_source()).status)
+    return any(status.needs_restore for status in statuses)
