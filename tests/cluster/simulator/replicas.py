@@ -25,6 +25,12 @@ def require_majority(what, supporters, voters):
         raise Broken(f"{what} without a majority: {sorted(supporters)} of {sorted(voters)}")
 
 
+def require_only_injected_crashes(world):
+    injected = {"ended: Crashed switch", "ended: Crashed rebase"}
+    if failures := {name for name in world.counts if name.startswith("ended: ")} - injected:
+        raise Broken(f"seed {world.seed}: {failures}")
+
+
 class ReplicaWorld(World):
     """Starts with one to four voters, and changes the members often."""
 
@@ -125,9 +131,7 @@ class ReplicaWorld(World):
 
     def close(self):
         super().close()
-        injected = {"ended: Crashed switch", "ended: Crashed rebase"}
-        if failures := {name for name in self.counts if name.startswith("ended: ")} - injected:
-            raise Broken(f"seed {self.seed}: {failures}")
+        require_only_injected_crashes(self)
 
 
 if __name__ == "__main__":
