@@ -14,13 +14,14 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Final
 
+from cluster import markers
 from cluster.configuration import name_of
 from cluster.connection_manager import POLL_SECONDS, AddressBook
 from cluster.errors import LinkRefused
 from cluster.handshake import Address, Hello, format_address
-from cluster.journal import Journal
 from cluster.membership import SERVICE as MEMBERS
 from cluster.raft import Raft
+from cluster.recovery import OpenData
 from cluster.streams import FrameReader, FrameWriter, Streams
 
 log = logging.getLogger(__name__)
@@ -43,15 +44,15 @@ class Duplicates:
         streams: Streams,
         book: AddressBook,
         own: Hello,
+        former_address: Address | None,
         suspend: Callable[[str], None],
     ) -> None:
-        """Create this before the address book records this process's address."""
         self._raft = raft
         self._streams = streams
         self._book = book
         self._own = own
         self._suspend = suspend
-        self._former_address = book.addresses.get(raft.member)
+        self._former_address = former_address
         self._holders: dict[str, Hello] = {}
         self._copies: dict[Address, tuple[str, float]] = {}
         self._rejected = asyncio.Event()
@@ -132,32 +133,44 @@ class Duplicates:
     def _on_rejected(self) -> None:
         """Yield, unless this process is evidently the one that the cluster relies on."""
         raft, own = self._raft, self._own
-        unmoved = own.address == self._former_address and own.name == name_of(own.member)
+        unmoved = own.address == self._former_address
         if not (unmoved if raft.sole_voter else raft.lease_valid):
-            self.yield_identity()
+            self.yield_identity(_duplicate_reason(own.member))
 
-    def yield_identity(self) -> None:
+    def yield_identity(self, reason: str) -> None:
         """Suspend this node. A retry would let it take over during the original's next restart."""
         self._rejected.set()
-        self._suspend(
-            f"another process is running as the member {name_of(self._own.member)}: stop this copy "
-            "and delete its data, or stop the other process and restart this one"
-        )
+        self._suspend(reason)
 
 
-async def original_runs(
-    journal: Journal, streams: Streams, book: AddressBook, process: str
-) -> bool:
-    """At startup, whether another process has this member's ID where its data was last used.
+async def detect_copy(opened: OpenData, streams: Streams, book: AddressBook, own: Hello) -> str:
+    """At startup, why this process must not use the member's identity; empty if it may.
 
-    This also works where the peers cannot help: a sole voter elects itself, and an older release
-    accepts any process. A copy of a single node has no cluster to disturb, and may run.
+    This also works where the peers cannot help: the original may be stopped, a sole voter elects
+    itself, and an older release accepts any process. A single node has no cluster to disturb.
     """
-    member = journal.identity.member
-    if journal.configuration_at(journal.last_index).members == {member}:
-        return False
-    found = await _greet(streams, book.addresses.get(member), MEMBERS)
-    return found is not None and found.member == member and found.process != process
+    journal, directory = opened.journal, opened.directory
+    member, last_name = journal.identity.member, markers.read(directory, markers.NAME)
+    if journal.configuration_at(journal.last_index).members != {member}:
+        found = await _greet(streams, book.addresses.get(member), MEMBERS)
+        if found is not None and found.member == member and found.process != own.process:
+            return _duplicate_reason(member)
+        # The ID has the name that it was created with, and a single node may have changed it since.
+        if last_name is not None and own.name not in (last_name, name_of(member)):
+            return (
+                f"its data belongs to the member {last_name}, and a member of a multi-node cluster "
+                "cannot be renamed: restore the name, or stop this copy and delete its data"
+            )
+    if last_name != own.name:
+        await asyncio.to_thread(markers.write, directory, markers.NAME, own.name)
+    return ""
+
+
+def _duplicate_reason(member: str) -> str:
+    return (
+        f"another process is running as the member {name_of(member)}: stop this copy and delete "
+        "its data, or stop the other process and restart this one"
+    )
 
 
 async def _greet(streams: Streams, address: Address | None, service: str) -> Hello | None:

@@ -9,6 +9,8 @@ from cluster.files import replace_file, sync_directory
 FORMER_MEMBER = "former-member"
 """The node left its cluster or was removed. The file holds the member ID that it had."""
 DRAINED = "drained"
+NAME = "name"
+"""The node name under which this data was last used."""
 
 
 def read(directory: Path, marker: str) -> str | None:

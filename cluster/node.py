@@ -709,9 +709,9 @@ class Node:
         self.waits_for = ""
 
     async def _start(self, opened: OpenData) -> None:
-        original_runs = self._streams is not None and await duplicates.original_runs(
-            opened.journal, self._streams, self._book, self._incarnation
-        )
+        former_address, copy = self._book.addresses.get(opened.journal.identity.member), ""
+        if self._streams is not None:
+            copy = await duplicates.detect_copy(opened, self._streams, self._book, self._hello())
         self._opened = opened
         store, settings = self.store, self.settings
         raft = Raft(
@@ -738,11 +738,12 @@ class Node:
         self._raft = raft
         store.attach(raft, opened.state)
         if self._streams is not None:
-            found = Duplicates(raft, self._streams, self._book, self._hello(), self._suspend)
+            own = self._hello()
+            found = Duplicates(raft, self._streams, self._book, own, former_address, self._suspend)
             self._duplicates = found
             self._spawn(found.announce())
-            if original_runs:
-                found.yield_identity()
+            if copy:
+                found.yield_identity(copy)
             else:
                 self._book.update({raft.member: self._at})
             self._mesh = ConnectionManager(

@@ -140,6 +140,8 @@ class Schedule(ABC):
 
         if source.node.former_member:  # backups of its empty hub would displace the cluster's
             raise StateConflict("this node is no longer a cluster member: back up a member")
+        if source.node.suspended:
+            raise StateConflict("this node is suspended and its data is stale: back up a member")
         async with self._turn:
             try:
                 outcome = await self._create(source, count, rescan)

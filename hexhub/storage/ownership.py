@@ -117,7 +117,7 @@ class Rule:
 
     def is_member(self) -> bool:
         """Whether this node still belongs to the cluster."""
-        return not (self.node.removed or self.node.former_member)
+        return not (self.node.removed or self.node.former_member or self.node.suspended)
 
     def has_releases(self) -> bool:
         """Whether the hub hosts a release."""

@@ -111,7 +111,7 @@ async def test_a_copy_of_a_sole_voter_does_not_take_its_replica(members, moved):
     a = members.nodes["a"]
     await put(a, "one")
     await until(lambda: replica.lease_valid() and "one" in names(replica))
-    copy = await start_copy(members, "a", "staging", moved=moved)
+    copy = await start_copy(members, "a", "a", moved=moved)
     await until(lambda: bool(copy.suspended and replica.status().duplicates))
     assert not copy.leading
     await put(a, "two")
@@ -120,12 +120,26 @@ async def test_a_copy_of_a_sole_voter_does_not_take_its_replica(members, moved):
     assert a.suspended == replica.suspended == ""
 
 
+async def test_a_renamed_copy_does_not_replace_a_stopped_member(members):
+    a, b, _ = await members.three()
+    await b.close()
+    shutil.copytree(members.root / "b", members.root / "b.saved")
+    copy = await start_copy(members, "b", "staging")
+    assert "belongs to the member b" in copy.suspended
+    await until(lambda: bool(a.status().duplicates))
+    await put(await restart(members, "b"), "one")
+    assert (names(a), names(copy)) == ({"one"}, set())
+
+
 async def test_a_copy_of_a_single_node_runs_under_another_name(members):
     await members.open("a")
     await save(members, "a")
     copy = await start_copy(members, "a", "staging")
     await put(copy, "one")
     assert (names(copy), names(members.nodes["a"])) == ({"one"}, set())
+    await members.join("b", copy)
+    await copy.close()
+    await put(await start_copy(members, "a", "staging"), "it keeps that name in a cluster")
 
 
 async def test_a_member_returns_while_its_old_connection_is_half_open(members, monkeypatch):

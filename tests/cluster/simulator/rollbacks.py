@@ -56,10 +56,23 @@ class RollbackWorld(World):
             self.disks |= self.saved
             for member in self.saved:
                 self.start(member)
+            if self.seed % 2:
+                self.continue_without(self.disks.keys() - self.saved)
         elif self.chance.random() < 0.15:
             self.round()  # otherwise few leaders would be elected between two faults
         else:
             super().step()
+
+    def continue_without(self, absent):
+        """Let the voters reuse terms and indexes before the newer members return."""
+        self.cut.clear()
+        for member in sorted(absent):
+            self.stop(member)
+        self.connect_all()
+        for _ in range(200):
+            if member := next((one for one, raft in self.running.items() if raft.ready), None):
+                self.write(member, revokes=False)
+            self.round()
 
     def now(self, member):
         return self.time + self.offsets[member]

@@ -28,6 +28,14 @@ async def test_a_former_member_serves_only_monitoring_and_commands(tmp_path):
         assert (status.code, "hexhub cluster init" in status.out) == (6, True)
 
 
+async def test_a_replica_that_cannot_rejoin_leaves_the_balancer(tmp_path, monkeypatch):
+    async with operated(tmp_path) as node:
+        refusal = "a member named replica1 already exists"
+        monkeypatch.setattr(type(node.hub.hub.node), "rejoin_refusal", refusal)
+        assert await statuses(node) == [200, 503, 503, 200]
+        assert f"cannot rejoin: {refusal}" in (await node("cluster", "status")).out
+
+
 def test_config_check_warns_about_an_upstream_without_a_public_key(tmp_path):
     environ = {"DATA_DIR": str(tmp_path)}
     assert run("config", "check", environ=environ).err == ""
