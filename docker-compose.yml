@@ -26,7 +26,7 @@ x-cluster: &cluster
   SECRET_KEY_BASE_FILE: /run/secrets/secret_key_base
   CLUSTERING_ENABLED: "true"
   CLUSTER_NODES: "hub1@hub1:5000,hub2@hub2:5000,hub3@hub3:5000"
-  BEHIND_PROXY: "172.30.40.0/24"
+  BEHIND_PROXY: "172.30.40.254"
   PHX_HOST: ${PHX_HOST:-hub.example.org}
 
 services:
@@ -54,7 +54,7 @@ services:
     image: haproxy:lts
     profiles: [cluster]
     depends_on: [hub1, hub2, hub3]
-    networks: [inside]
+    networks: {inside: {ipv4_address: 172.30.40.254}}
     ports: ["127.0.0.1:4000:4000"]
     volumes: ["./haproxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
     restart: unless-stopped

@@ -6,7 +6,7 @@ metadata:
   labels: {app.kubernetes.io/name: hexhub}
 data:
   HEXHUB_URL: "https://hub.example.org"
-  # Addresses of the ingress: the pods' network.
+  # Addresses of the ingress: the pods' network. Any client in this range can choose its IP address.
   BEHIND_PROXY: "10.0.0.0/8"
   CLUSTERING_ENABLED: "true"
   CLUSTER_EXPECT: "3"

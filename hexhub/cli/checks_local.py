@@ -43,6 +43,10 @@ def check_settings(config: Config) -> Iterator[Finding]:
         yield Finding("settings", "bad", str(error), "see docs/configuration.md")
     else:
         yield Finding("settings", "ok", "valid")
+    for proxies in config.behind_proxy:
+        if proxies.num_addresses > 1 and any(map(proxies.overlaps, config.admin_networks)):
+            problem = f"clients in {proxies} (BEHIND_PROXY) can claim an IP address in HEXHUB_ADMIN_NETWORKS"
+            yield Finding("proxies", "note", problem, "list only the proxies in BEHIND_PROXY")
     if config.backup_dir is None:
         yield Finding(
             "backups",

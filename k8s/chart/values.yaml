@@ -33,7 +33,8 @@ settings: {}
 # environment variables that it refers to in `secrets.settings`.
 hub: {}
 
-# IP addresses of the ingress controller, usually the pod network.
+# IP addresses of the ingress controller, usually the pod network. Any client in this range can
+# choose its IP address: narrow it, and keep it apart from HEXHUB_ADMIN_NETWORKS.
 behindProxy: "10.0.0.0/8"
 
 secrets:

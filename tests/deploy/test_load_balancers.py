@@ -30,6 +30,7 @@ class Handler(BaseHTTPRequestHandler):
         node = self.server
         body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         node.received.append(self.path)
+        node.forwarded[self.path] = self.headers.get_all("X-Forwarded-For")
         node.thawed.wait()
         if self.path == "/api/crash":
             return
@@ -54,6 +55,7 @@ class FakeNode(ThreadingHTTPServer):
         self.name = name
         self.statuses = {}
         self.received = []
+        self.forwarded = {}
         self.thawed = threading.Event()
         self.thawed.set()
         threading.Thread(target=self.serve_forever, args=(0.02,)).start()
@@ -89,6 +91,12 @@ def served_by(balancer, method, path, body=None, headers=None):
 
 def writers(balancer):
     return {served_by(balancer, "POST", "/api/publish", b"tarball") for _ in range(9)}
+
+
+def test_a_client_cannot_choose_its_ip_address(balancer, nodes):
+    served_by(balancer, "GET", "/api/admin/users", headers={"X-Forwarded-For": "10.20.0.5"})
+    seen = [node.forwarded.get("/api/admin/users") for node in nodes]
+    assert list(filter(None, seen)) == [["127.0.0.1"]]
 
 
 def test_requests_prefer_ready_nodes_and_fall_back_to_readable_ones(balancer, nodes):
