@@ -3,7 +3,7 @@
 # shellcheck shell=bash
 
 # PROGRAM or PROGRAM:PACKAGE
-APT_PROGRAMS=(rebar3 chromium nginx haproxy caddy faketime curl git jq groff:groff-base systemd-analyze:systemd)
+APT_PROGRAMS=(rebar3 chromium nginx haproxy caddy faketime curl git jq npm groff:groff-base systemd-analyze:systemd)
 CONDA_PROGRAMS=(gleam minio:minio-server helm:kubernetes-helm kubectl:kubernetes-client actionlint)
 PROGRAMS_DIR=${PROGRAMS_DIR:-$VENV/programs}
 

@@ -9,7 +9,10 @@ from hexhub.cli.node import Options
 
 NAMES_SHOWN = 10
 GAPS = {
-    "unchecked_users": ("Users who cannot be re-checked", "ask them to sign in with SSO again"),
+    "unchecked_users": (
+        "Users who cannot be re-checked",
+        "ask them to sign in with SSO again; if they just did, set HEXHUB_OIDC_PROMPT_CONSENT=true",
+    ),
     "unmatched_scim_users": (
         "SCIM users without a matching account",
         "check that HEXHUB_OIDC_SCIM_CLAIM names the claim that equals their externalId",

@@ -557,6 +557,14 @@ class Config:
         bare=False,
         live=True,
     )
+    oidc_prompt_consent: bool = _setting(
+        v.boolean,
+        False,
+        "Send `prompt=consent` with `offline_access`, for a provider that otherwise issues no "
+        "refresh token",
+        bare=False,
+        live=True,
+    )
     oidc_grace: int = _setting(
         v.duration(365 * 86400),
         3 * 86400,

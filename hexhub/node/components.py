@@ -310,6 +310,7 @@ def provider_settings(config: Config) -> ProviderSettings | None:
         recheck=timedelta(seconds=config.oidc_recheck),
         grace=timedelta(seconds=config.oidc_grace),
         offline_access=config.oidc_offline_access,
+        prompt_consent=config.oidc_prompt_consent,
         groups_claim=config.oidc_groups_claim,
         scim_claim=config.oidc_scim_claim,
         required_group=config.oidc_required_group,

@@ -29,7 +29,8 @@ const provider = new Provider(`http://127.0.0.1:${port}`, {
     email: ["email", "email_verified"],
   },
   cookies: { keys: ["a key for cookies of tests"] },
-  issueRefreshToken: () => true,
+  // With a file named strict, a refresh token needs offline_access and prompt=consent, as the standard says.
+  issueRefreshToken: (context, client, code) => !existsSync("strict") || code.scopes.has("offline_access"),
   findAccount: (context, id) => existsSync(`left-${id}`) ? undefined : ({
     accountId: id,
     claims: () => ({

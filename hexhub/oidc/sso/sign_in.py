@@ -84,6 +84,8 @@ class Provider:
         }
         if again:
             asked |= {"prompt": "login", "max_age": "0"}
+        if settings.prompt_consent and "offline_access" in _scopes(settings, found):
+            asked["prompt"] = "login consent" if again else "consent"  # OpenID Connect Core §11
         try:
             address = URL(found.authorization_endpoint).update_query(asked)
         except ValueError:

@@ -41,6 +41,8 @@ class ProviderSettings:
     grace: timedelta = timedelta(days=3)
     """The grace period for a user to sign in again."""
     offline_access: bool = True
+    prompt_consent: bool = False
+    """Not the default, because Entra ID then asks at every sign-in, or refuses."""
     groups_claim: str = "groups"
     required_group: str | None = None
     """The group that users must belong to in order to sign in."""

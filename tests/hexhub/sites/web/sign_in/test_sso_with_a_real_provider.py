@@ -12,6 +12,7 @@ from hexhub.domain.accounts import organizations
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.sso import group_roles
 from hexhub.schema import Identity, User
+from hexhub.sites.shared import sso_status
 from hexhub.tasks import sso_rechecks
 from tests.hexhub import hubs
 from tests.hexhub.browser import FORM, Browser, Page
@@ -30,7 +31,8 @@ def acme(tmp_path_factory, tmp_path):
 @pytest.fixture
 async def hub(tmp_path, acme):
     settings = {name.lower(): value for name, value in acme.settings().items()}
-    settings["hexhub_oidc_recheck"] = "10m"
+    settings |= {"hexhub_oidc_recheck": "10m", "hexhub_oidc_prompt_consent": "true"}
+    (tmp_path / "strict").touch()
     async with hubs.running(tmp_path, **settings) as running:
         yield running
         assert not running.faults, running.faults[0]
@@ -117,3 +119,20 @@ async def test_a_logout_there_is_one_here(hub, acme, visit, tmp_path):
     ended = await hub.nobody.post("/login/sso/logout", data=body, headers=headers)
     assert ended.status == 200, ended.body
     assert (await visit.browser.get("/dashboard")).status == 303
+
+
+async def test_without_consent_the_user_is_reported_as_unchecked(tmp_path, acme):
+    (tmp_path / "strict").touch()
+    settings = {name.lower(): value for name, value in acme.settings().items()}
+    async with (
+        hubs.running(tmp_path, **settings) as hub,
+        ClientSession(cookie_jar=CookieJar(unsafe=True)) as session,
+    ):
+        browser = Browser(hub)
+        page = await browser.get("/login/sso")
+        assert "prompt" not in page.location
+        back = await sign_in_there(session, page.location, "mara", CALLBACK)
+        await browser.get(back.removeprefix(hub.hub.url))
+        assert [entry.name for entry in (await sso_status.load(hub.hub)).unchecked_users] == [
+            "mara"
+        ]
