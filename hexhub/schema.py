@@ -128,6 +128,8 @@ class Provenance(Value, kw_only=True):
     environment: str | None = None
     started_by: str | None = None
     """The CI system's username for the user who started the run."""
+    started_by_id: str | None = None
+    started_by_email: str | None = None
 
 
 @schema.table("keys", key=("lookup",), indexes={"owner": ("owner", "name")})
@@ -188,6 +190,9 @@ class Link(Record, kw_only=True):
     address: str | None = None
     provider_session: str | None = None
     """Copied to `Session.provider_session` when the sign-in completes."""
+    created_by: str = ""
+    """The administrator who received the link. Empty if it was sent to the user, or unknown."""
+    created_at: datetime | None = None
     expires_at: datetime
 
 
@@ -308,6 +313,8 @@ class OauthClient(Record, kw_only=True):
     grants: tuple[str, ...] = ()
     redirect_uris: tuple[str, ...] = ()
     scopes: tuple[str, ...] = ()
+    created_by: str = ""
+    created_at: datetime | None = None
 
 
 # --- Single sign-on and group mappings ---
@@ -374,11 +381,15 @@ class GroupMapping(Record, kw_only=True):
 
 @schema.table("user_groups", key=("username", "source"))
 class UserGroups(Record, kw_only=True):
-    """A user's groups according to one source: `oidc` or `scim`."""
+    """A user's groups according to one source: `oidc` or `scim`.
+
+    The source `scim_removed` has only `removed` (domain/sso/removed_groups.py).
+    """
 
     username: str
     source: str
     groups: tuple[str, ...] = ()
+    removed: dict[str, datetime] = msgspec.field(default_factory=dict)
     changed_at: datetime
 
 
@@ -705,6 +716,21 @@ class Publisher(Record, kw_only=True):
         """The source repository, to look up a job's publishers. Empty for a generic issuer."""
         name = {"gitlab": "project_path", "generic": ""}.get(self.kind, "repository")
         return self.claims.get(name, "").casefold()
+
+
+@schema.table("ci_logins", key=("issuer", "login"))
+class CiLogin(Record, kw_only=True):
+    """An administrator's mapping of a case-folded CI login to an account.
+
+    `issuer` is the hash of the issuer's URL. `pinned_id` is the CI system's user ID at first use.
+    """
+
+    issuer: str
+    login: str
+    username: str
+    pinned_id: str | None = None
+    created_by: str
+    created_at: datetime
 
 
 @schema.table("spent_tokens", key=("id",))
@@ -1180,6 +1206,8 @@ class PublishingRules(Record, kw_only=True):
     """Holds `Package.trusted_only` while the package has no release."""
     secret_scan_ignore: tuple[str, ...] = ()
     """Glob patterns of files that are exempt from the secret scan."""
+    require_ci_mapping: bool = False
+    """Whether approving a CI run's release requires that its starter is identified."""
     preconfigured: bool = False
     """Set by the operator before the public package existed, so its first owner inherits it."""
 
@@ -1202,6 +1230,8 @@ class StagedRelease(Record, kw_only=True):
     approvals: tuple[str, ...] = ()
     closed_to: tuple[str, ...] = ()
     started_by: str | None = None
+    starters: dict[str, str] = msgspec.field(default_factory=dict)
+    """The accounts that CI logins were mapped to at staging (domain/publishing/ci_starters.py)."""
     secrets: SecretScan | None = None
     docs_only: bool = False
     """The release is published, and only its new docs wait for approval."""

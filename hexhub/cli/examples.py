@@ -41,6 +41,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "import hub": ("https://old.example.com/repo --public-key old.pem --user mara",),
     "import phoenix": ("backup.tar --user mara --dry-run",),
     "import static": ("./registry --repository acme --user mara",),
+    "issuer map": ("github tlee tomas",),
     "issuer add": ("company https://gitlab.example.com --kind gitlab",),
     "job attach": ("JOB_ID",),
     "job stop": ("JOB_ID",),

@@ -19,6 +19,12 @@ approvals_option = click.option(
     type=click.IntRange(0, 2),
     help="The number of approvals that a release requires.",
 )
+mapping_option = click.option(
+    "--require-ci-mapping/--no-require-ci-mapping",
+    "mapping",
+    default=None,
+    help="Block approval until the user who started the CI run is identified.",
+)
 ignore_option = click.option(
     "--secret-scan-ignore",
     "ignore",
@@ -36,6 +42,7 @@ ignore_option = click.option(
     help="Action for releases that contain secrets. `default` uses SECRET_SCAN.",
 )
 @approvals_option
+@mapping_option
 @ignore_option
 @as_json
 @click.pass_obj
@@ -44,6 +51,7 @@ def organization_publishing(
     organization: str,
     secret_scan: str | None,
     approvals: int | None,
+    mapping: bool | None,
     ignore: tuple[str, ...],
     as_json: bool,
 ) -> None:
@@ -56,7 +64,7 @@ def organization_publishing(
     _rules(
         options,
         f"/orgs/{quote_segment(organization)}/publishing",
-        given | _exemptions(ignore),
+        given | _exemptions(ignore) | _mapping(mapping),
         as_json,
     )
 
@@ -64,11 +72,17 @@ def organization_publishing(
 @package.command("publishing")
 @click.argument("name", metavar="REPOSITORY/NAME")
 @approvals_option
+@mapping_option
 @ignore_option
 @as_json
 @click.pass_obj
 def package_publishing(
-    options: Options, name: str, approvals: int | None, ignore: tuple[str, ...], as_json: bool
+    options: Options,
+    name: str,
+    approvals: int | None,
+    mapping: bool | None,
+    ignore: tuple[str, ...],
+    as_json: bool,
 ) -> None:
     """Show or change a package's approval and secret scan settings.
 
@@ -77,14 +91,20 @@ def package_publishing(
     given: dict[str, object] = {} if approvals is None else {"approvals": approvals}
     repository, package_name = _split(name)
     path = f"/repos/{quote_segment(repository)}/packages/{quote_segment(package_name)}/publishing"
-    _rules(options, path, given | _exemptions(ignore), as_json)
+    _rules(options, path, given | _exemptions(ignore) | _mapping(mapping), as_json)
 
 
 def _exemptions(ignore: tuple[str, ...]) -> dict[str, object]:
     return {"secret_scan_ignore": list(filter(None, ignore))} if ignore else {}
 
 
+def _mapping(required: bool | None) -> dict[str, object]:
+    return {} if required is None else {"require_ci_mapping": required}
+
+
 def _setting(value: object) -> str:
+    if isinstance(value, bool):
+        return "yes" if value else "no"
     if isinstance(value, list):
         return " ".join(value) or "none"
     return DEFAULT if value is None else str(value)

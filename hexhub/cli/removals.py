@@ -10,6 +10,7 @@ from hexhub.cli.deleting import Consent, confirmation_options
 from hexhub.cli.node import Failed, Options, as_json, quote_segment, show
 from hexhub.cli.org import org
 from hexhub.cli.package import package
+from hexhub.formats.control_characters import for_terminal
 
 reason_option = click.option("--reason", help="The reason, for the owners and the audit log.")
 
@@ -59,7 +60,14 @@ def package_remove(
 def package_move(options: Options, package_name: str, target: str, as_json: bool) -> None:
     """Move a package to hexpm or an organization's repository."""
     value = options.request("POST", f"{_path(package_name)}/move", body={"to": target})
-    show(value, as_json, f"{package_name} is now {value['repository']}/{value['name']}")
+    lines = [f"{package_name} is now {value['repository']}/{value['name']}"]
+    titles = {"owners": "Owners", "publishers": "Trusted publishers", "dropped": "Not moved"}
+    lines += [
+        f"{title}: {for_terminal(', '.join(value[key]))}"
+        for key, title in titles.items()
+        if value.get(key)
+    ]
+    show(value, as_json, "\n".join(lines))
 
 
 def _path(package_name: str) -> str:

@@ -32,7 +32,8 @@ def secret() -> None:
 def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
     """Re-encrypt all stored secrets with a new SECRET_KEY_BASE.
 
-    API keys stay valid. Afterward, stop all nodes and start them with the new secret. Until then,
+    API keys stay valid, and every user is signed out.
+    Afterward, stop all nodes and start them with the new secret. Until then,
     they refuse SSO sign-ins, backups and new encrypted values.
     If the command is interrupted, run it again with the same file.
     """

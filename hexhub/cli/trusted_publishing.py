@@ -66,6 +66,43 @@ def test_issuer(options: Options, name: str, as_json: bool) -> None:
     show(value, as_json, f"{value['url']} is reachable and has {value['keys']} keys")
 
 
+@issuer.command("map")
+@click.argument("name")
+@click.argument("login")
+@click.argument("username")
+@as_json
+@click.pass_obj
+def map_login(options: Options, name: str, login: str, username: str, as_json: bool) -> None:
+    """Map a CI login to a user, who then cannot approve the runs that they start."""
+    body = {"login": login, "username": username}
+    value = options.request("POST", f"/issuers/{quote_segment(name)}/logins", body=body)
+    show(value, as_json, f"Mapped the {name} login {value['login']} to {value['username']}")
+
+
+@issuer.command("unmap")
+@click.argument("name")
+@click.argument("login")
+@as_json
+@click.pass_obj
+def unmap_login(options: Options, name: str, login: str, as_json: bool) -> None:
+    """Remove the mapping of a CI login."""
+    path = f"/issuers/{quote_segment(name)}/logins/{quote_segment(login)}"
+    value = options.request("DELETE", path)
+    show(value, as_json, f"Removed the mapping of the {name} login {value['login']}")
+
+
+@issuer.command("logins")
+@click.argument("name")
+@as_json
+@click.pass_obj
+def list_logins(options: Options, name: str, as_json: bool) -> None:
+    """List the CI logins that are mapped to users."""
+    value = options.request("GET", f"/issuers/{quote_segment(name)}/logins")
+    rows = [(row["login"], row["username"], row["pinned_id"] or "-") for row in value]
+    text = format_table(rows, ("LOGIN", "USER", "CI USER ID")) if rows else "no logins are mapped"
+    show(value, as_json, text)
+
+
 @click.group("publisher", cls=CommandGroup)
 def publisher() -> None:
     """Manage trusted publishers (CI without API keys)."""

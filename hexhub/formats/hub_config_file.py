@@ -106,6 +106,7 @@ class Publishing(Part, kw_only=True):
     secret_scan: SecretScan | None = None
     approvals: int | None = None
     secret_scan_ignore: list[str] | None = None
+    require_ci_mapping: bool | None = None
 
 
 class Package(Part, kw_only=True):
@@ -114,6 +115,7 @@ class Package(Part, kw_only=True):
     trusted_only: bool | None = None
     approvals: int | None = None
     secret_scan_ignore: list[str] | None = None
+    require_ci_mapping: bool | None = None
     retention: Retention | None = None
 
 

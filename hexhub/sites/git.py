@@ -57,7 +57,11 @@ async def _authorize(call: Call) -> None:
     await auth.sync_permissions(call)
     call.actor = await auth.repository_actor(call)
     with call.hub.store.view() as view:
-        if repository != PUBLIC and not permissions.may_fetch(view, call.actor, repository):
+        if not (
+            permissions.may_fetch_public(call.actor)
+            if repository == PUBLIC
+            else permissions.may_fetch(view, call.actor, repository)
+        ):
             raise NotFound(NOT_FOUND)  # a 401 would make Git erase a valid stored key
 
 

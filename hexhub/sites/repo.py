@@ -74,7 +74,7 @@ async def _require_fetch(call: Call) -> None:
     mirrored = call.hub.mirror is not None and call.hub.anonymous_read == "mirror"
     with call.hub.store.view() as view:
         allowed = (
-            not actor.anonymous or mirrored
+            permissions.may_fetch_public(actor) or mirrored
             if archives.repository(call) == PUBLIC
             else permissions.may_fetch(view, actor, archives.repository(call))
         )

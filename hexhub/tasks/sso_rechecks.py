@@ -16,7 +16,8 @@ from hexhub.domain.core import encryption
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.core.suspension_state import PROVIDER
 from hexhub.domain.operations.secret_rotation import REFRESH_TOKEN
-from hexhub.domain.sso import group_roles, identities, rechecks, scim
+from hexhub.domain.sso import group_roles, identities, rechecks, removed_groups, scim
+from hexhub.domain.sso.groups_claim import Groups
 from hexhub.formats import sealed
 from hexhub.oidc.openid import BadToken, IssuerUnavailable
 from hexhub.oidc.sso import InvalidGrant, Provider, ProviderSettings, RequestRejected, SignInError
@@ -115,13 +116,16 @@ async def _check_user(
         current = rechecks.confirm(tx, row, now)
         if current:
             scim.record_claim(tx, row.issuer, person.directory_id, row.username, now)
+            if person.groups.names is not None:
+                removed_groups.expire(tx, row.username, now, keep=set(person.groups.names))
         return current
 
     if not await store.transact(confirm):
         return
     with store.view() as view:
         scim_groups = group_roles.scim_groups(view, row.username)
-    if person.groups.names is not None and not settings.allows_groups(person.groups, scim_groups):
+        claimed = removed_groups.exclude_from(view, row.username, person.groups.names or ())
+    if person.groups.names is not None and not settings.allows_groups(Groups(claimed), scim_groups):
         event = "user is not in the required group"
         provider.failures.record(NOT_IN_GROUP, now, row.username, event=event)
         await exclude(store, settings, row, now)
@@ -145,7 +149,7 @@ async def exclude(store: Store, settings: ProviderSettings, row: Identity, now: 
 async def exclude_removed_members(
     store: Store, settings: ProviderSettings, usernames: Iterable[str], now: datetime
 ) -> None:
-    """Suspend users whom SCIM removed from the required group, unless the provider lists them."""
+    """Suspend users whom SCIM removed from the required group, unless they are still in it."""
 
     def exclude_member(tx: Transaction, username: str) -> None:
         if settings.required_group in group_roles.groups_of_user(tx, username):

@@ -10,9 +10,9 @@ import msgspec
 from cluster import Transaction
 from hexhub.domain.accounts import sessions
 from hexhub.domain.core import audit, audit_params
-from hexhub.domain.core.actors import ADMIN, CLI_CLIENT_ID
+from hexhub.domain.core.actors import ADMIN, CLI_CLIENT_ID, HUB_CONFIG
 from hexhub.domain.core.audit import Origin
-from hexhub.schema import Key, Permission, Session, Token
+from hexhub.schema import Key, Link, Permission, Session, Token
 
 
 def revoke_organization_access(
@@ -40,7 +40,9 @@ def revoke_organization_access(
 def revoke_admin_access(tx: Transaction, origin: Origin, username: str, now: datetime) -> None:
     """Permanently revoke a demoted user's admin permissions, so that a promotion restores none."""
     owner = f"user:{username}"
-    _remove_from_keys(tx, origin, owner, lambda given: given.domain == ADMIN, now)
+    _remove_from_keys(tx, origin, owner, lambda given: given.domain in (ADMIN, HUB_CONFIG), now)
+    for link in [link for link in tx.scan(Link) if link.created_by == owner]:
+        tx.delete(link)
     for session in list(tx.find(Session, "owner", owner)):
         if session.client == CLI_CLIENT_ID:
             sessions.revoke(tx, origin, owner, session.id, now)

@@ -126,6 +126,7 @@ def remove(tx: Transaction, origin: Origin, username: str, address: str, now: da
     for link in list(tx.find(Link, "user", user.username, PURPOSE)):
         if link.address == address:
             tx.delete(link)
+    _cancel_emailed_links(tx, user)
     _put(tx, user, tuple(email for email in user.emails if email != found), now)
     params = audit_params.email(address, public=found.public)
     audit.record(tx, origin, "email.remove", params, now, user=user.username)
@@ -140,7 +141,16 @@ def choose_primary(
         raise Invalid({"email": "verify the address first"})
     values = {"username": user.username, "address": address}
     mail_queue.queue_for_users(tx, [user.username], "email_primary", values, now)
+    _cancel_emailed_links(tx, user)
     _choose(tx, origin, user, address, "primary", now)
+
+
+def _cancel_emailed_links(tx: Transaction, user: User) -> None:
+    """Reset and reauthentication links were sent to an address that the user may have lost."""
+    for purpose in ("password", users.CONFIRM):
+        for link in list(tx.find(Link, "user", user.username, purpose)):
+            if not link.created_by:
+                tx.delete(link)
 
 
 def choose_public(

@@ -1,16 +1,14 @@
-"""Grants that outlive their creator: organization keys, trusted publishers and webhooks."""
+"""Describes grants for reports, and finds their creators. `grant_kinds` lists the kinds."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime
 
 from cluster import View
-from hexhub.domain.accounts import organization_keys
 from hexhub.domain.core import events
 from hexhub.formats.shell import quote_argument
-from hexhub.schema import PUBLIC, AuditRecord, Hook, Invitation, Key, Publisher
+from hexhub.schema import AuditRecord, Hook, Invitation, Key, Publisher
 
 HUB = ""
 """In place of an organization name, for a grant that belongs to none."""
@@ -33,35 +31,12 @@ class Grant:
         return f'{self.kind} "{self.name}"'
 
 
-def of_organization(view: View, organization: str, now: datetime) -> Iterator[Grant]:
-    """Yield the active keys, trusted publishers and webhooks of an organization (or `HUB`)."""
-    for key in organization_keys.live(view, organization, now):
-        if key.provenance is None:  # a CI job's key is covered by its publisher
-            yield from_key(key)
-    if organization != HUB:
-        yield from (from_publisher(view, row) for row in view.scan(Publisher, organization))
-    for row in view.scan(Publisher, PUBLIC):
-        if _organization(row) == organization:
-            yield from_publisher(view, row)
-    yield from (from_webhook(view, hook) for hook in view.scan(Hook, organization))
-
-
 def from_key(key: Key) -> Grant:
-    """Describe an organization's API key as a grant, with the command that revokes it."""
-    organization = key.owner.partition(":")[2]
-    command = f"hexhub key revoke {quote_argument(key.name)} --org {organization}"
+    """Describe an API key as a grant, with the command that revokes it."""
+    kind, _, owner = key.owner.partition(":")
+    command = f"hexhub key revoke {quote_argument(key.name)} --{kind} {owner}"
+    organization = owner if kind == "org" else HUB
     return Grant("key", organization, key.name, key.made_by or "", key.created_at, command)
-
-
-def keys_for_other_users(view: View, now: datetime) -> Iterator[Grant]:
-    """Yield the active personal keys that a hub administrator created for another user."""
-    for key in view.scan(Key):
-        kind, _, user = key.owner.partition(":")
-        by = key.made_by or ""
-        delegated = kind == "user" and by.startswith("user:") and by != key.owner
-        if delegated and key.provenance is None and not key.revoked(now):
-            command = f"hexhub key revoke {quote_argument(key.name)} --user {user}"
-            yield Grant("key", HUB, key.name, by, key.created_at, command)
 
 
 def from_publisher(view: View, row: Publisher) -> Grant:

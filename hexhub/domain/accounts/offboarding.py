@@ -6,11 +6,12 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from cluster import Transaction
-from hexhub.domain.accounts import approvals_eligibility, grants
-from hexhub.domain.accounts.grants import Grant
+from hexhub.domain.accounts import approvals_eligibility, grant_kinds
+from hexhub.domain.accounts.grant_kinds import CANCELED, REPORTED, Entry
+from hexhub.domain.accounts.grants import HUB, Grant
 from hexhub.domain.core import audit, mail_queue
 from hexhub.domain.core.audit import Origin
-from hexhub.schema import Invitation, Membership, User
+from hexhub.schema import FormerMember, Invitation, Link, Membership, Publisher, User
 
 LISTED_MAX = 50
 """Grants listed in one email or audit record, so that the transaction stays small."""
@@ -18,11 +19,12 @@ LISTED_MAX = 50
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """The invitations and approvals that were canceled, and the grants that still work."""
+    """The invitations, approvals and password links that were canceled, and the grants that still work."""
 
     invitations: tuple[str, ...] = ()
     approvals: tuple[str, ...] = ()
     remaining: tuple[Grant, ...] = ()
+    password_links: tuple[str, ...] = ()
 
     @property
     def key_names(self) -> list[str]:
@@ -33,40 +35,66 @@ class Report:
 def offboard(
     tx: Transaction, origin: Origin, username: str, now: datetime, organization: str | None = None
 ) -> Report:
-    """Cancel a user's pending invitations and approvals, in one organization or everywhere.
+    """Apply `grant_kinds` to a user's grants, and cancel approvals, in one organization or all.
 
-    Organization-owned grants keep working, because builds depend on them. They are returned and
-    emailed to the organization's administrators. Call this after the user has lost access, so that
-    the user is not among the recipients. Without `organization`, the memberships must still exist.
+    Grants that keep working are returned and emailed to the administrators. Call this after the
+    user has lost access, so that the user is not among the recipients. Without `organization`, the
+    memberships must still exist.
     """
     tx.mark_revocation()
+    created: dict[str, list[Entry]] = {}
+    for entry in grant_kinds.created_by(tx, username, now, organization):
+        created.setdefault(entry.grant.organization, []).append(entry)
     if organization is not None:
-        return _offboard_from(tx, origin, username, organization, now)
-    names = [row.organization for row in tx.find(Membership, "user", username)]
-    reports = [_offboard_from(tx, origin, username, name, now) for name in (*names, grants.HUB)]
+        names = [organization]
+    else:
+        # A hub administrator can create grants in an organization without being its member.
+        members = {row.organization for row in tx.find(Membership, "user", username)}
+        left = tx.find(FormerMember, "user", username)
+        reported = {row.organization for row in left if row.ended_at == now}
+        names = [*sorted((members | created.keys()) - reported - {HUB}), HUB]
+    reports = [_offboard_from(tx, origin, username, n, created.get(n, []), now) for n in names]
     return Report(
         tuple(each for report in reports for each in report.invitations),
         tuple(each for report in reports for each in report.approvals),
         tuple(each for report in reports for each in report.remaining),
+        tuple(each for report in reports for each in report.password_links),
     )
 
 
 def _offboard_from(
-    tx: Transaction, origin: Origin, username: str, organization: str, now: datetime
+    tx: Transaction,
+    origin: Origin,
+    username: str,
+    organization: str,
+    created: list[Entry],
+    now: datetime,
 ) -> Report:
-    owned = grants.of_organization(tx, organization, now)
+    canceled = [entry.row for entry in created if entry.on_offboarding is CANCELED]
+    canceled += _received_invitations(tx, username, organization)
+    for row in canceled:
+        tx.delete(row)
+    invitations = {(r.organization, r.address): r for r in canceled if isinstance(r, Invitation)}
     report = Report(
-        _cancel_invitations(tx, username, organization),
+        tuple(address for _, address in sorted(invitations)),
         _cancel_approvals(tx, username, organization),
-        tuple(
-            grant
-            for grant in owned
-            # A publisher outside an organization acts for a user, and stops with that user.
-            if grant.created_by == f"user:{username}" and (organization or grant.kind == "webhook")
-        ),
+        tuple(entry.grant for entry in created if _keeps_working(entry)),
+        tuple(row.username for row in canceled if isinstance(row, Link)),
     )
-    if report == Report():
-        return report
+    if report != Report():
+        _announce(tx, origin, username, organization, report, now)
+    return report
+
+
+def _keeps_working(entry: Entry) -> bool:
+    """A trusted publisher that acts for its own creator stops with that account."""
+    personal = isinstance(entry.row, Publisher) and entry.row.acts_for == entry.grant.created_by
+    return entry.on_offboarding is REPORTED and not personal
+
+
+def _announce(
+    tx: Transaction, origin: Origin, username: str, organization: str, report: Report, now: datetime
+) -> None:
     listed = [grant.label for grant in report.remaining[:LISTED_MAX]]
     if len(report.remaining) > LISTED_MAX:
         listed.append(f"and {len(report.remaining) - LISTED_MAX} more")
@@ -74,29 +102,26 @@ def _offboard_from(
         "username": username,
         "canceled_invitations": len(report.invitations),
         "canceled_approvals": len(report.approvals),
+        "canceled_password_links": len(report.password_links),
         "remaining": listed,
     }
     audit.record(tx, origin, "user.offboard", params, now, organization=organization or None)
-    if listed and organization:
-        values = {"organization": organization, "username": username, "name": ", ".join(listed)}
-        mail_queue.queue_for_users(tx, [organization], "member_keys_left", values, now)
-    return report
+    if not listed:
+        return
+    values = {"organization": organization, "username": username, "name": ", ".join(listed)}
+    recipients = [organization]
+    if organization == HUB:
+        values |= {"organization": "the hub", "hub": "yes"}
+        recipients = [user.username for user in tx.scan(User) if user.admin]
+    mail_queue.queue_for_users(tx, recipients, "member_keys_left", values, now)
 
 
-def _cancel_invitations(tx: Transaction, username: str, organization: str) -> tuple[str, ...]:
-    """Cancel sent and received invitations. A received link could admit a new account."""
+def _received_invitations(tx: Transaction, username: str, organization: str) -> list[Invitation]:
+    """The link of a received invitation could admit a new account."""
     user = tx.get(User, username)
     addresses = user.verified_addresses if user else ()
     rows = tx.scan(Invitation, organization) if organization else tx.scan(Invitation)
-    canceled = [
-        row
-        for row in rows
-        if row.address in addresses
-        or grants.from_invitation(tx, row).created_by == f"user:{username}"
-    ]
-    for row in canceled:
-        tx.delete(row)
-    return tuple(row.address for row in canceled)
+    return [row for row in rows if row.address in addresses]
 
 
 def _cancel_approvals(tx: Transaction, username: str, organization: str) -> tuple[str, ...]:

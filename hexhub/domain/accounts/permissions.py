@@ -8,6 +8,7 @@ from __future__ import annotations
 from cluster import View
 from hexhub.domain.accounts import organization_keys, organizations, scopes
 from hexhub.domain.accounts.organization_keys import ADMINISTERS
+from hexhub.domain.core import actors
 from hexhub.domain.core.actors import Actor
 from hexhub.errors import Forbidden, NotFound, Unauthenticated
 from hexhub.schema import (
@@ -24,8 +25,7 @@ from hexhub.schema import (
 
 ASSISTANT = "mcp"
 """The permission to read packages and docs through the MCP server only."""
-HUB_CONFIG = "hub"
-"""The permission to export and apply hub.yaml. Only hub administrators can hold it."""
+HUB_CONFIG = actors.HUB_CONFIG
 DOMAINS = (
     *("api", "package", "repository", "repositories", "docs"),
     *(ADMINISTERS, "project", ASSISTANT, HUB_CONFIG, scopes.ADMIN),
@@ -268,6 +268,21 @@ def require_access(view: View, actor: Actor, repository: str, role: str = "read"
         if actor.organization == repository:  # no need to hide an organization from its own key
             raise Forbidden(organization_keys.NO_ADMINISTRATOR)
         raise NotFound
+
+
+def may_fetch_public(actor: Actor) -> bool:
+    """Whether the actor may download public files where that requires authentication.
+
+    Any permission is sufficient, except `mcp` and `admin:read`, which exclude files.
+    """
+    if actor.anonymous:
+        return False
+    if actor.credential is None or actor.is_job:
+        return True
+    token, key = actor.token, actor.key
+    given = [*map(scopes.permission, token.scopes)] if token else key.permissions if key else ()
+    limited = ((ASSISTANT, None), (scopes.ADMIN, "read"))
+    return not given or any((each.domain, each.resource) not in limited for each in given)
 
 
 def may_fetch(view: View, actor: Actor, repository: str) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hmac
 from datetime import datetime, timedelta
+from itertools import islice
 
 import msgspec
 
@@ -11,13 +12,14 @@ from cluster import Transaction, View
 from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin, Params
 from hexhub.errors import NotFound
-from hexhub.schema import AuthorizationCode, DeviceCode, Session, SessionUse, Token, User
+from hexhub.schema import AuthorizationCode, DeviceCode, Link, Session, SessionUse, Token, User
 
 LIFETIME = timedelta(days=30)
 LIVE_MAX = 5
 CONFIRMED_FOR = timedelta(hours=1)
 """How long sensitive actions are allowed after the user authenticates."""
 
+BATCH_SIZE = 25
 BROWSER, OAUTH = "browser", "oauth"
 
 
@@ -114,6 +116,14 @@ def terminate(tx: Transaction, session: Session, now: datetime) -> None:
     tx.delete(session)
 
 
+def terminate_batch(tx: Transaction, now: datetime) -> int:
+    """Revoke some of the sessions that were created before `now`. Returns their number."""
+    batch = list(islice((row for row in tx.scan(Session) if row.created_at <= now), BATCH_SIZE))
+    for session in batch:
+        terminate(tx, session, now)
+    return len(batch)
+
+
 def revoke(tx: Transaction, origin: Origin, owner: str, session_id: str, now: datetime) -> None:
     """Revoke one of an owner's sessions, with an audit record. Raises NotFound."""
     session = tx.get(Session, session_id)
@@ -137,7 +147,7 @@ def revoke_after_sso_logout(
 
 
 def terminate_all(tx: Transaction, owner: str, now: datetime, *, but: str | None = None) -> None:
-    """Revoke an owner's sessions, tokens and pending codes, except the session `but`."""
+    """Revoke an owner's sessions, tokens, codes and sign-in links, except the session `but`."""
     for session in list(tx.find(Session, "owner", owner)):
         if session.id != but:
             terminate(tx, session, now)
@@ -150,6 +160,9 @@ def terminate_all(tx: Transaction, owner: str, now: datetime, *, but: str | None
         tx.delete(code)
     for grant in list(tx.find(AuthorizationCode, "owner", owner)):
         tx.delete(grant)
+    for link in list(tx.find(Link, "user", owner.removeprefix("user:"))):
+        if link.purpose != "email":  # verifying an address gives no access
+            tx.delete(link)
 
 
 def record_uses(tx: Transaction, uses: list[SessionUse]) -> None:

@@ -221,8 +221,12 @@ def add_link(
     *,
     address: str | None = None,
     provider_session: str | None = None,
+    created_by: str = "",
 ) -> None:
-    """Store a one-time link; an earlier one for the same purpose and address becomes invalid."""
+    """Store a one-time link; an earlier one for the same purpose and address becomes invalid.
+
+    `created_by` is the administrator who receives a link for another user.
+    """
     user = find(tx, username)
     if purpose == "password":
         audit.record(tx, origin, "password.reset.init", {}, now, user=user.username)
@@ -236,6 +240,8 @@ def add_link(
             username=user.username,
             address=address,
             provider_session=provider_session,
+            created_by=created_by,
+            created_at=now,
             expires_at=expires_at,
         )
     )
@@ -244,9 +250,20 @@ def add_link(
 def find_link(view: View, token_hash: str, purpose: str, now: datetime) -> Link:
     """Return an unexpired one-time link with this purpose. Raises NotFound."""
     link = view.get(Link, token_hash)
-    if link is None or link.purpose != purpose or link.expires_at <= now:
+    if link is None or link.purpose != purpose or not is_valid_link(view, link, now):
         raise NotFound("This link is no longer valid")
     return link
+
+
+def is_valid_link(view: View, link: Link, now: datetime) -> bool:
+    """Whether a link is unexpired, and its issuer could still issue it.
+
+    Offboarding and demotion delete such links, but not on a member that runs an earlier release.
+    """
+    kind, _, name = link.created_by.partition(":")
+    issuer = view.get(User, name) if kind == "user" else None
+    permitted = kind != "user" or (issuer is not None and issuer.admin and not issuer.disabled)
+    return permitted and link.expires_at > now
 
 
 def use_link(tx: Transaction, token_hash: str, purpose: str, now: datetime) -> str:

@@ -8,6 +8,8 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from urllib.parse import urlsplit
 
+import msgspec
+
 from cluster import Transaction, View
 from hexhub.domain.accounts import scopes, sessions
 from hexhub.domain.core import audit, validation
@@ -213,7 +215,7 @@ def _may_be_redirect(uri: str) -> bool:
 
 def put(tx: Transaction, origin: Origin, client: OauthClient, now: datetime) -> None:
     """Create or replace a client."""
-    tx.put(client)
+    tx.put(msgspec.structs.replace(client, created_by=origin.creator, created_at=now))
     audit.record(tx, origin, "client.put", _params(client), now)
 
 

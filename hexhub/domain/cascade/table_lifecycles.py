@@ -118,6 +118,7 @@ def _merge_rules(tx: Transaction, row: s.PublishingRules, context: Context) -> N
             repository=context.target,
             approvals=max(row.approvals, existing.approvals),
             trusted_only=row.trusted_only or existing.trusted_only,
+            require_ci_mapping=row.require_ci_mapping or existing.require_ci_mapping,
             lower_to=None,
             agreed=(),
         )
@@ -167,6 +168,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.AuthorizationCode: (OWNED_BY_USER,),
     s.OauthClient: (CONFIGURATION,),
     s.Issuer: (CONFIGURATION,),
+    s.CiLogin: (OF_USER,),
     s.PendingSignUp: (EXPIRES,),
     s.SpentToken: (EXPIRES,),
     # SSO and SCIM

@@ -75,6 +75,11 @@ def approvals(view: View, repository: str, package: str) -> int:
     )
 
 
+def requires_ci_mapping(view: View, repository: str, package: str) -> bool:
+    """Whether the package or its organization requires that a CI run's starter is identified."""
+    return any(get_rules(view, repository, name).require_ci_mapping for name in ("", package))
+
+
 def trusted_only(view: View, repository: str, package: str) -> bool:
     """Whether only trusted publishers may publish under this name, even if it has no release."""
     row = view.get(Package, repository, package)
@@ -135,11 +140,20 @@ def change(
         and possible_approvers(tx, repository, package) < wanted
     ):
         errors["approvals"] = "not enough approvers: add an administrator or a full owner"
+    mapping = given.get("require_ci_mapping", rules.require_ci_mapping)
+    if not isinstance(mapping, bool):
+        errors["require_ci_mapping"] = "must be true or false"
+    elif rules.require_ci_mapping and not mapping and not origin.operator:
+        # Otherwise an approver could lift it for their own run.
+        errors["require_ci_mapping"] = "only a hub administrator can turn it off, with the CLI"
+    elif mapping and not rules.require_ci_mapping:
+        cluster_version.require(tx, "0.4.0", "required CI login mappings")
     if errors:
         raise Invalid(errors)
     changed = msgspec.structs.replace(
         rules,
         secret_scan=given.get("secret_scan", rules.secret_scan),
+        require_ci_mapping=mapping,
         secret_scan_ignore=_valid_patterns(
             given.get("secret_scan_ignore", rules.secret_scan_ignore)
         ),
@@ -214,6 +228,7 @@ def serialize(rules: PublishingRules) -> dict[str, object]:
     found: dict[str, object] = {
         "approvals": rules.approvals,
         "secret_scan_ignore": list(rules.secret_scan_ignore),
+        "require_ci_mapping": rules.require_ci_mapping,
     }
     return found if rules.package else {"secret_scan": rules.secret_scan} | found
 

@@ -51,6 +51,8 @@ class Origin:
     This covers the admin socket, the node's environment, the node itself, and a hub administrator
     who applies hub.yaml or uses the admin API.
     """
+    credential: str | None = None
+    """The name of a credential that belongs to no actor, such as the SCIM token."""
 
     @property
     def by(self) -> str:
@@ -103,7 +105,7 @@ def record(
         user=origin.actor.user.username if origin.actor.user else user,
         organization=organization or origin.actor.organization,
         package=subject(package) if package else None,
-        key=_credential(origin.actor),
+        key=origin.credential or _credential(origin.actor),
         ip=origin.ip,
         user_agent=origin.user_agent[:USER_AGENT_LENGTH_MAX],
     )

@@ -113,6 +113,8 @@ CHANGES: Mapping[str, str] = {
     "client.remove": "removed the OAuth client {name}",
     "issuer.add": "added the CI issuer {name}",
     "issuer.remove": "removed the CI issuer {name}",
+    "issuer.map": "mapped the {name} login {login} to {username}",
+    "issuer.unmap": "removed the mapping of the {name} login {login}",
     "network.blocked": "blocked the network {network}",
     "network.unlimited": "lifted the rate limits of the network {network}",
     "network.forget": "removed the rule for the network {network}",

@@ -2,11 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime
-
 from cluster import Transaction, View
-from hexhub.domain.core import audit
-from hexhub.domain.core.audit import Origin
 from hexhub.schema import Setting
 
 SIGNING_KEY = "signing_key"
@@ -30,12 +26,3 @@ def put_once(tx: Transaction, name: str, value: bytes) -> bytes:
         return existing
     tx.put(Setting(name=name, value=value))
     return value
-
-
-def set_scim_token(tx: Transaction, origin: Origin, token_hash: str | None, now: datetime) -> None:
-    """Replace the SCIM token, or revoke it with None."""
-    if token_hash is None:
-        tx.delete(Setting(name=SCIM_TOKEN, value=b""))
-    else:
-        tx.put(Setting(name=SCIM_TOKEN, value=token_hash.encode()))
-    audit.record(tx, origin, "scim.token", {"valid": token_hash is not None}, now)

@@ -13,6 +13,7 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import memberships, organizations, pending_members, users
+from hexhub.domain.auth import job_keys
 from hexhub.domain.catalog import publishing_rules, quotas
 from hexhub.domain.core import validation
 from hexhub.domain.core.audit import Origin
@@ -62,6 +63,8 @@ class Kind:
     remove: Callable[[Transaction, Origin, Name, datetime], object] | None
     defaults: tuple[object, ...] = ()
     """Values that are equivalent to the item's absence."""
+    is_broken: Callable[[View, Name], bool] = lambda view, name: False
+    """Whether an item must be written again although its value is unchanged."""
 
 
 def _issuers(view: View) -> Iterator[tuple[Name, Any]]:
@@ -280,9 +283,23 @@ def edited_publishers(view: View, name: Name, value: Any) -> list[Name]:
     return [(row.repository, row.package, identity(_value_of(row))) for row in rows]
 
 
+def _named_publishers(view: View, name: Name) -> list[PublisherRow]:
+    rows = publishers.of_package(view, name[0], name[1])
+    return [row for row in rows if identity(_value_of(row)) == name[2]]
+
+
+def _lost_access(view: View, name: Name) -> bool:
+    """Whether a publisher's access to a repository has ended with that of its creator."""
+    rows = [publishers.with_current_owner(view, row) for row in _named_publishers(view, name)]
+    return bool(rows) and all(
+        any(job_keys.fetch_problem(view, row, each) for each in row.fetches) for row in rows
+    )
+
+
 def _put_publisher(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
     # Without the pinned IDs, whoever registers the repository's name next could publish.
     pins = [row.pinned for row in _same_source(tx, name, value) if row.pinned]
+    _remove_publisher(tx, origin, name, now)  # a broken one
     added = publishers.add(
         tx,
         origin,
@@ -301,9 +318,8 @@ def _put_publisher(tx: Transaction, origin: Origin, name: Name, value: Any, now:
 
 
 def _remove_publisher(tx: Transaction, origin: Origin, name: Name, now: datetime) -> None:
-    for row in publishers.of_package(tx, name[0], name[1]):
-        if (row.repository, row.package, identity(_value_of(row))) == name:
-            publishers.remove(tx, origin, row.repository, row.package, row.id, now)
+    for row in _named_publishers(tx, name):
+        publishers.remove(tx, origin, row.repository, row.package, row.id, now)
 
 
 def _value_of(row: PublisherRow) -> Any:
@@ -494,12 +510,14 @@ KINDS = (
         lambda tx, origin, name, value, now: policies.put(tx, origin, name[0], name[1], value, now),
         lambda tx, origin, name, now: policies.delete(tx, origin, name[0], name[1], now),
     ),
-    Kind("publisher", _publishers, _put_publisher, _remove_publisher),
+    Kind("publisher", _publishers, _put_publisher, _remove_publisher, is_broken=_lost_access),
     _publishing("secret_scan", None),
     _publishing("approvals", 0),
     _publishing("secret_scan_ignore", []),
+    _publishing("require_ci_mapping", False),
     _publishing("approvals", 0, of_package=True),
     _publishing("secret_scan_ignore", [], of_package=True),
+    _publishing("require_ci_mapping", False, of_package=True),
     Kind(
         kind_of("trusted_only", of_package=True),
         _trusted_only,

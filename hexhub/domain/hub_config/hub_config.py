@@ -256,7 +256,8 @@ def apply_lazily(
             adopted = (kind.word, name) not in managed
             if adopted:
                 tx.put(_applied(kind, name, now))
-            if (existing[name] == value) if name in existing else (value in kind.defaults):
+            same = (existing[name] == value) if name in existing else (value in kind.defaults)
+            if same and not kind.is_broken(tx, name):
                 if adopted:
                     yield BOOKKEEPING
                 continue

@@ -11,7 +11,8 @@ from datetime import datetime
 from typing import Any
 
 from cluster import View
-from hexhub.domain.accounts import grants, invitations, organizations, users
+from hexhub.domain.accounts import grant_kinds, grants, invitations, organizations, users
+from hexhub.domain.accounts.grant_kinds import Entry
 from hexhub.domain.accounts.grants import Grant
 from hexhub.domain.auth import job_keys, key_permissions, keys
 from hexhub.domain.trusted_publishing import publishers
@@ -19,12 +20,11 @@ from hexhub.schema import (
     PUBLIC,
     FormerUser,
     GroupRole,
-    Hook,
     Invitation,
     Key,
     KeyUse,
+    Link,
     Membership,
-    Organization,
     Owner,
     Publisher,
     Session,
@@ -68,7 +68,9 @@ def of_user(view: View, username: str, now: datetime) -> dict[str, Any]:
             for row in view.scan(StagedRelease)
             if name in row.approvals
         ],
-        "grants": [asdict(grant) for grant in _active(view, now) if grant.created_by == owner],
+        "grants": [
+            asdict(each.grant) for each in _active(view, now) if each.grant.created_by == owner
+        ],
     }
 
 
@@ -97,43 +99,32 @@ def _key(view: View, key: Key) -> dict[str, object]:
     }
 
 
-def _active(view: View, now: datetime) -> Iterator[Grant]:
-    yield from map(grants.from_key, _organization_keys(view, now))
-    yield from (grants.from_publisher(view, row) for row in view.scan(Publisher))
-    yield from (grants.from_webhook(view, row) for row in view.scan(Hook))
-    yield from _invitations(view, now)
-    yield from grants.keys_for_other_users(view, now)
-
-
-def _organization_keys(view: View, now: datetime) -> Iterator[Key]:
-    for organization in view.scan(Organization):
-        live = keys.live(view, f"org:{organization.name}", now)
-        yield from (key for key in live if key.provenance is None)
-
-
-def _invitations(view: View, now: datetime) -> Iterator[Grant]:
-    valid = (row for row in view.scan(Invitation) if invitations.is_valid(view, row, now))
-    return (grants.from_invitation(view, row) for row in valid)
+def _active(view: View, now: datetime) -> Iterator[Entry]:
+    for entry in grant_kinds.entries(view, now):
+        if isinstance(entry.row, Invitation) and not invitations.is_valid(view, entry.row, now):
+            continue
+        if isinstance(entry.row, Link) and not users.is_valid_link(view, entry.row, now):
+            continue
+        yield entry
 
 
 def concerns(view: View, now: datetime) -> list[Concern]:
-    """Return the grants that their creator is no longer permitted to create, with reasons.
-
-    Grants are organization keys, keys for other users, trusted publishers, webhooks and invitations.
-    """
-    found: list[tuple[Grant, str | None]] = []
-    for key in _organization_keys(view, now):
-        grant = grants.from_key(key)
-        role = key_permissions.role_to_grant(grant.organization, key.permissions)
-        found.append((grant, _creator_problem(view, grant, role)))
-    for row in view.scan(Publisher):
-        current = publishers.with_current_owner(view, row)
-        grant = grants.from_publisher(view, current)
-        found.append((grant, _publisher_problem(view, current, grant)))
-    webhooks = (grants.from_webhook(view, hook) for hook in view.scan(Hook))
-    others = (*webhooks, *_invitations(view, now), *grants.keys_for_other_users(view, now))
-    found += [(grant, _creator_problem(view, grant, "admin")) for grant in others]
-    return [Concern(grant, reason) for grant, reason in found if reason]
+    """Return the grants that their creator is no longer permitted to create, with reasons."""
+    found = []
+    for entry in _active(view, now):
+        grant, row = entry.grant, entry.row
+        if isinstance(row, Publisher):
+            row = publishers.with_current_owner(view, row)
+            grant = grants.from_publisher(view, row)
+            reason = _publisher_problem(view, row, grant)
+        elif isinstance(row, Key) and grant.organization:
+            role = key_permissions.role_to_grant(grant.organization, row.permissions)
+            reason = _creator_problem(view, grant, role)
+        else:
+            reason = _creator_problem(view, grant, "admin")
+        if reason:
+            found.append(Concern(grant, reason))
+    return found
 
 
 def _publisher_problem(view: View, row: Publisher, grant: Grant) -> str | None:
@@ -142,10 +133,14 @@ def _publisher_problem(view: View, row: Publisher, grant: Grant) -> str | None:
     for repository in row.fetches:
         if problem := job_keys.fetch_problem(view, row, repository):
             return f"cannot fetch from {repository}: {problem}"
+    kind, _, name = grant.created_by.partition(":")
+    owner = view.get(Owner, row.repository, row.package, name)
+    is_owner = owner is not None and owner.level == "full"
     if not grant.organization:
-        return None
-    owner = view.get(Owner, row.repository, row.package, grant.created_by.partition(":")[2])
-    return _creator_problem(view, grant, "read" if owner and owner.level == "full" else "admin")
+        user = view.get(User, name)
+        if kind != "user" or (is_owner and user is not None and not user.disabled):
+            return None
+    return _creator_problem(view, grant, "read" if is_owner else "admin")
 
 
 def _creator_problem(view: View, grant: Grant, role: str) -> str | None:

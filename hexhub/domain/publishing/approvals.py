@@ -7,7 +7,7 @@ the checksums of the tarball and the docs: changing either one discards all appr
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from datetime import datetime, timedelta
 from itertools import islice
 from urllib.parse import quote
@@ -28,10 +28,11 @@ from hexhub.domain.core import (
 )
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import OPERATOR, Origin, Params
-from hexhub.domain.publishing import admission, docs, releases, secret_scans
+from hexhub.domain.publishing import admission, ci_starters, docs, releases, secret_scans
 from hexhub.domain.publishing.admission import Action, Settings, Submission, UpstreamLookup
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.domain.publishing.releases import Published
+from hexhub.domain.trusted_publishing import ci_logins
 from hexhub.errors import Forbidden, Invalid, NotFound, StateConflict
 from hexhub.schema import (
     PUBLIC,
@@ -145,6 +146,7 @@ def _stage(
         closed_to=tuple(dict.fromkeys(authors)),
         started_by=row.started_by or (source.started_by if source else None),
     )
+    row = ci_starters.resolve(tx, row)
     tx.put(row)
     _record(tx, origin, event, row, now)
     return Staged(row, replaced)
@@ -155,11 +157,11 @@ def current(view: View, row: StagedRelease) -> StagedRelease:
 
     The required number of approvals is raised if the rules now demand more.
     """
+    starters = ci_starters.mapped_users(view, row)
+    others = (name for name in row.approvals if name not in starters)
     return msgspec.structs.replace(
         row,
-        approvals=approvals_eligibility.still_valid(
-            view, row.repository, row.package, row.approvals
-        ),
+        approvals=approvals_eligibility.still_valid(view, row.repository, row.package, others),
         needed=max(row.needed, publishing_rules.approvals(view, row.repository, row.package)),
     )
 
@@ -229,22 +231,30 @@ def approval_problem(view: View, actor: Actor, row: StagedRelease) -> str | None
         return BY_A_PERSON
     if not permissions.is_owner(view, actor, row.repository, row.package, "full"):
         return BY_OWNERS
-    return _authorship_problem(user, row)
+    return _independence_problem(view, actor, row)
 
 
-def _authorship_problem(user: User, row: StagedRelease) -> str | None:
-    ci_users = (row.started_by, row.docs_provenance.started_by if row.docs_provenance else None)
-    if user.username in row.closed_to or any(_matches_ci_user(user, name) for name in ci_users):
-        return "you uploaded it or set up the credential that did; ask another person to review it"
+def _independence_problem(view: View, actor: Actor, row: StagedRelease) -> str | None:
+    """The creator of a colleague's key may know its secret, so every accountable user counts."""
+    logins = (row.started_by, row.docs_provenance.started_by if row.docs_provenance else None)
+    authors = {*row.closed_to, *ci_starters.mapped_users(view, row)}
+    own = actor.name in authors or any(ci_logins.matches_profile(actor.user, x) for x in logins)
+    if own:
+        return (
+            "you uploaded it, started its CI run or set up the credential that published it; "
+            "ask another person to review it"
+        )
+    if others := sorted(authors.intersection(actor.accountable)):
+        return f"{others[0]} created this key and is an author of the release; use your own key"
+    if publishing_rules.requires_ci_mapping(view, row.repository, row.package):
+        for starter in ci_starters.unidentified(view, row):
+            if starter.map_command is None:
+                return "its CI token names no user; only the operator can approve it, on a node"
+            return (
+                "the user who started its CI run is not identified; "
+                f"ask a hub administrator to run: {starter.map_command}"
+            )
     return None
-
-
-def _matches_ci_user(user: User, name: str | None) -> bool:
-    """Whether a CI username equals the user's username or one of their profile handles."""
-    if name is None:
-        return False
-    handles = (handle.rstrip("/").rpartition("/")[2] for handle in user.handles.values())
-    return name.casefold() in {each.casefold() for each in (user.username, *handles)}
 
 
 def approve(
@@ -272,11 +282,14 @@ def approve(
                 "you have already approved this release; another user must approve it"
             )
         row = msgspec.structs.replace(row, approvals=(*row.approvals, origin.actor.user.username))
-    elif origin.actor.user and (problem := _authorship_problem(origin.actor.user, row)):
+    elif origin.actor.user and (problem := _independence_problem(tx, origin.actor, row)):
         raise Forbidden(problem)
     _check_reviewed(row, reviewed)
     _check_admission(tx, row, settings, now)
-    _record(tx, origin, "release.approve", row, now)
+    starters = ci_starters.of_release(tx, row)
+    independent = origin.actor.user is not None and all(each.username for each in starters)
+    listed = [asdict(each) for each in starters]
+    _record(tx, origin, "release.approve", row, now, ci_starters=listed, independent=independent)
     if not origin.operator and len(row.approvals) < row.needed:
         tx.put(row)
         return row
@@ -487,7 +500,7 @@ def _as_package(row: StagedRelease) -> Package:
 
 
 def _record(
-    tx: Transaction, origin: Origin, action: str, row: StagedRelease, now: datetime, **more: str
+    tx: Transaction, origin: Origin, action: str, row: StagedRelease, now: datetime, **more: object
 ) -> None:
     """Write to the actor's and the organization's audit log. A package's log can be public."""
     params: Params = audit_params.release(_as_package(row), row.release) | more

@@ -1,7 +1,7 @@
 """Maps identity provider groups to organization roles and hub administration.
 
 OIDC reports groups at each sign-in and re-check, and SCIM whenever they change. A user's groups are
-the union of both sources.
+the union of both sources, except that a removal through SCIM also overrides OIDC's older claim.
 """
 
 from __future__ import annotations
@@ -11,10 +11,19 @@ from datetime import datetime, timedelta
 from itertools import islice
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import credentials, memberships, offboarding, organizations, users
+from hexhub.domain.accounts import (
+    credentials,
+    memberships,
+    offboarding,
+    organizations,
+    permissions,
+    users,
+)
 from hexhub.domain.accounts.memberships import HUB, ROLES
-from hexhub.domain.core import audit, audit_params, validation
+from hexhub.domain.core import audit, audit_params, scim_token, validation
+from hexhub.domain.core.actors import ADMIN
 from hexhub.domain.core.audit import OPERATOR, Origin
+from hexhub.domain.sso import removed_groups
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.control_characters import has_controls
 from hexhub.schema import FormerMember, GroupMapping, GroupRole, Organization, User, UserGroups
@@ -93,11 +102,18 @@ def put(
     before = tx.get(GroupMapping, group, organization)
     if before is not None and before.role == role:
         return before
+    if organization == HUB and not _may_appoint_administrators(origin):
+        problem = "a key with only the hub permission cannot appoint hub administrators"
+        raise Invalid({"role": f"{problem}; use an admin key, or run hexhub sso map --admin"})
     if before is None and tx.count(GroupMapping) >= MAPPINGS_MAX:
         raise Invalid({"group": f"exceeds the limit of {MAPPINGS_MAX} mappings"})
     tx.put(row)
     _record(tx, origin, "group.map", row, now)
     return row
+
+
+def _may_appoint_administrators(origin: Origin) -> bool:
+    return origin.actor.credential is None or permissions.allows(origin.actor, ADMIN)
 
 
 def remove(
@@ -131,12 +147,43 @@ def apply(
     free seat.
     """
     user = users.find(tx, username)
+    named = _effective_names(tx, user.username, groups, source)
+    _store_groups(tx, user.username, source, named, now)
+    if source == SCIM:
+        removed_groups.discard(tx, user.username, set(named), now)
+    origin = scim_token.ORIGIN if source == SCIM else OPERATOR
+    return sync_roles(tx, user.username, now, given_by, origin)
+
+
+def withdraw_claims(
+    tx: Transaction, username: str, remaining: Iterable[str], now: datetime, *, lasting: bool
+) -> None:
+    """Remove from OIDC's groups those that SCIM listed, but are not among the `remaining` ones.
+
+    Call it before `apply`. With `lasting`, later tokens do not restore them.
+    """
+    removed = set(scim_groups(tx, username)).difference(_names(remaining))
+    if lasting:
+        removed_groups.add(tx, username, sorted(removed), now)
+    if claimed := tx.get(UserGroups, username, OIDC):
+        kept = tuple(name for name in claimed.groups if name not in removed)
+        _store_groups(tx, username, OIDC, kept, now)
+
+
+def _store_groups(
+    tx: Transaction, username: str, source: str, groups: tuple[str, ...], now: datetime
+) -> None:
+    before = tx.get(UserGroups, username, source)
+    if groups != (before.groups if before else ()):
+        row = UserGroups(username=username, source=source, groups=groups, changed_at=now)
+        tx.put(row) if groups else tx.delete(row)
+
+
+def _effective_names(
+    view: View, username: str, groups: Iterable[str], source: str
+) -> tuple[str, ...]:
     named = _names(groups)
-    before = tx.get(UserGroups, user.username, source)
-    if named != (before.groups if before else ()):
-        row = UserGroups(username=user.username, source=source, groups=named, changed_at=now)
-        tx.put(row) if named else tx.delete(row)
-    return sync_roles(tx, user.username, now, given_by)
+    return removed_groups.exclude_from(view, username, named) if source == OIDC else named
 
 
 def apply_to_each(
@@ -160,7 +207,7 @@ def would_change(
 ) -> bool:
     """Whether `apply` would change anything. Most calls can skip the write transaction."""
     known = view.get(UserGroups, username, source)
-    if _names(groups) != (known.groups if known else ()):
+    if _effective_names(view, username, groups, source) != (known.groups if known else ()):
         return True
     return is_outdated(view, username, given_by)
 
@@ -198,7 +245,11 @@ def roles_for_groups(
 
 
 def sync_roles(
-    tx: Transaction, username: str, now: datetime, given_by: MappingsByGroup | None = None
+    tx: Transaction,
+    username: str,
+    now: datetime,
+    given_by: MappingsByGroup | None = None,
+    origin: Origin = OPERATOR,
 ) -> list[str]:
     """Update a user's group-based roles. Returns the organizations without a free seat."""
     user = tx.get(User, username)
@@ -212,8 +263,8 @@ def sync_roles(
     for name in sorted(wanted.keys() | existing.keys()):
         role, groups = wanted.get(name, (None, ()))
         if name == HUB:
-            _sync_hub_admin(tx, user, role, groups, now)
-        elif not _sync_membership(tx, name, user, role, groups, now):
+            _sync_hub_admin(tx, origin, user, role, groups, now)
+        elif not _sync_membership(tx, origin, name, user, role, groups, now):
             full.append(name)
     return full
 
@@ -273,18 +324,29 @@ def _current_roles(view: View, username: str) -> dict[str, GroupRole]:
 
 
 def _sync_hub_admin(
-    tx: Transaction, user: User, role: str | None, groups: tuple[str, ...], now: datetime
+    tx: Transaction,
+    origin: Origin,
+    user: User,
+    role: str | None,
+    groups: tuple[str, ...],
+    now: datetime,
 ) -> None:
     effective = memberships.set_group_role(tx, HUB, user.username, role, groups) is not None
     if user.admin and not effective:
-        credentials.revoke_admin_access(tx, OPERATOR, user.username, now)
+        credentials.revoke_admin_access(tx, origin, user.username, now)
     if effective != user.admin:
         params = audit_params.user(user) | {"admin": effective}
-        audit.record(tx, OPERATOR, "user.update", params, now, user=user.username)
+        audit.record(tx, origin, "user.update", params, now, user=user.username)
 
 
 def _sync_membership(
-    tx: Transaction, name: str, user: User, role: str | None, groups: tuple[str, ...], now: datetime
+    tx: Transaction,
+    origin: Origin,
+    name: str,
+    user: User,
+    role: str | None,
+    groups: tuple[str, ...],
+    now: datetime,
 ) -> bool:
     """Update a group-based membership. Returns False if there is no free seat."""
     organization = tx.get(Organization, name)
@@ -306,7 +368,7 @@ def _sync_membership(
     )
     organizations.audit_membership(
         tx,
-        OPERATOR,
+        origin,
         action,
         organization,
         user,
@@ -316,7 +378,7 @@ def _sync_membership(
     )
     if effective is None:
         tx.put(FormerMember(organization=name, username=user.username, ended_at=now))
-        offboarding.offboard(tx, OPERATOR, user.username, now, name)
+        offboarding.offboard(tx, origin, user.username, now, name)
     return True
 
 

@@ -16,9 +16,10 @@ import msgspec
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import suspension, users
-from hexhub.domain.core import suspension_state, validation
+from hexhub.domain.core import scim_token, suspension_state, validation
 from hexhub.domain.core.audit import OPERATOR, Origin
-from hexhub.domain.sso import group_roles, identities
+from hexhub.domain.sso import group_roles, identities, removed_groups
+from hexhub.domain.sso.groups_claim import Groups
 from hexhub.errors import Invalid, NotFound, StateConflict
 from hexhub.schema import (
     Identity,
@@ -191,12 +192,27 @@ def _set_active(
     tx: Transaction, origin: Origin, account: ScimAccount, on: bool, now: datetime
 ) -> None:
     """Add or lift the SCIM suspension of an account."""
-    if tx.get(User, account.username) is None:
+    user = tx.get(User, account.username)
+    if user is None:
         return
     if on:
+        _reject_own_reactivation(tx, origin, user)
         suspension.lift(tx, origin, account.username, suspension_state.SCIM, now)
     else:
         suspension.add(tx, origin, account.username, suspension_state.SCIM, now)
+
+
+def _reject_own_reactivation(view: View, origin: Origin, user: User) -> None:
+    """A deprovisioned administrator may have kept the token that they generated."""
+    token = scim_token.current(view) if origin.credential == scim_token.CREDENTIAL else None
+    if token is None or token.created_by != f"user:{user.username}":
+        return
+    if suspension_state.SCIM in suspension_state.sources(view, user):
+        problem = (
+            f"the SCIM token cannot reactivate {user.username}, who generated it; "
+            f"replace the token, or run hexhub user resume {user.username}"
+        )
+        raise Invalid({"active": problem})
 
 
 def accounts(view: View, issuer: str, ids: Iterable[str]) -> list[str]:
@@ -253,10 +269,13 @@ def change_members(
     add: Iterable[str],
     remove: Iterable[str],
     now: datetime,
+    *,
+    lasting: bool = True,
 ) -> dict[str, list[str]]:
     """Add and remove a SCIM group's members and update their roles. Raises NotFound, Invalid.
 
-    Returns the organizations without a free seat, by username.
+    Unless `lasting`, the user's next ID token can restore a removed group. Returns the
+    organizations without a free seat, by username.
     """
     find_group(tx, group)
     changed = []
@@ -272,6 +291,10 @@ def change_members(
         if row is not None:
             tx.delete(row)
             changed.append(id)
+            for username in accounts(tx, issuer, [id]):
+                group_roles.withdraw_claims(
+                    tx, username, _group_names(tx, id), now, lasting=lasting
+                )
     return apply_groups(tx, issuer, changed, now)
 
 
@@ -322,6 +345,16 @@ def groups_of(view: View, issuer: str, subject: str, claim: str) -> tuple[str, .
         return _group_names(view, person.id)
     identity = identities.find(view, issuer, subject)
     return group_roles.scim_groups(view, identity.username) if identity else ()
+
+
+def claims_at_sign_in(
+    view: View, issuer: str, subject: str, claim: str, groups: Groups, now: datetime
+) -> Groups:
+    """Return the claimed groups of a user who signs in, without those that SCIM has removed."""
+    owner = identities.find(view, issuer, subject) or pending_account(view, issuer, claim)
+    if owner is None or groups.names is None:
+        return groups
+    return Groups(removed_groups.exclude_from(view, owner.username, groups.names, now))
 
 
 def link(

@@ -60,6 +60,8 @@ def parse_job(kind: str, claims: Mapping[str, Any]) -> Provenance:
             run=claim_text(claims, "job_id"),
             environment=environment,
             started_by=claim_text(claims, "user_login"),
+            started_by_id=claim_text(claims, "user_id"),
+            started_by_email=claim_text(claims, "user_email"),
         )
     return Provenance(
         kind=CI,
@@ -70,6 +72,7 @@ def parse_job(kind: str, claims: Mapping[str, Any]) -> Provenance:
         run=claim_text(claims, "run_id"),
         environment=environment,
         started_by=claim_text(claims, "actor"),
+        started_by_id=claim_text(claims, "actor_id"),
     )
 
 

@@ -37,7 +37,10 @@ async def show(call: Call) -> StreamResponse:
         status=302,
         text="",
         content_type="text/html",
-        headers={"Location": render.docs_archive_url(call.hub, release)},
+        headers={
+            "Location": render.docs_archive_url(call.hub, release),
+            "Cache-Control": "private, no-store",
+        },
     )
 
 

@@ -6734,6 +6734,9 @@ components:
           - 'off'
           - null
           description: The action when a release contains secrets. Applies to organizations only.
+        require_ci_mapping:
+          type: boolean
+          description: Whether approving a release from CI requires that the user who started the run is identified.
         secret_scan_ignore:
           type: array
           maxItems: 100

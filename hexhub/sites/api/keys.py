@@ -9,7 +9,7 @@ from aiohttp.web import StreamResponse
 from cluster import View
 from hexhub.derived import table_scans, time_slices
 from hexhub.domain.accounts import organizations, permissions
-from hexhub.domain.auth import keys
+from hexhub.domain.auth import key_permissions, keys
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.rate_limits import AUTH
 from hexhub.http import responses
@@ -107,6 +107,9 @@ async def delete(call: Call) -> StreamResponse:
     with hub.store.view() as view:
         itself = call.actor.key is not None and call.actor.key.name == call.path["key"]
         owner = _owner(call, view, "write") if itself else _authorize_change(call, view)
+        if "organization" in call.path and not itself:  # only a key that the caller could create
+            given = keys.find(view, owner, call.path["key"], call.now).permissions
+            _owner(call, view, key_permissions.role_to_grant(call.path["organization"], given))
     key = await hub.store.revoke(keys.revoke, call.origin, owner, call.path["key"], call.now)
     with hub.store.view() as view:
         value = render.key(hub, view, key, call.actor)
@@ -119,7 +122,7 @@ async def delete_all(call: Call) -> StreamResponse:
     """Revoke all keys. Returns the caller's key, or null if the caller used a password."""
     hub = call.hub
     with hub.store.view() as view:
-        owner = _authorize_change(call, view)
+        owner = _owner(call, view, "admin")
     revoked = await hub.store.revoke(keys.revoke_all, call.origin, owner, call.now)
     asking = call.actor.key
     mine = next((key for key in revoked if asking and key.lookup == asking.lookup), None)

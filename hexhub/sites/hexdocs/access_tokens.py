@@ -44,7 +44,7 @@ def may_read(call: Call, actor: Actor, repository: str) -> bool:
     if actor.anonymous:
         return False
     if repository == PUBLIC:
-        return True
+        return permissions.may_fetch_public(actor)
     with call.hub.store.view() as view:
         granted = any(
             permissions.allows(actor, domain, repository) for domain in ("docs", "repository")

@@ -12,6 +12,7 @@ from aiohttp.web import StreamResponse
 from cluster import Record, View
 from hexhub.backup import reencryption, secret, write
 from hexhub.derived import table_scans
+from hexhub.domain.accounts import sessions
 from hexhub.domain.core import encryption
 from hexhub.domain.hub_config import batches
 from hexhub.domain.operations import secret_rotation
@@ -95,6 +96,8 @@ async def rotate(call: Call) -> StreamResponse:
     with hub.store.view() as view:
         batches.require_none(view)
     count = await reencryption.rotate(hub.store, hub.keys.root, new)
+    while await hub.store.transact_in_thread(sessions.terminate_batch, call.now):
+        pass
     return json_response({"rewrapped": count, "unreadable": await _unreadable(call, new)})
 
 

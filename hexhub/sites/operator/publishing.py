@@ -40,6 +40,7 @@ async def show(call: Call) -> StreamResponse:
         "approvals": int | None,
         "secret_scan": str | None,
         "secret_scan_ignore": list[str] | None,
+        "require_ci_mapping": bool | None,
     },
     checks_unknown_fields=True,
 )
@@ -58,7 +59,11 @@ async def show_of_package(call: Call) -> StreamResponse:
 
 @routes.add("PATCH", "/repos/{repository}/packages/{name}/publishing", allow=WRITE)
 @Spec(
-    body={"approvals": int | None, "secret_scan_ignore": list[str] | None},
+    body={
+        "approvals": int | None,
+        "secret_scan_ignore": list[str] | None,
+        "require_ci_mapping": bool | None,
+    },
     checks_unknown_fields=True,
 )
 async def change_of_package(call: Call) -> StreamResponse:

@@ -94,15 +94,16 @@ async def remove_package(call: Call) -> StreamResponse:
 @Spec(body={"to": str})
 async def move(call: Call) -> StreamResponse:
     """Move a package to another repository."""
+    target = str(call.body.get("to"))
     moved = await call.hub.store.transact(
         package_moves.move,
         operator_origin(call),
         call.path["repository"],
         call.path["name"],
-        str(call.body.get("to")),
+        target,
         call.now,
     )
-    return json_response({"repository": moved.repository, "name": moved.name})
+    return json_response({"repository": target, "name": call.path["name"]} | asdict(moved))
 
 
 @routes.post(f"{PACKAGE}/releases/{{version}}/remove", allow=WRITE)

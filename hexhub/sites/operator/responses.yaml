@@ -36,6 +36,7 @@ shared:
     workflow: str|null, environment: str|null, repositories: [str], created_by: str,
     created_at: time}
   publishing: &publishing {secret_scan~: str|null, approvals: int, secret_scan_ignore: [str],
+    require_ci_mapping: bool,
     lowering: object|null}
   quota: &quota {repository: str, bytes: int|null, used_bytes: int, packages: int|null,
     used_packages: int, updated_at: time}
@@ -175,6 +176,10 @@ routes:
   GET /issuers: [{name: str, url: str, kind: str}]
   POST /issuers: {name: str, url: str, kind: str}
   DELETE /issuers/{name}: {name: str, publishers: int}
+  POST /issuers/{name}/logins: &ci_login {login: str, username: str, pinned_id: str|null,
+    created_by: str, created_at: time}
+  GET /issuers/{name}/logins: [*ci_login]
+  DELETE /issuers/{name}/logins/{login}: *ci_login
   POST /issuers/{name}/test: {name: str, url: str, problem: str|null, keys~: int}
   GET /publishers/{repository}/{package}: [*publisher]
   POST /publishers/{repository}/{package}: *publisher
@@ -198,7 +203,8 @@ routes:
   GET /repos/{repository}/packages/{name}: *package
   GET /repos/{repository}/packages/{name}/versions: [str]
   POST /repos/{repository}/packages/{name}/remove: {repository: str, name: str}
-  POST /repos/{repository}/packages/{name}/move: {repository: str, name: str}
+  POST /repos/{repository}/packages/{name}/move: {repository: str, name: str, owners: [str],
+    publishers: [str], dropped: [str]}
   POST /repos/{repository}/packages/{name}/releases/{version}/remove: {repository: str, name: str,
     version: str}
   GET /orgs/{organization}/extent: *extent

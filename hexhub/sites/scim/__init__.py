@@ -10,13 +10,13 @@ import asyncio
 import hmac
 from concurrent.futures import ThreadPoolExecutor
 from contextvars import copy_context
+from dataclasses import replace
 
 import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
-from hexhub.domain.core import settings
-from hexhub.domain.core.audit import Origin
+from hexhub.domain.core import scim_token, settings
 from hexhub.errors import HubError, NotFound, TooManyRequests, Unauthenticated
 from hexhub.formats.rate_limits import AUTH
 from hexhub.http import auth, bodies, responses
@@ -75,7 +75,7 @@ async def _serve(call: Call) -> StreamResponse:
         hub=call.hub,
         loop=asyncio.get_running_loop(),
         issuer=provider.issuer,
-        origin=Origin(operator=True, ip=call.ip, user_agent=call.user_agent),
+        origin=replace(scim_token.ORIGIN, ip=call.ip, user_agent=call.user_agent),
         method=call.request.method,
         path=call.path["path"],
         query=call.query,

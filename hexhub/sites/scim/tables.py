@@ -214,14 +214,15 @@ class Tables(ScimStorage):
     ) -> None:
         """Add and remove group members in batches.
 
-        `ends=False` skips suspensions when the whole group is deleted. Providers recreate groups
-        that they lose track of, which must not lock out every user.
+        With `ends=False`, for a deleted group, no user is suspended and ID tokens can restore it.
+        Providers recreate groups that they lose track of, which must not lock out every user.
         """
         asked, change = self._asked, scim.change_members
         for some in _batches(add):
             self._update_memberships(change, asked.issuer, group, some, (), asked.hub.now())
         for some in _batches(remove):
-            self._update_memberships(change, asked.issuer, group, (), some, asked.hub.now())
+            now = asked.hub.now()
+            self._update_memberships(change, asked.issuer, group, (), some, now, lasting=ends)
             if ends:
                 self._suspend_removed(group, some)
 

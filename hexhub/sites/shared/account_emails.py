@@ -51,6 +51,7 @@ async def password_link(call: Call, origin: Origin, username: str) -> str:
         username,
         call.now + GOOD_FOR,
         call.now,
+        created_by=origin.creator,
     )
     return _password_address(hub, username, token)
 

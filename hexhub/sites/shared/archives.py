@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from aiohttp.web import StreamResponse
 
+from hexhub.domain.accounts import permissions
 from hexhub.domain.publishing.admission import PACKAGE_WINDOW
 from hexhub.errors import NotFound
 from hexhub.formats import resource_path
@@ -34,7 +35,7 @@ def mirror_of(call: Call) -> Mirror | None:
 
 def may_read_hosted(call: Call) -> bool:
     """Whether ANONYMOUS_READ lets the caller read public packages hosted on this hub."""
-    return call.hub.anonymous_read == "true" or not call.actor.anonymous
+    return call.hub.anonymous_read == "true" or permissions.may_fetch_public(call.actor)
 
 
 def is_hosted(call: Call, mirror: Mirror, name: str) -> bool:

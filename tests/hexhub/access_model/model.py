@@ -81,6 +81,13 @@ class Invitation:
     canceled: bool = False
 
 
+@dataclass(eq=False)
+class PasswordLink:
+    issuer: str
+    path: str = field(repr=False)
+    canceled: bool = False
+
+
 class Model:
     def __init__(self, roles, names):
         self.roles = dict(roles)
@@ -88,6 +95,9 @@ class Model:
         self.packages = {(r, name): Package(r, name) for r in (ORG, PUBLIC) for name in names}
         self.invitations, self.in_file = [], set()
         self.approvals, self.hub_admins = 0, {"root"}
+        self.password_links, self.scim_token_creator = [], None
+        self.in_group = {"oidc": False, "scim": False}
+        self.removed_by_scim = False
 
     # Permissions
 
@@ -143,6 +153,19 @@ class Model:
     def block(self, user, reason):
         self.blocked_by[user].add(reason)
         self._cancel_pending(user, self.packages.values())
+        self.cancel_password_links(user)
+
+    def cancel_password_links(self, issuer):
+        for link in self.password_links:
+            link.canceled |= link.issuer == issuer
+
+    def report_group(self, user, source, listed):
+        """One source lists or omits the mapped group. A former member's ownerships are retained."""
+        if source == "scim" and listed != self.in_group["scim"]:
+            self.removed_by_scim = not listed
+        self.in_group[source] = listed
+        self.in_group["oidc"] &= not self.removed_by_scim
+        self.roles[user] = "write" if any(self.in_group.values()) else None
 
     def remove_member(self, user):
         self.roles[user] = None
@@ -227,9 +250,11 @@ class Model:
         target.reserved |= package.reserved
         target.trusted_only |= package.trusted_only
         target.approvals = max(target.approvals, package.approvals)
-        members = {owner for owner in package.owners if self.roles.get(owner)}
-        target.owners = members if target.private else package.owners or {ORG}
+        # One of the two repositories is private, so every owner needs a membership.
+        owners = {each for each in package.owners - {ORG} if self.has_role(each, "read")}
+        target.owners = owners if target.private else owners or {ORG}
         for publisher in package.publishers:
-            publisher.personal_owner = None
-        target.publishers += package.publishers
+            if self.is_active(publisher.personal_owner):
+                publisher.personal_owner = None
+                target.publishers.append(publisher)
         package.clear()

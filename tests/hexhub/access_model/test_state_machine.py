@@ -24,19 +24,31 @@ from hexhub import schema
 from hexhub.domain.accounts import invitations, organizations, suspension, users as user_accounts
 from hexhub.domain.auth import keys
 from hexhub.domain.catalog import publishing_rules
-from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.lifecycle import accounts, package_moves, removals
-from hexhub.domain.sso import identities, scim
+from hexhub.domain.core import scim_token
+from hexhub.domain.core.actors import Actor
+from hexhub.domain.core.audit import OPERATOR, Origin
+from hexhub.domain.lifecycle import access_review, accounts, package_moves, removals
+from hexhub.domain.sso import group_roles, identities, scim
 from hexhub.domain.trusted_publishing import issuers, publishers
 from hexhub.errors import HubError
 from tests.hexhub import hubs, packages
-from tests.hexhub.access_model.model import ORG, PUBLIC, Credential, Invitation, Model, Publisher
+from tests.hexhub.access_model.model import (
+    ORG,
+    PUBLIC,
+    Credential,
+    Invitation,
+    Model,
+    PasswordLink,
+    Publisher,
+)
 from tests.hexhub.grants import code, second_factor
 from tests.hexhub.orphans import orphans
 from tests.hexhub.sites.api.test_trusted_publishing import Job
 from tests.support.issuer import issuing
 
 ROLES = {"ann": "admin", "bob": "admin", "cyd": "write", "dee": None}
+GROUP, IN_GROUP = "developers", "eli"
+"""A mapped group, and the user whose only role comes from it."""
 NAMES, VERSIONS = ("core", "acorn"), ("1.0.0", "1.1.0")
 PROVIDER = "https://sso.example.org"
 HEX_CLIENT = "78ea6566-89fd-481e-a1d6-7d9d78eacca8"
@@ -67,7 +79,7 @@ class AccessControl(RuleBasedStateMachine):
         self.folder, self.accepted = folder, accepted
         self.loop, self.stack = asyncio.new_event_loop(), AsyncExitStack()
         self.wait = self.loop.run_until_complete
-        self.model = Model(ROLES | {"root": "admin"}, NAMES)
+        self.model = Model(ROLES | {"root": "admin", IN_GROUP: None}, NAMES)
         self.packages = list(self.model.packages.values())
         self.admin_keys = []
         self.credentials, self.logins, self.otp, self.serial = [], {}, {}, count()
@@ -94,6 +106,12 @@ class AccessControl(RuleBasedStateMachine):
         assert self._exchange_key(self.credentials[-1])
         assert self._invite(bob, "admin")
         assert self._toggle_hub_admin("ann")
+        assert self._issue_password_link(self.admin_keys[0])
+        assert self._generate_scim_token(self.admin_keys[0])
+        assert self._report_group("scim", listed=True)
+        assert self._report_group("oidc", listed=True)
+        assert self.attempt(ann, "manage", acorn, f"{api(acorn)}/owners/{IN_GROUP}", "PUT")
+        acorn.owners.add(IN_GROUP)
         assert self._require_approvals(None, approvals)
         assert self._restrict(core, trusted_only)
 
@@ -109,11 +127,17 @@ class AccessControl(RuleBasedStateMachine):
         self.root = self.wait(
             self.hub.user("root", admin=True, permissions=("api", "repositories", "hub"))
         )
-        for user in ROLES:
+        for user in (*ROLES, IN_GROUP):
             assert self._provision(user, active=True)
             assert self._link(user)
         members = {user: role for user, role in ROLES.items() if role}
         self.wait(self.hub.organization(ORG, self.root, **members))
+        assert self.operate(group_roles.put, GROUP, ORG, "write")
+        now = self.hub.hub.now()
+        group = schema.ScimGroup(
+            id=GROUP, display_name=GROUP, version=0, created_at=now, updated_at=now
+        )
+        self.wait(self.hub.hub.store.transact(scim.put_group, group, now))
         self.wait(self.root.publish(packages.package("payroll"), repository=ORG))
         for user in self.model.roles:
             secret = self.wait(self.hub.key(user, "api", "repositories")).authorization
@@ -123,13 +147,11 @@ class AccessControl(RuleBasedStateMachine):
 
     # Driving the hub
 
-    def operate(self, function, *arguments):
+    def operate(self, function, *arguments, origin=OPERATOR):
         """Run a domain function as the operator. Returns whether the hub accepted it."""
         name = f"{function.__module__.rpartition('.')[2]}.{function.__name__}"
         try:
-            self.wait(
-                self.hub.hub.store.transact(function, OPERATOR, *arguments, self.hub.hub.now())
-            )
+            self.wait(self.hub.hub.store.transact(function, origin, *arguments, self.hub.hub.now()))
         except HubError as error:
             note(f"  {name}{arguments}: {error!r}")
             return False
@@ -215,8 +237,11 @@ class AccessControl(RuleBasedStateMachine):
     def scim(self, random):
         user = random.choice(list(ROLES))
         if "scim" in self.model.blocked_by[user] and random.random() < 0.8:
-            self.model.blocked_by[user].discard("scim")
-            return self._provision(user, active=True)
+            if done := self._provision(user, active=True):
+                own_token = self.model.scim_token_creator == user
+                assert not own_token or "deleted" in self.model.blocked_by[user], "own token"
+                self.model.blocked_by[user].discard("scim")
+            return done
         if random.random() < 0.5:
             done = self._provision(user, active=False)
         else:
@@ -236,7 +261,23 @@ class AccessControl(RuleBasedStateMachine):
             created_at=now,
             updated_at=now,
         )
-        return self.operate(scim.put_user, PROVIDER, row)
+        return self.operate(scim.put_user, PROVIDER, row, origin=scim_token.ORIGIN)
+
+    @operation
+    def report_group(self, random):
+        return self._report_group(random.choice(("oidc", "scim")), listed=random.random() < 0.5)
+
+    def _report_group(self, source, *, listed):
+        def report(tx, origin, source, listed, now):
+            if source == "oidc":
+                group_roles.apply(tx, IN_GROUP, [GROUP] * listed, source, now)
+            else:
+                added, removed = [IN_GROUP] * listed, [IN_GROUP] * (not listed)
+                scim.change_members(tx, PROVIDER, GROUP, added, removed, now)
+
+        assert self.operate(report, source, listed)
+        self.model.report_group(IN_GROUP, source, listed)
+        return True
 
     @operation
     def suspend_or_resume(self, random):
@@ -282,6 +323,7 @@ class AccessControl(RuleBasedStateMachine):
         if not self.operate(user_accounts.set_admin, user, user not in self.model.hub_admins):
             return False
         self.model.hub_admins ^= {user}
+        self.model.cancel_password_links(user)
         for key in self.admin_keys:
             key.revoked |= key.owner == user
         for level in ("admin", "admin:read") if user in self.model.hub_admins else ():
@@ -292,6 +334,28 @@ class AccessControl(RuleBasedStateMachine):
         return True
 
     # Credentials
+
+    @operation
+    def issue_password_link(self, random):
+        return self._issue_password_link(random.choice(self.admin_keys))
+
+    def _issue_password_link(self, key):
+        if answer := self.attempt(key, "admin", None, "/api/admin/users/root/password", json={}):
+            path = answer.value["link"].removeprefix(self.hub.hub.url)
+            self.model.password_links = [PasswordLink(key.owner, path)]
+        return answer
+
+    @operation
+    def generate_scim_token(self, random):
+        return self._generate_scim_token(random.choice(self.admin_keys))
+
+    def _generate_scim_token(self, key):
+        """The route needs a configured SSO provider, which this hub does not have."""
+        if not self.model.allows(key, "admin"):
+            return False
+        origin = Origin(Actor(user=self.row(schema.User, key.owner)), operator=True)
+        self.model.scim_token_creator = key.owner
+        return self.operate(scim_token.replace, f"hash{next(self.serial)}", origin=origin)
 
     @operation
     def create_key(self, random):
@@ -483,6 +547,9 @@ class AccessControl(RuleBasedStateMachine):
             package_moves.move, package.repository, package.name, target.repository
         ):
             self.model.move(package, target)
+            with self.hub.hub.store.view() as view:
+                rows = view.scan(schema.Owner, target.repository, target.name)
+                assert {row.username for row in rows} <= target.owners
         return done
 
     # Invariants
@@ -507,6 +574,16 @@ class AccessControl(RuleBasedStateMachine):
             for level, path in (("admin", "setup"), ("admin:read", "whoami")):
                 accepted = self.attempt(key, level, None, f"/api/admin/{path}", "GET")
                 assert bool(accepted) == self.model.allows(key, level), key
+
+    @invariant()
+    def grants_are_canceled_or_listed(self):
+        for link in self.model.password_links:
+            assert self.wait(self.hub.nobody.get(link.path)).status == (
+                404 if link.canceled else 200
+            )
+        with self.hub.hub.store.view() as view:
+            report = access_review.of_user(view, self.model.scim_token_creator, self.hub.hub.now())
+        assert "SCIM" in [grant["name"] for grant in report["grants"]]
 
     @invariant()
     def authors_cannot_approve(self):

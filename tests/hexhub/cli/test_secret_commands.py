@@ -7,6 +7,7 @@ import json
 import pytest
 
 from hexhub.backup import write
+from hexhub.domain.accounts import sessions
 from hexhub.domain.core.encryption import StaleRootSecret
 from hexhub.domain.operations import secret_rotation
 from hexhub.schema import Hook, Identity, TwoFactor
@@ -75,6 +76,17 @@ async def test_values_of_an_earlier_generation_are_listed_and_repaired(node, tmp
         assert "SSO refresh token of mara" in done.out
     done = await node("secret", "repair", "--from-file", str(tmp_path / "old"))
     assert (done.code, done.out) == (0, "Re-encrypted 1 value(s).\n")
+
+
+async def test_rotation_signs_every_user_out(node, tmp_path):
+    hub = node.hub.hub
+    await node.hub.user("olaf")
+    for number in range(sessions.BATCH_SIZE + 1):
+        row = sessions.new_browser_session("user:olaf", f"{number:032}" * 2, "", "", hub.now())
+        await hub.store.transact(lambda tx, row=row: tx.put(row))
+    await rotate(node, tmp_path / "new")
+    with hub.store.view() as view:
+        assert list(sessions.live(view, "user:olaf", hub.now())) == []
 
 
 async def test_rotation_spans_transactions_and_skips_unreadable_values(node, tmp_path):

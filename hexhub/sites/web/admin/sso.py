@@ -178,7 +178,10 @@ def _preview_sign_in(view: View, call: Call, told: SignInResult) -> SignInPrevie
     person, settings = told.person, call.hub.auth.sso.settings
     identity = identities.find(view, person.issuer, person.subject)
     known = scim.groups_of(view, person.issuer, person.subject, person.directory_id)
-    names = {*(person.groups.names or ()), *known}
+    claimed = scim.claims_at_sign_in(
+        view, person.issuer, person.subject, person.directory_id, person.groups, call.now
+    )
+    names = {*(claimed.names or ()), *known}
     rights = [
         (row.group, group_roles.format_role(row))
         for row in group_roles.mappings(view)
@@ -186,7 +189,7 @@ def _preview_sign_in(view: View, call: Call, told: SignInResult) -> SignInPrevie
     ]
     giving = {group for group, _ in rights}
     return SignInPreview(
-        lets_in=settings is not None and settings.allows_groups(person.groups, known),
+        lets_in=settings is not None and settings.allows_groups(claimed, known),
         account=_describe_account(view, identity.username if identity else None, person.username),
         rights=rights,
         others=tuple(sorted(names - giving)),

@@ -21,6 +21,7 @@ LABELS = {
     "bytes": "storage",
     "keep": "releases to keep",
     "keep_days": "days to keep",
+    "require_ci_mapping": "required CI login mapping",
     "secret_scan_ignore": "secret scan exemptions",
 }
 

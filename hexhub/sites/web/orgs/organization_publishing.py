@@ -88,6 +88,8 @@ async def change(call: Call) -> StreamResponse:
         given["secret_scan_ignore"] = publishing_rules.parse_patterns(
             form_text(call, "secret_scan_ignore")
         )
+    if "require_ci_mapping" in call.body:
+        given["require_ci_mapping"] = form_text(call, "require_ci_mapping") == "true"
     lockouts.check_approvals(call, found.name, "", given["approvals"])
     try:
         rules = await call.hub.store.transact(

@@ -8,7 +8,7 @@ from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.catalog import packages
 from hexhub.domain.core import provenance
-from hexhub.domain.publishing import approvals, metadata_changes
+from hexhub.domain.publishing import approvals, ci_starters, metadata_changes
 from hexhub.errors import Invalid
 from hexhub.formats.version import Version
 from hexhub.http.call import Call
@@ -87,6 +87,7 @@ async def _page(call: Call, *, wrong: str = "", status: int = 200) -> Response:
         before = _before(view, row)
         problem = approvals.approval_problem(view, call.actor, row)
         package = view.get(Package, row.repository, row.package)
+        starters = ci_starters.of_release(view, row)
     show_docs = row.docs_only or call.query.get("show") == "docs"
     earlier, after = [await _files(call, each, docs=show_docs) for each in (before, row.release)]
     made = row.docs_provenance if row.docs_only else row.release.provenance
@@ -97,6 +98,7 @@ async def _page(call: Call, *, wrong: str = "", status: int = 200) -> Response:
         row=row,
         before=before,
         problem=problem,
+        starters=starters,
         wrong=wrong,
         metadata=metadata_changes.compare(package, before, row),
         show_docs=show_docs,

@@ -130,7 +130,10 @@ async def _authorize(call: Call, pending: PendingSignIn, result: SignInResult) -
     with call.hub.store.view() as view:
         identity = identities.find(view, person.issuer, person.subject)
         known = scim.groups_of(view, person.issuer, person.subject, person.directory_id)
-    if not settings.allows_groups(person.groups, known):
+        claimed = scim.claims_at_sign_in(
+            view, person.issuer, person.subject, person.directory_id, person.groups, call.now
+        )
+    if not settings.allows_groups(claimed, known):
         return await _reject_missing_group(call, pending, person, identity)
     if _is_reauthentication(call, pending):
         return await _reauthenticate(call, pending, person, identity)

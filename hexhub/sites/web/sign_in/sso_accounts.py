@@ -9,7 +9,7 @@ from aiohttp.web import Response, StreamResponse
 from cluster import Transaction
 from hexhub.domain.accounts import sessions
 from hexhub.domain.core import encryption
-from hexhub.domain.sso import identities, scim
+from hexhub.domain.sso import identities, removed_groups, scim
 from hexhub.errors import Errors, Invalid, MemberTooOld, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -53,6 +53,7 @@ async def record_sign_in(call: Call, person: ProviderUser, username: str) -> boo
     def note(tx: Transaction) -> bool:
         issuer, subject = person.issuer, person.subject
         scim.record_claim(tx, issuer, person.directory_id, username, call.now)
+        removed_groups.expire(tx, username, call.now)
         return identities.record_sign_in(tx, issuer, subject, _name(person), kept, call.now)
 
     is_open = await hub.store.transact(encryption.guarded(hub.keys.root, note))

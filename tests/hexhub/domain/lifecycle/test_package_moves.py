@@ -6,6 +6,7 @@ import pytest
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import package_moves
+from hexhub.domain.sso import group_roles
 from hexhub.errors import Invalid, NotFound
 from tests.hexhub.hubs import Person, TestHub
 from tests.support.packages import Requirement, tarball
@@ -86,3 +87,37 @@ async def test_a_taken_name_is_not_overwritten(hub: TestHub, mara: Person) -> No
 
     with pytest.raises(Invalid, match="taken"):
         await move(hub, "acorn", "forest", "hexpm")
+
+
+async def test_a_former_members_ownership_does_not_follow(hub: TestHub, mara: Person) -> None:
+    store, now, olaf = hub.hub.store, hub.hub.now(), await hub.user("olaf")
+    await hub.organization("forest", mara)
+    await store.transact(group_roles.put, OPERATOR, "developers", "forest", "write", now)
+    await store.transact(group_roles.apply, "olaf", ["developers"], "oidc", now)
+    await mara.publish(tarball("acorn", "1.0.0", FILES), repository="forest")
+    assert (await mara.put("/api/repos/forest/packages/acorn/owners/olaf")).status == 204
+    await store.transact(group_roles.apply, "olaf", [], "oidc", now)
+
+    moved = await store.transact(package_moves.move, OPERATOR, "forest", "acorn", "hexpm", now)
+
+    assert (moved.owners, moved.dropped) == (["forest"], ["owner olaf"])
+    assert (await olaf.publish(tarball("acorn", "1.1.0", FILES))).status == 403
+    assert (await mara.publish(tarball("acorn", "1.1.0", FILES))).status == 201
+
+
+async def test_a_disabled_members_publisher_does_not_follow(hub: TestHub, mara: Person) -> None:
+    olaf = await hub.user("olaf")
+    await hub.organization("forest", mara, olaf="write")
+    await olaf.publish(tarball("acorn", "1.0.0", FILES))
+    await olaf.put("/api/packages/acorn/owners/mara")
+    for owner in (olaf, mara):
+        body = {"issuer": "github", "claims": {"repository": f"{owner.name}/acorn"}}
+        assert (await owner.post("/api/packages/acorn/publishers", body)).status == 201
+    await hub.disable("olaf")
+
+    moved = await hub.hub.store.transact(
+        package_moves.move, OPERATOR, "hexpm", "acorn", "forest", hub.hub.now()
+    )
+
+    assert (moved.owners, moved.publishers) == (["mara"], ["mara/acorn"])
+    assert moved.dropped == ["publisher olaf/acorn", "owner olaf"]

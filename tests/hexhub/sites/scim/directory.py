@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from contextlib import asynccontextmanager
 
-from hexhub.domain.core import settings
+from hexhub.domain.core import scim_token
 from hexhub.domain.core.audit import OPERATOR
 from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
@@ -83,7 +83,7 @@ async def directing(folder, **more):
     ):
         acme.now = hub.clock
         await hub.hub.store.transact(
-            settings.set_scim_token, OPERATOR, hub.hub.secret_hash(TOKEN), hub.hub.now()
+            scim_token.replace, OPERATOR, hub.hub.secret_hash(TOKEN), hub.hub.now()
         )
         yield Directory(hub, acme)
         assert not hub.faults, hub.faults[0]

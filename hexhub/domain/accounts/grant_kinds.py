@@ -1,0 +1,146 @@
+"""The one list of stored secrets and rules that confer access.
+
+Offboarding, its event and email, `hexhub user access` and `hexhub doctor` all read `KINDS`. A test
+rejects a stored secret that is missing from it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from datetime import datetime
+from enum import Enum, auto
+from typing import Any, TypeAlias
+
+from cluster import View
+from hexhub.domain.accounts import grants
+from hexhub.domain.accounts.grants import HUB, Grant
+from hexhub.domain.core import scim_token
+from hexhub.schema import PUBLIC, Hook, Invitation, Key, Link, OauthClient, Publisher
+
+
+class OnOffboarding(Enum):
+    """What happens to a grant when its creator is offboarded."""
+
+    ENDS = auto()
+    """It signs in only its creator, and stops working with the account."""
+    CANCELED = auto()
+    REPORTED = auto()
+    """It keeps working, because builds or other users depend on it."""
+
+
+ENDS, CANCELED, REPORTED = OnOffboarding
+
+Found: TypeAlias = Iterator[tuple[Grant, Any]]
+"""Grants, each with its row."""
+
+
+@dataclass(frozen=True, slots=True)
+class GrantKind:
+    """`secrets` and `creator` are `table.field`, or `settings.NAME`.
+
+    `find` lists the grants, and may skip those outside the organization that it is given.
+    """
+
+    secrets: tuple[str, ...]
+    creator: str
+    on_offboarding: OnOffboarding
+    find: Callable[[View, datetime, str | None], Found] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Entry:
+    """A stored grant."""
+
+    grant: Grant
+    on_offboarding: OnOffboarding
+    row: Any
+
+
+def _keys(view: View, now: datetime, organization: str | None) -> Found:
+    """Organization keys, and personal keys that an administrator created for another user."""
+    rows = view.find(Key, "owner", f"org:{organization}") if organization else view.scan(Key)
+    for key in rows:
+        if key.provenance is not None or key.revoked(now):  # a job's key depends on its publisher
+            continue
+        creator = key.made_by or ""
+        if key.owner.startswith("org:") or (creator.startswith("user:") and creator != key.owner):
+            yield grants.from_key(key), key
+
+
+def _publishers(view: View, now: datetime, organization: str | None) -> Found:
+    scopes = ((organization,), (PUBLIC,)) if organization else ((),)
+    rows = (row for scope in scopes for row in view.scan(Publisher, *scope))
+    return ((grants.from_publisher(view, row), row) for row in rows)
+
+
+def _webhooks(view: View, now: datetime, organization: str | None) -> Found:
+    rows = view.scan(Hook, organization) if organization else view.scan(Hook)
+    return ((grants.from_webhook(view, row), row) for row in rows)
+
+
+def _invitations(view: View, now: datetime, organization: str | None) -> Found:
+    rows = view.scan(Invitation, organization) if organization else view.scan(Invitation)
+    return ((grants.from_invitation(view, row), row) for row in rows)
+
+
+def _password_links(view: View, now: datetime, organization: str | None) -> Found:
+    for row in () if organization else view.scan(Link):
+        if row.created_by and row.created_at and row.expires_at > now:
+            command = f"hexhub user sign-out {row.username}"
+            name = f"for {row.username}"
+            yield Grant("password link", HUB, name, row.created_by, row.created_at, command), row
+
+
+def _scim_token(view: View, now: datetime, organization: str | None) -> Found:
+    if not organization and (row := scim_token.current(view)) is not None:
+        command = "hexhub sso scim-token"
+        yield Grant("token", HUB, "SCIM", row.created_by, row.created_at, command), row
+
+
+def _oauth_clients(view: View, now: datetime, organization: str | None) -> Found:
+    for row in () if organization else view.scan(OauthClient):
+        command = f"hexhub client remove {row.client_id}"
+        created_at = row.created_at or scim_token.UNKNOWN_TIME
+        yield Grant("OAuth client", HUB, row.name, row.created_by, created_at, command), row
+
+
+KINDS = (
+    GrantKind(("keys.verifier",), "keys.made_by", REPORTED, _keys),
+    GrantKind((), "publishers.created_by", REPORTED, _publishers),
+    GrantKind(("hooks.url", "hooks.secrets"), "hooks.made_by", REPORTED, _webhooks),
+    GrantKind(("invitations.token_hash",), "invitations.created_by", CANCELED, _invitations),
+    GrantKind(("links.token_hash",), "links.created_by", CANCELED, _password_links),
+    # Revoking it would stop the directory from deprovisioning the next user.
+    GrantKind(("settings.scim_token",), f"settings.{scim_token.CREATOR}", REPORTED, _scim_token),
+    GrantKind(("oauth_clients.secret_hash",), "oauth_clients.created_by", REPORTED, _oauth_clients),
+    GrantKind(("keys.verifier",), "keys.owner", ENDS),
+    GrantKind(("links.token_hash",), "links.username", ENDS),
+    GrantKind(("users.password_hash",), "users.username", ENDS),
+    GrantKind(("two_factors.secret", "two_factors.recovery_hashes"), "two_factors.username", ENDS),
+    GrantKind(("identities.refresh_token",), "identities.username", ENDS),
+    GrantKind(("sessions.verifier",), "sessions.owner", ENDS),
+    GrantKind(("tokens.refresh_hash",), "tokens.owner", ENDS),
+    GrantKind(
+        ("device_codes.code_hash", "device_codes.nonce", "device_codes.token"),
+        "device_codes.owner",
+        ENDS,
+    ),
+    GrantKind(("authorization_codes.code_hash",), "authorization_codes.owner", ENDS),
+)
+
+
+def entries(view: View, now: datetime, organization: str | None = None) -> Iterator[Entry]:
+    """Yield the grants that can outlive their creator's access, in one organization or all."""
+    for kind in KINDS:
+        for grant, row in kind.find(view, now, organization) if kind.find else ():
+            if organization in (None, grant.organization):
+                yield Entry(grant, kind.on_offboarding, row)
+
+
+def created_by(
+    view: View, username: str, now: datetime, organization: str | None = None
+) -> list[Entry]:
+    """Return the entries that a user created."""
+    found = entries(view, now, organization)
+    return [entry for entry in found if entry.grant.created_by == f"user:{username}"]

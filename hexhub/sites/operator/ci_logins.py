@@ -1,0 +1,61 @@
+"""Operator routes that map CI logins to accounts."""
+
+from __future__ import annotations
+
+from aiohttp.web import StreamResponse
+
+from hexhub.domain.trusted_publishing import ci_logins
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.schema import CiLogin
+from hexhub.sites.operator.paging import list_response
+from hexhub.sites.operator.pipeline import (
+    READ,
+    WRITE,
+    json_response,
+    operator_origin,
+    operator_pipeline,
+)
+from hexhub.sites.operator.specs import Spec
+
+routes = Routes(operator_pipeline)
+
+PATH = "/issuers/{name}/logins"
+
+
+def _serialize(row: CiLogin) -> dict[str, object]:
+    return {
+        "login": row.login,
+        "username": row.username,
+        "pinned_id": row.pinned_id,
+        "created_by": row.created_by,
+        "created_at": row.created_at,
+    }
+
+
+@routes.get(PATH, allow=READ)
+@Spec(paginated=True)
+async def list_logins(call: Call) -> StreamResponse:
+    """List the logins of a CI provider that are mapped to accounts."""
+    with call.hub.store.view() as view:
+        return list_response(call, ci_logins.list_all(view, call.path["name"]), _serialize)
+
+
+@routes.post(PATH, allow=WRITE)
+@Spec(body={"login": str, "username": str}, status=201)
+async def map_login(call: Call) -> StreamResponse:
+    """Map a CI login to an account, which then cannot approve the releases of its runs."""
+    login, username = (str(call.body.get(name, "")) for name in ("login", "username"))
+    row = await call.hub.store.transact(
+        ci_logins.put, operator_origin(call), call.path["name"], login, username, call.now
+    )
+    return json_response(_serialize(row), 201)
+
+
+@routes.delete(PATH + "/{login}", allow=WRITE)
+async def unmap_login(call: Call) -> StreamResponse:
+    """Remove the mapping of a CI login."""
+    row = await call.hub.store.transact(
+        ci_logins.remove, operator_origin(call), call.path["name"], call.path["login"], call.now
+    )
+    return json_response(_serialize(row))

@@ -1,0 +1,94 @@
+"""Limited roles and permissions stay within what docs/permissions.md allows them."""
+
+import json
+
+import pytest
+
+from hexhub.domain.accounts import suspension, users
+from hexhub.domain.auth import job_keys
+from hexhub.domain.sso import group_roles
+from hexhub.schema import Publisher
+from tests.hexhub import hubs
+from tests.hexhub.packages import docs, package
+from tests.hexhub.sites.api.test_trusted_publishing import operate
+
+FILES = (
+    "/tarballs/core-1.0.0.tar",
+    "/docs/core-1.0.0.tar.gz",
+    "/docs/core/1.0.0/index.html",
+    "/git/hexpm/core.git/info/refs?service=git-upload-pack",
+)
+
+
+async def apply(admin, file):
+    return await admin.put("/api/admin/configuration", data=json.dumps(file).encode())
+
+
+@pytest.mark.parametrize("anonymous_read", ["false", "mirror"])
+async def test_mcp_and_admin_read_exclude_the_files_of_a_closed_hub(tmp_path, anonymous_read):
+    async with hubs.running(tmp_path, anonymous_read=anonymous_read) as hub:
+        mara = await hub.user("mara", admin=True)
+        await mara.publish(package("core"))
+        await mara.post("/api/packages/core/releases/1.0.0/docs", data=docs())
+        for permission, reads in {"api:read": True, "mcp": False, "admin:read": False}.items():
+            key = await hub.key("mara", permission)
+            for path in FILES:
+                assert ((await key.get(path)).status == 200) == reads, (permission, path)
+
+
+async def test_a_hub_key_cannot_appoint_administrators_and_ends_with_a_demotion(hub):
+    await hub.user("root", admin=True)
+    mara = await hub.user("mara", admin=True, permissions=("hub",))
+    file = {"groups": {"platform": ["admin"]}}
+    refused = await apply(mara, file)
+    assert (refused.status, b"use an admin key" in refused.body) == (422, True)
+    await operate(hub, group_roles.put, "platform", "", "admin")
+    assert (await apply(mara, file)).status == 200, "an existing mapping is accepted"
+    for admin in (False, True):
+        await operate(hub, users.set_admin, "mara", admin)
+    assert (await apply(mara, file)).status == 401
+
+
+async def test_applying_again_repairs_a_publisher_whose_creator_left(hub):
+    mara, olaf = [await hub.user(n, admin=True, permissions=("hub",)) for n in ("mara", "olaf")]
+    await hub.organization("forest", mara)
+    job = {"claims": {"repository": "acme/core"}, "repositories": ["acme", "forest"]}
+    file = {
+        "organizations": {"acme": {"members": {"mara": "admin"}, "publishers": {"core": [job]}}}
+    }
+
+    def state():
+        with hub.hub.store.view() as view:
+            (row,) = view.scan(Publisher)
+            return row.id, job_keys.fetch_problem(view, row, "forest") is None
+
+    assert (await apply(olaf, file)).status == 200
+    await operate(hub, suspension.suspend, "olaf")
+    assert not state()[1]
+    assert (await apply(mara, file)).status == 200
+    repaired = state()
+    assert repaired[1]
+    await apply(mara, file)
+    assert state() == repaired
+
+
+async def test_a_write_member_revokes_only_keys_that_they_could_create(hub, mara):
+    olaf, keys = await hub.user("olaf"), "/api/orgs/acme/keys"
+    await hub.organization("acme", mara, olaf="write")
+    for name, given in (
+        ("ci", {"domain": "api"}),
+        ("fetch", {"domain": "repository", "resource": "acme"}),
+    ):
+        assert (await mara.post(keys, {"name": name, "permissions": [given]})).status == 201
+    statuses = [(await olaf.delete(keys + path)).status for path in ("", "/ci", "/fetch")]
+    assert statuses == [404, 404, 200]
+    assert [key["name"] for key in (await mara.get(keys)).value] == ["ci"]
+
+
+async def test_the_docs_redirect_is_not_cacheable(hub, mara):
+    await hub.organization("acme", mara)
+    await mara.publish(package("core"), repository="acme")
+    path = "/api/repos/acme/packages/core/releases/1.0.0/docs"
+    await mara.post(path, data=docs())
+    answer = await mara.get(path)
+    assert (answer.status, answer.headers["Cache-Control"]) == (302, "private, no-store")
