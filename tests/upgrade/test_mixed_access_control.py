@@ -1,4 +1,4 @@
-"""Access control in a cluster where one member still runs version 0.1.0."""
+"""Access control in a cluster where one member still runs an earlier release."""
 
 import json
 import socket
@@ -6,7 +6,7 @@ import socket
 import pytest
 
 from tests.hexhub.packages import docs, package
-from tests.hexhub.sites.scim.directory import PATCH, USER
+from tests.hexhub.sites.scim.directory import GROUP, PATCH, USER
 from tests.support.members import start, until
 from tests.upgrade import releases
 from tests.upgrade.test_rolling_upgrade import upgrade, wait_for_migration
@@ -104,5 +104,44 @@ def test_suspensions_and_approvals_hold_with_an_older_member(tmp_path, sso):
             new.command(*control.split())
         assert new.request("POST", path, key=key, body=docs()).status < 300
         assert new.request("GET", "/docs/decimal-1.1.0.tar.gz").status == 404
+    finally:
+        members.stop()
+
+
+def test_grants_and_group_removals_hold_with_a_member_that_runs_0_3(tmp_path, sso):
+    root = releases.check_out(releases.FOURTH, tmp_path / "old")
+    members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2", **sso)
+    try:
+        members.wait_until_healthy()
+        new, old = members
+        old.create_user("mara")
+        old.command("sso", "map", "platform", "--admin")
+        upgrade(new, members)
+
+        new.operator("POST", "/sso/scim-token")
+        assert new.operator("GET", "/grants/review") == []
+        token = "Bearer " + old.operator("POST", "/sso/scim-token")["token"]
+        user = {"schemas": [USER], "userName": "vera@example.org", "externalId": "1"}
+        member = [{"value": send(new, token, "POST", "/scim/v2/Users", user)["id"]}]
+        (grant,) = new.operator("GET", "/grants/review")
+        assert (grant["name"], grant["created_by"]) == ("SCIM", "")
+
+        group = {"schemas": [GROUP], "displayName": "platform", "members": member}
+        path = "/scim/v2/Groups/" + send(new, token, "POST", "/scim/v2/Groups", group)["id"]
+        for node, op, admin in ((new, "remove", False), (old, "add", True), (new, "remove", False)):
+            operations = [{"op": op, "path": "members", "value": member}]
+            send(node, token, "PATCH", path, {"schemas": [PATCH], "Operations": operations})
+            for each in members:
+                until(
+                    lambda each=each, admin=admin: (
+                        each.operator("GET", "/users/vera/access")["admin"] == admin
+                    ),
+                    "both members apply the change",
+                )
+
+        link = new.operator("POST", "/users/mara/password")["link"]
+        link = "/" + link.split("/", 3)[3]
+        until(lambda: old.request("GET", link).status == 200, "the older member reads the link")
+        assert "hub2 runs 0.3.0" in new.try_command("issuer", "map", "github", "m", "mara").stderr
     finally:
         members.stop()

@@ -210,6 +210,11 @@ def require_hub_config(actor: Actor) -> None:
         raise Forbidden(f"this requires a hub administrator's key with the permission {HUB_CONFIG}")
 
 
+def may_appoint_administrators(actor: Actor) -> bool:
+    """Whether a hub administrator's credential, if any, covers granting that role. `hub` does not."""
+    return actor.credential is None or allows(actor, scopes.ADMIN)
+
+
 def require_admin(actor: Actor, *, write: bool) -> None:
     """Raise Forbidden unless the actor may use the admin API."""
     if not allows(actor, scopes.ADMIN, None if write else "read"):

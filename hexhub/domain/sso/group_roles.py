@@ -21,7 +21,6 @@ from hexhub.domain.accounts import (
 )
 from hexhub.domain.accounts.memberships import HUB, ROLES
 from hexhub.domain.core import audit, audit_params, scim_token, validation
-from hexhub.domain.core.actors import ADMIN
 from hexhub.domain.core.audit import OPERATOR, Origin
 from hexhub.domain.sso import removed_groups
 from hexhub.errors import Invalid, NotFound
@@ -102,7 +101,7 @@ def put(
     before = tx.get(GroupMapping, group, organization)
     if before is not None and before.role == role:
         return before
-    if organization == HUB and not _may_appoint_administrators(origin):
+    if organization == HUB and not permissions.may_appoint_administrators(origin.actor):
         problem = "a key with only the hub permission cannot appoint hub administrators"
         raise Invalid({"role": f"{problem}; use an admin key, or run hexhub sso map --admin"})
     if before is None and tx.count(GroupMapping) >= MAPPINGS_MAX:
@@ -110,10 +109,6 @@ def put(
     tx.put(row)
     _record(tx, origin, "group.map", row, now)
     return row
-
-
-def _may_appoint_administrators(origin: Origin) -> bool:
-    return origin.actor.credential is None or permissions.allows(origin.actor, ADMIN)
 
 
 def remove(
