@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import random
 import time
 from collections.abc import Iterator
 from datetime import UTC, datetime
@@ -27,7 +28,8 @@ def tasks(node: Node, reopen: asyncio.Event) -> Iterator[Task]:
             reopen.set()
 
     step = partial(_check_if_due, node)
-    yield Task("table_check", step, POLL_S, initial_delay_s=FIRST_S, retry_s=POLL_S)
+    first_s = random.uniform(FIRST_S, 2 * FIRST_S)  # members that start together share one check
+    yield Task("table_check", step, POLL_S, initial_delay_s=first_s, retry_s=POLL_S)
     yield Task("snapshot_check", integrity.verify_snapshot, INTERVAL_S, initial_delay_s=FIRST_S)
     yield Task("table_rebuild", reopen_if_damaged, INTERVAL_S, wake=integrity.damage_found)
 
