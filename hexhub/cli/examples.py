@@ -42,6 +42,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "import phoenix": ("backup.tar --user mara --dry-run",),
     "import static": ("./registry --repository acme --user mara",),
     "issuer map": ("github tlee tomas",),
+    "issuer unmap": ("github tlee",),
     "issuer add": ("company https://gitlab.example.com --kind gitlab",),
     "job attach": ("JOB_ID",),
     "job stop": ("JOB_ID",),

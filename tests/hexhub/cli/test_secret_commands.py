@@ -48,10 +48,10 @@ async def rotate(node, file):
 
 async def test_writes_with_a_stale_root_secret_are_refused(node, tmp_path):
     await node.hub.user("mara", password=PASSWORD)
-    browser = Browser(node.hub)
-    await browser.sign_in("mara", PASSWORD)
     (tmp_path / "hub.yaml").write_text("organizations: {acme: {members: {mara: admin}}}")
     await rotate(node, tmp_path / "new")
+    browser = Browser(node.hub)
+    await browser.sign_in("mara", PASSWORD)
     for command in (
         ("hook", "add", "http://127.0.0.1:9/in"),
         ("apply", "-f", str(tmp_path / "hub.yaml")),

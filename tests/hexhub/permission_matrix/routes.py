@@ -305,9 +305,9 @@ API = (
         "GET /orgs/{organization}/keys": ask(member),
         "GET /orgs/{organization}/keys/{key}": ask(member),
         "POST /orgs/{organization}/keys": ask(manages_keys, KEY),
-        "DELETE /orgs/{organization}/keys/{key}": ask(manages_keys, again=_spare_key_of_acme),
+        "DELETE /orgs/{organization}/keys/{key}": ask(administers, again=_spare_key_of_acme),
         "DELETE /orgs/{organization}/keys": ask(
-            manages_keys, tried_by=lambda caller: not manages_keys(caller)
+            administers, tried_by=lambda caller: not administers(caller)
         ),
         "GET /orgs/{organization}/policies": ask(member),
         "GET /orgs/{organization}/policies/{policy}": ask(member),

@@ -75,7 +75,7 @@ async def test_issuers_and_clients_are_added_and_removed(tmp_path):
     async with commands.operated(tmp_path) as node, issuing() as issuer:
         await succeed(node, f"issuer add ci {issuer.url} --kind github")
         assert (await succeed(node, "issuer test ci"))["keys"] == 1
-        await succeed(node, "user create tomas tomas@example.org")
+        await succeed(node, "user create tomas --email tomas@example.org")
         mapped = await succeed(node, "issuer map ci Renovate[bot] tomas")
         assert (mapped["login"], mapped["username"]) == ("renovate[bot]", "tomas")
         assert await succeed(node, "issuer logins ci") == [mapped]
