@@ -1,0 +1,58 @@
+"""Storage verification in a cluster with a 0.3.0 member, and its report on real nodes."""
+
+from contextlib import ExitStack
+
+import pytest
+
+from tests.end_to_end.minio import Minio
+from tests.end_to_end.traffic import package
+from tests.support.members import start, until
+from tests.upgrade import releases
+from tests.upgrade.test_rolling_upgrade import upgrade
+
+pytestmark = pytest.mark.release
+
+
+def sharing(node):
+    return node.request("GET", "/health").json()["parts"]["storage"]["sharing"]
+
+
+def findings(node):
+    return [line for line in node.try_command("doctor").text.splitlines() if "shared storage" in line]
+
+
+def test_an_older_member_is_not_verified_and_a_mistyped_prefix_is_reported(tmp_path):
+    old = releases.check_out(releases.FOURTH, tmp_path / "old")
+    with ExitStack() as stack:
+        minio = Minio(tmp_path / "minio")
+        minio.start()
+        stack.callback(minio.stop)
+        cluster = start(tmp_path, 3, root=old, SECRET_SCAN="off", **minio.settings)
+        stack.callback(cluster.stop)
+        cluster.wait_until_healthy()
+        older = cluster.leader
+        correct, odd = cluster.others(older)
+        older.create_user("alice")
+        key = older.create_key("alice", "api")
+        older.must_publish(package("before"), key)
+
+        upgrade(correct, cluster)
+        correct.must_publish(package("mixed"), key)
+        assert sharing(correct) == "unverified"
+        assert any(f"{older.name} runs a release before 0.4.0" in each for each in findings(correct))
+        refused = correct.try_command("storage", "migration", "start", "--to", "local")
+        assert (refused.code, "runs 0.3.0" in refused.stderr) == (5, True)
+
+        odd.environment["S3_BUCKET_PATH"] = "hbu"
+        upgrade(odd, cluster)
+        until(lambda: sharing(odd) == "mismatch", "the mistyped member is detected")
+        assert odd.publish(package("refused"), key).status == 503
+        until(lambda: "S3_BUCKET_PATH" in odd.log_text(), "the log names the setting")
+        for node in (odd, correct):
+            assert node.try_command("doctor").code != 0
+            assert any("S3_BUCKET_PATH" in each for each in findings(node))
+
+        correct.must_publish(package("after"), key)
+        assert older.request("GET", "/repo/tarballs/after-1.0.0.tar").status == 200
+        assert older.operator("GET", "/cluster")["refused"] == {}
+        assert older.operator("GET", "/storage/status")["ownership"] == "owned"
