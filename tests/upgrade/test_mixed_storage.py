@@ -18,7 +18,9 @@ def sharing(node):
 
 
 def findings(node):
-    return [line for line in node.try_command("doctor").text.splitlines() if "shared storage" in line]
+    return [
+        line for line in node.try_command("doctor").text.splitlines() if "shared storage" in line
+    ]
 
 
 def test_an_older_member_is_not_verified_and_a_mistyped_prefix_is_reported(tmp_path):
@@ -39,7 +41,9 @@ def test_an_older_member_is_not_verified_and_a_mistyped_prefix_is_reported(tmp_p
         upgrade(correct, cluster)
         correct.must_publish(package("mixed"), key)
         assert sharing(correct) == "unverified"
-        assert any(f"{older.name} runs a release before 0.4.0" in each for each in findings(correct))
+        assert any(
+            f"{older.name} runs a release before 0.4.0" in each for each in findings(correct)
+        )
         refused = correct.try_command("storage", "migration", "start", "--to", "local")
         assert (refused.code, "runs 0.3.0" in refused.stderr) == (5, True)
 
