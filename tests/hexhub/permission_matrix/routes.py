@@ -154,7 +154,8 @@ def owns_private(caller: Caller) -> bool:
 
 
 def operates(caller: Caller) -> bool:
-    return writes(caller) and caller.person == "operator"
+    admin_key = caller.alive and not caller.token and "admin" in caller.grants
+    return (writes(caller) or admin_key) and caller.person == "operator"
 
 
 def sets_up(caller: Caller) -> bool:

@@ -117,7 +117,8 @@ async def test_numbers_move_as_events(root: Browser) -> None:
     assert 'data-live="/admin/live"' in overview.text
     stream = (await root.get("/admin/live")).text
     values = [json.loads(line) for line in re.findall(r"^data: (.*)$", stream, re.M)]
-    moving = {"requests", "rate", "errors", "latency", "applied", "stored", "disk", "behind"}
+    moving = {"requests", "rate", "errors", "latency", "applied", "stored", "disk"}
+    moving |= {"hex_hub1:objects"}
     moving |= {"light:cluster", "light:backup", "light:upstream", "light:tasks"}
     moving |= {"rate:line", "errors:line", "latency:line", "hits:line"}
     assert moving | {"hex_hub1:state", "hex_hub1:lag", "hex_hub1:role"} == values[0].keys() - {
