@@ -120,7 +120,7 @@ class AccessControl(RuleBasedStateMachine):
         """Choose uniformly. With one rule per operation, Hypothesis disables many in each run."""
         random = Random(f"{choice} {next(self.serial)}")
         frequent = [AccessControl.publish, AccessControl.approve]
-        chosen = random.choice(OPERATIONS + 2 * frequent)
+        chosen = random.choice([*OPERATIONS, *(2 * frequent), AccessControl.remove_release])
         self.accepted[chosen.__name__] += bool(chosen(self, random))
 
     def _create_users(self):
@@ -531,7 +531,7 @@ class AccessControl(RuleBasedStateMachine):
     @operation
     def remove_release(self, random):
         package, version = self.pick_release(random)
-        if list(package.served) == [version] and random.random() < 0.8:
+        if list(package.served) == [version] and random.random() < 0.7:
             return False  # This would reserve the name for the rest of the run.
         if done := self.operate(
             removals.remove_release, package.repository, package.name, version, "test"
