@@ -106,7 +106,9 @@ def _affected_slots(change: Change) -> Iterator[int]:
                 yield slot_for(PUBLIC, key[1])
         elif record is Setting and key[0] in (backups.BACKUPS, backups.BACKUP_LEASE):
             continue  # every backup writes these, and no cached value depends on them
-        elif (record is Setting and key[0].startswith(ledger.PREFIX)) or (record is Setting and key[0] == storage_locations.LOCATIONS):
+        elif record is Setting and (
+            key[0].startswith(ledger.PREFIX) or key[0] == storage_locations.LOCATIONS
+        ):
             continue
         elif record in GLOBAL_TABLES:
             yield EVERYTHING
