@@ -118,7 +118,9 @@ class Inventory:
         try:
             if name == self._me:
                 return {each for request in requests for each in await self._evaluate(request)}
-            async with self._streams.open(name, SERVICE) as (reader, writer):
+            async with self._streams.meet(name, SERVICE) as (peer, reader, writer):
+                if peer.name != name:  # it took over the address, and would be counted twice
+                    return None
                 for request in requests:
                     async with asyncio.timeout(TIMEOUT_S):
                         await writer.write(msgspec.msgpack.encode(request))

@@ -11,7 +11,6 @@ from hexhub.http.call import Call
 from hexhub.hub import Hub
 from hexhub.sites.shared import cluster_members, storage_sharing
 from hexhub.storage.ownership import RESTORE_ADVICE, describe_empty_hub
-from hexhub.storage.peers import PeerStorage
 
 NOT_REACHED = "not reachable by other voters"
 
@@ -39,10 +38,10 @@ async def read(call: Call) -> Result:
             reason = reason or "stale"
     elif cluster_members.is_stale_replica(call.hub):
         reason = reason or "stale"
-    storage = call.hub.storage
+    disk = storage_sharing.replicated_disk(call.hub)
     # Kubernetes continues a rollout when this check passes.
-    if not reason and isinstance(storage, PeerStorage):
-        reason = NOT_REACHED if await storage.reachability.delays_reads() else None
+    if not reason and disk is not None and await disk.reachability.delays_reads():
+        reason = NOT_REACHED
     with call.hub.store.view() as view:
         applied = view.applied
     return ({"status": reason or "ok", "applied": applied}, 503 if reason else 200)

@@ -90,3 +90,8 @@ async def test_both_health_checks_fail_until_the_voter_is_reached(hub, nodes):
     assert await statuses() == [503, 503]
     nodes[0].address = address
     assert await statuses() == [200, 200]
+
+
+async def test_the_inventory_of_the_wrong_member_is_ignored(nodes):
+    nodes[2].address = nodes[1].address
+    assert await nodes[0].storage.inventory.missing_on(["n2", "n3"], []) == {"n2": set()}
