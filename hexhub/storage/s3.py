@@ -483,7 +483,8 @@ class S3Storage:
     async def _probe(self) -> None:
         if self._write_failed:  # a full or read-only bucket still answers reads
             await self.write_marker(WRITE_PROBE, b"hexhub")
-            self._write_failed = False
+            self._write_failed = self._listing_failed = False
+            return
         if time.monotonic() < self._listing_due_at:
             await self._head(UNUSED_CHECKSUM)
             return

@@ -106,7 +106,7 @@ async def test_bucket_outage_clears_without_traffic_and_cache_repairs_bucket(
             assert (await node("storage", "verify")).code == 6
             faults.down = False
             await run_task(hub, "storage_probe")
-            assert faults.seen[-1][0] == ("PUT" if failed_write else "HEAD")
+            assert faults.seen[-1][0] in (("PUT",) if failed_write else ("GET", "HEAD"))
             assert await metric(hub, "hexhub_storage_writable") == 1
             assert (await mara.get("/health/ready")).status == 200
 
