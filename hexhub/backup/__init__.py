@@ -60,6 +60,8 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
     keys: dict[str, bytes]
     epoch: int = 0
     """Raised by each takeover, after which `applied` may be lower than in earlier backups."""
+    empty: bool = False
+    """Whether the hub had no releases."""
 
 
 class FileSum(msgspec.Struct, frozen=True):

@@ -11,6 +11,7 @@ from pathlib import Path
 
 from hexhub.backup import Header
 from hexhub.errors import NotFound
+from hexhub.storage.ledger import FIRST_EPOCH
 
 STAMP = "%Y%m%dT%H%M%SZ"
 INCOMPLETE = "-incomplete"
@@ -78,10 +79,12 @@ def order(headers: Mapping[Entry, Header | None], owner: str) -> list[Entry]:
 
     Clocks can be wrong, so the log index decides within one history. A restore or rollback starts
     another history with unrelated indexes: the owner's come last, and the others are in the order
-    of their takeovers and then of their clocks.
+    of their takeovers and then of their clocks. A hub that never had a release and never took over
+    comes first: it may own the directory into which an operator copied the real backups.
     """
     by_time = sorted(headers)
     latest = {header.cluster: each.at for each in by_time if (header := headers[each])}
+    real = {h.cluster for h in headers.values() if h and (not h.empty or h.epoch > FIRST_EPOCH)}
     positions: dict[Entry, tuple[object, ...]] = {}
     highest: tuple[object, ...] = ()
     for entry in by_time:
@@ -89,7 +92,8 @@ def order(headers: Mapping[Entry, Header | None], owner: str) -> list[Entry]:
         position = highest
         if header := headers[entry]:
             cluster = header.cluster
-            position = (cluster == owner, header.epoch, latest[cluster], cluster, header.applied)
+            history = (cluster in real, cluster == owner, header.epoch, latest[cluster], cluster)
+            position = (*history, header.applied)
         positions[entry], highest = position, max(highest, position)
     return sorted(by_time, key=positions.__getitem__)
 

@@ -35,7 +35,7 @@ from hexhub.derived import table_scans
 from hexhub.domain.core import encryption, objects, settings
 from hexhub.errors import HubError
 from hexhub.formats import signing_key
-from hexhub.schema import schema
+from hexhub.schema import Release, schema
 from hexhub.storage import Storage, ledger
 from hexhub.storage.replica_cache import bulk_reads
 
@@ -159,6 +159,7 @@ def build_header(
         tables_only=tables_only,
         keys=keys,
         epoch=ledger.backup_epoch(view, status.cluster),
+        empty=next(view.scan(Release), None) is None,
     )
 
 

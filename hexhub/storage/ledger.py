@@ -14,6 +14,7 @@ from hexhub.schema import Setting
 Kind: TypeAlias = Literal["storage", "backups"]
 
 PREFIX = "ownership_"
+FIRST_EPOCH = 1
 SESSIONS_MAX = 64
 FENCING_SCHEMA = 4
 """Members at an older schema would clear their response cache for every token."""
@@ -37,7 +38,7 @@ class Ledger(msgspec.Struct, frozen=True):
     """
 
     cluster: str
-    epoch: int = 1
+    epoch: int = FIRST_EPOCH
     """Raised by each takeover, which supersedes all earlier tokens."""
     epoch_began_at: datetime | None = None
     counter: int = 0

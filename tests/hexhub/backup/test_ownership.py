@@ -144,6 +144,18 @@ async def test_an_empty_hub_advises_a_restore_and_displaces_nothing(site, marked
     assert site.files() == files == [await site.restore("new")]
 
 
+async def test_backups_that_were_copied_into_the_directory_of_an_empty_hub_are_restored(site):
+    await create_hub(site)
+    (name,) = site.files()
+    offsite = site.backups.rename(site.folder / "offsite")
+    async with site.start("empty") as node:
+        await site.back_up(node)
+        shutil.copy(offsite / name, site.backups)
+        for _ in range(3):
+            await site.back_up(node)
+    assert await site.restore("new") == name
+
+
 async def test_force_lets_an_empty_hub_start_over(site):
     await create_hub(site)
     async with site.start("empty") as node:
