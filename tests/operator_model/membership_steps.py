@@ -43,8 +43,13 @@ def join(site, random):
     return add_member(site, random.choice(site.live(site.voters)), replica=False)
 
 
+def _accepts_replicas(site):
+    """The first replica of a cluster requires every member to report its version."""
+    return site.replicas or site.live() == site.members
+
+
 def join_replica(site, random):
-    if not site.unused_names() or len(site.replicas) >= 2:
+    if not site.unused_names() or len(site.replicas) >= 2 or not _accepts_replicas(site):
         return False
     return add_member(site, random.choice(site.live(site.voters)), replica=True)
 
@@ -90,10 +95,13 @@ def replace(site, random):
 
 
 def demote(site, random):
+    if not _accepts_replicas(site):
+        return False
     member = random.choice(site.live(site.voters))
     if _change(site, member, random.choice(site.live(site.voters)), "demote", member.name):
         site.voters.remove(member)
         site.replicas.append(member)
+    return True
 
 
 def promote(site, random):
