@@ -204,7 +204,8 @@ def test_drained_and_former_members_fail_their_health_checks(lone: Members) -> N
 
     assert all(_serves(removed) for _ in range(3))  # the response is cached now
     first.command("cluster", "remove", removed.name)
-    until(lambda: _health(removed) == {503}, "it learns of its removal")
+    marker = b"hexhub_node_former_member 1.0"
+    until(lambda: marker in removed.request("GET", "/metrics").body, "it learns of its removal")
     left.command("cluster", "leave")
     _healthy(1, left)
     for node in (left, removed):
@@ -215,7 +216,7 @@ def test_drained_and_former_members_fail_their_health_checks(lone: Members) -> N
             assert _health(node) == {503}
             assert node.request("GET", "/repo/tarballs/first-1.0.0.tar").status == 503
             assert node.request("GET", "/api/users/me", key=key).status == 503
-            assert b"hexhub_node_former_member 1.0" in node.request("GET", "/metrics").body
+            assert marker in node.request("GET", "/metrics").body
         assert node.try_command("cluster", "status").code == 6
         assert "no longer a cluster member" in node.try_command("doctor").text
 
