@@ -65,7 +65,8 @@ def test_membership_changes_and_forwarded_network_checks(start_site):
     )
     for address, status in (("192.0.2.7", 200), ("203.0.113.5", 403)) * 2:
         headers = {"Hexhub-Node": "hub3", "X-Forwarded-For": address}
-        response = site.balancer.request("GET", "/api/admin/whoami", key=site.key, headers=headers)
+        # Sent as the proxy would: the balancer replaces a client's own header.
+        response = site.first.request("GET", "/api/admin/whoami", key=site.key, headers=headers)
         assert response.status == status
     site("config reload --node hub2")
     successor = site.cluster.others(site.cluster.leader)[0]
@@ -111,7 +112,7 @@ def test_a_job_is_lost_when_its_node_is_killed(start_site, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    "release", [releases.PREVIOUS, pytest.param(releases.SECOND, marks=pytest.mark.long)]
+    "release", [releases.THIRD, pytest.param(releases.SECOND, marks=pytest.mark.long)]
 )
 def test_an_upgrade_keeps_existing_keys_and_grants_them_nothing(start_site, tmp_path, release):
     site = start_site(2, root=releases.check_out(release, tmp_path / "old"))
