@@ -68,8 +68,9 @@ def test_examples_parse_and_appear_unwrapped_in_help(monkeypatch):
     for path, examples in EXAMPLE_ARGUMENTS.items():
         for arguments in examples:
             words = takewhile(lambda w: w not in ("<", ">", ">>", "|"), shlex.split(arguments))
-            COMMANDS[path].make_context(path, list(words))
             assert f"  hexhub {path} {arguments}\n" in help_text(path)
+            # Only now: looking a command up for its help adds the global options to it.
+            COMMANDS[path].make_context(path, list(words))
 
 
 async def test_examples_run_against_a_hub(tmp_path):
