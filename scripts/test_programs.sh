@@ -65,29 +65,65 @@ install_conda_programs() {
   done
 }
 
-# Uses the developer's mix if it has Hex, and otherwise a private Elixir with Debian 13's Hex.
+# Installs two private Hex clients: Debian 13's (2.0.6) and Debian testing's. Tests use the first by
+# default, or the developer's mix if it has Hex.
 install_mix() {
-  (cd / && HEX_OFFLINE=1 mix hex.info) </dev/null >/dev/null 2>&1 && return
-  local home="$PROGRAMS_DIR/mix" each
-  if [ ! -d "$home/archives" ]; then
-    conda_install elixir elixir erlang=27 || return 0 # Debian compiles Hex with OTP 27
-    # Wrappers, because this Erlang must not replace the one that the system's rebar3 runs on.
-    mkdir -p "$home/bin"
-    for each in mix elixir; do
-      # shellcheck disable=SC2016
-      printf '#!/usr/bin/env bash\nPATH=%q:$PATH exec %s "$@"\n' "$PROGRAMS_DIR/elixir/bin" "$each" >"$home/bin/$each"
-      chmod +x "$home/bin/$each"
-    done
-    if ! unpack_debian_hex "$home" >>"$PROGRAMS_DIR/install.log" 2>&1; then
-      say "Hex could not be installed (details in $PROGRAMS_DIR/install.log); install Elixir and run: mix local.hex"
-      return
-    fi
+  export OLDEST_MIX_HOME="$PROGRAMS_DIR/mix" CURRENT_MIX_HOME="$PROGRAMS_DIR/mix-current"
+  local own=false each found=()
+  (cd / && HEX_OFFLINE=1 mix hex.info) </dev/null >/dev/null 2>&1 && own=true
+  [ -d "$OLDEST_MIX_HOME/archives" ] || install_oldest_hex "$OLDEST_MIX_HOME" || true
+  [ -d "$CURRENT_MIX_HOME/archives" ] || install_current_hex "$CURRENT_MIX_HOME" || true
+  if [ $own = false ] && [ -d "$OLDEST_MIX_HOME/archives" ]; then
+    export PATH="$OLDEST_MIX_HOME/bin:$PATH" MIX_HOME="$OLDEST_MIX_HOME"
   fi
-  export PATH="$home/bin:$PATH" MIX_HOME="$home"
+  for each in "$OLDEST_MIX_HOME"/archives/hex-* "$CURRENT_MIX_HOME"/archives/hex-*; do
+    [ ! -d "$each" ] || found+=("${each##*/hex-}")
+  done
+  [ ${#found[@]} = 0 ] || say "Hex clients: ${found[*]}" # Debian testing's version changes
 }
 
-# unpack_debian_hex MIX_HOME: apt runs on private lists, so the system's configuration is untouched.
-unpack_debian_hex() (
+install_oldest_hex() {
+  conda_install elixir elixir erlang=27 || return # Debian 13 compiles Hex with OTP 27
+  write_wrappers "$1" "$PROGRAMS_DIR/elixir/bin"
+  unpack_debian "$1" trixie erlang-hex && mv "$1/unpacked-archives" "$1/archives"
+}
+
+# Hex fails on an Elixir or OTP release older than the one that compiled it.
+install_current_hex() {
+  if ! command -v micromamba >/dev/null; then
+    say "some tests need a current Hex (installed automatically when micromamba is on PATH)"
+    return 1
+  fi
+  unpack_debian "$1" forky erlang-hex elixir || return
+  conda_install erlang-current "erlang=$(<"$1/otp-release")" || return
+  write_wrappers "$1" "$1/elixir/bin:$PROGRAMS_DIR/erlang-current/bin"
+  mv "$1/unpacked-archives" "$1/archives" # last, because it marks a complete installation
+}
+
+# write_wrappers MIX_HOME PATH: this Erlang must not replace the one that the system's rebar3 runs on.
+write_wrappers() {
+  local each
+  mkdir -p "$1/bin"
+  for each in mix elixir; do
+    # shellcheck disable=SC2016
+    printf '#!/usr/bin/env bash\nPATH=%q:$PATH exec %s "$@"\n' "$2" "$each" >"$1/bin/$each"
+    chmod +x "$1/bin/$each"
+  done
+}
+
+# unpack_debian MIX_HOME SUITE PACKAGE...
+unpack_debian() {
+  local log="$PROGRAMS_DIR/install.log"
+  mkdir -p "$1"
+  download_and_unpack "$@" >>"$log" 2>&1 && return
+  say "Hex from Debian $2 could not be installed; details in $log"
+  return 1
+}
+
+# apt runs on private lists, so the system's configuration is untouched.
+download_and_unpack() (
+  home=$1 suite=$2
+  shift 2
   work=$(mktemp -d) && trap 'rm -rf "$work"' EXIT && cd "$work" || exit
   # The first source with a plain release name is this machine's Debian mirror.
   # shellcheck disable=SC2016
@@ -95,13 +131,18 @@ unpack_debian_hex() (
     awk '$1 ~ /^(bullseye|bookworm|trixie|forky|sid|stable|testing)$/ && !seen++ { print $2 }')
   [ -n "$mirror" ] || fail "apt has no Debian source"
   mkdir -p lists/partial cache none
-  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >sources.list
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $suite main" >sources.list
   apt=(apt-get -qq -o "Dir::Etc::SourceList=$work/sources.list" -o "Dir::Etc::SourceParts=$work/none"
     -o "Dir::State::Lists=$work/lists" -o "Dir::Cache=$work/cache" -o Acquire::Languages=none
     -o Acquire::Retries=3)
-  "${apt[@]}" update && "${apt[@]}" download erlang-hex && dpkg-deb -x erlang-hex_*.deb root || exit
+  "${apt[@]}" update && "${apt[@]}" download "$@" || exit
+  for each in *.deb; do dpkg-deb -x "$each" root || exit; done
   app=$(find root -name hex.app) && [ -f "$app" ] || exit
   version=$(dpkg-deb -f erlang-hex_*.deb Version)
   name="hex-${version%%[!0-9.]*}"
-  mkdir -p "archives/$name" && mv "${app%/ebin/hex.app}" "archives/$name/$name" && mv archives "$1/"
+  rm -rf "$home/unpacked-archives" "$home/elixir"
+  mkdir -p "$home/unpacked-archives/$name" && mv "${app%/ebin/hex.app}" "$home/unpacked-archives/$name/$name" || exit
+  [[ " $* " == *" elixir "* ]] || exit 0
+  otp=$(apt-cache "${apt[@]:2}" show erlang-base | sed -n 's/^Version: [0-9]*:\([0-9]*\).*/\1/p' | sort -n | tail -1)
+  [ -n "$otp" ] && echo "$otp" >"$home/otp-release" && mv root/usr/lib/elixir "$home/elixir"
 )

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 
-from hexhub.snippets import ci_workflows, commands, config_files
+from hexhub.snippets import ci_workflows, commands, config_files, organizations
 from hexhub.snippets.target import KEY_PLACEHOLDER, Target
 
 __all__ = ["CATALOG", "KEY_PLACEHOLDER", "Snippet", "Target", "render"]
@@ -37,6 +37,10 @@ CATALOG = {
     "mix-retire": Snippet(commands.mix_retire),
     "mix-policy": Snippet(commands.mix_policy),
     "mix-replace-key": Snippet(commands.mix_replace_key),
+    "mix-sign-in": Snippet(organizations.sign_in),
+    "organization-dependency": Snippet(organizations.dependency, "mix.exs"),
+    "organization-fetch": Snippet(organizations.fetch),
+    "organization-docker": Snippet(organizations.dockerfile, "Dockerfile"),
     "rebar3-refresh": Snippet(commands.rebar3_refresh),
     "rebar3-repository": Snippet(config_files.rebar3_repository, "rebar.config"),
     "rebar3-dependency": Snippet(config_files.rebar3_dependency, "rebar.config"),
@@ -53,6 +57,7 @@ CATALOG = {
     "github-fetch": Snippet(ci_workflows.github_fetch, ".github/workflows/ci.yml"),
     "github-publish": Snippet(ci_workflows.github_publish, ".github/workflows/publish.yml"),
     "github-trusted": Snippet(ci_workflows.github_trusted, ".github/workflows/publish.yml"),
+    "github-workload": Snippet(ci_workflows.github_workload, ".github/workflows/publish.yml"),
     "forgejo-trusted": Snippet(ci_workflows.forgejo_trusted, ".forgejo/workflows/publish.yml"),
     "gitlab-fetch": Snippet(ci_workflows.gitlab_fetch, ".gitlab-ci.yml"),
     "gitlab-publish": Snippet(ci_workflows.gitlab_publish, ".gitlab-ci.yml"),

@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import replace
 from textwrap import indent
 
-from hexhub.snippets import commands
+from hexhub.snippets import commands, organizations
 from hexhub.snippets.target import Target
 
 IMAGE = "elixir:1.18"
@@ -49,7 +49,22 @@ def github_publish(target: Target) -> str:
 
 def github_trusted(target: Target) -> str:
     """A GitHub workflow that publishes a tag with trusted publishing."""
-    steps = CHECKOUT + SETUP_BEAM + _trusted_step(target)
+    return _github_with_id_token(_trusted_step(target))
+
+
+def github_workload(target: Target) -> str:
+    """A GitHub workflow that fetches and publishes with the workload identity of Hex 2.6."""
+    publish = commands.mix_task(target, "hex.publish") + " --yes"
+    step = _run(
+        [commands.INSTALL_HEX, *organizations.replace_hexpm(target), "mix deps.get", publish]
+    )
+    return _github_with_id_token(
+        f"{step}  env:\n    HEX_WORKLOAD_IDENTITY_AUDIENCE: {target.url}\n"
+    )
+
+
+def _github_with_id_token(step: str) -> str:
+    steps = CHECKOUT + SETUP_BEAM + step
     job = _job("publish", "runs-on: ubuntu-latest\nenvironment: release", steps)
     return f"{ON_TAG}permissions:\n  contents: read\n  id-token: write\n{job}"
 

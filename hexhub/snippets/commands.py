@@ -92,8 +92,14 @@ def mix_policy(target: Target) -> str:
 
 
 def rebar3_environment(target: Target) -> str:
-    """The command that points rebar3 at the merged repository."""
-    return f"export HEX_CDN={target.url}/repo"
+    """The command that makes rebar3 look up public packages on the hub.
+
+    An organization's setup needs it too: rebar3 falls back to `hexpm` for a private name. The root
+    URL has hex.pm's signatures, so `rebar.config` needs no second key.
+    """
+    return f"export HEX_CDN={target.url}" + (
+        "" if target.private and target.anonymous_read else "/repo"
+    )
 
 
 def rebar3_publish(target: Target) -> str:

@@ -43,11 +43,11 @@ def in_front_of(program: str, nodes: Sequence[RunningNode], folder: Path) -> Ite
 
 
 @contextmanager
-def running(program: str, generated: str, folder: Path) -> Iterator[Balancer]:
+def running(program: str, generated: str, folder: Path, port: int = 0) -> Iterator[Balancer]:
     """Run a load balancer on a generated configuration, with only its listener changed."""
     require(program)
     folder.mkdir()
-    (port,) = free_ports(1)
+    port = port or free_ports(1)[0]
     command = {"nginx": _nginx, "haproxy": _haproxy, "caddy": _caddy}[program](
         generated, port, folder
     )

@@ -18,6 +18,7 @@ from cryptography.hazmat.primitives.asymmetric.padding import PKCS1v15
 from cryptography.hazmat.primitives.hashes import SHA512
 
 from hexhub.formats import signing_key
+from tests.end_to_end.blocking_proxy import default_proxy
 from tests.end_to_end.mix import mix_home
 from tests.support.node import ROOT, Output, run
 from tests.support.own_network import with_hosts
@@ -55,7 +56,7 @@ class Machine:
     """A home and a directory; commands see no variable but those given here."""
 
     hosts: Path | None = None
-    """What is /etc/hosts for its commands."""
+    """What is /etc/hosts for its commands, which then run in a network without an outside."""
 
     def __init__(self, home: Path, directory: Path, variables: Mapping[str, str]) -> None:
         home.mkdir(parents=True, exist_ok=True)
@@ -71,10 +72,11 @@ class Machine:
 
     def try_run(self, script: str) -> Output:
         plain = ["bash", "-euo", "pipefail", "-c", script]
+        proxy = default_proxy().environment if self.hosts is None else {}
         return run(
             plain if self.hosts is None else with_hosts(self.hosts, script),
             cwd=self.directory,
-            environment=self.environment,
+            environment=proxy | self.environment,
             timeout_s=TIMEOUT_S,
         )
 

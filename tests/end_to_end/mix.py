@@ -11,12 +11,11 @@ from collections.abc import Mapping
 from pathlib import Path
 
 from tests import programs
-from tests.ports import free_port
+from tests.end_to_end.blocking_proxy import default_proxy
 from tests.support.node import Output, run
 from tests.support.processes import Started
 
 TIMEOUT_S = 60.0
-_closed_port = functools.cache(free_port)
 
 
 def mix_home() -> str:
@@ -67,9 +66,7 @@ class Mix:
             "TERM": "dumb",
             "MIX_HOME": mix_home(),
             "HEX_HOME": str(self.hex_home),
-            # Hex checks hex.pm for updates. Nothing listens on this port, so no test reaches it.
-            "https_proxy": f"http://127.0.0.1:{_closed_port()}",
-            "no_proxy": "localhost,127.0.0.1",
+            **default_proxy().environment,
             **(variables or {}),
         }
 

@@ -7,6 +7,7 @@ import subprocess
 from dataclasses import dataclass
 from pathlib import Path
 
+from tests.end_to_end.blocking_proxy import default_proxy
 from tests.programs import require
 from tests.support.node import Output, run
 from tests.support.processes import Started
@@ -58,6 +59,7 @@ class Rebar3Project:
             "HOME": str(home),
             "LANG": "C.UTF-8",
             "TERM": "dumb",
+            **default_proxy().environment,
         }
         for each in repositories:
             if each.name == "hexpm":

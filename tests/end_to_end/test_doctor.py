@@ -127,6 +127,7 @@ def test_a_machine_that_is_set_up_is_told_so(node: RunningNode, tmp_path: Path) 
             {},
             "mix hex.repo remove hub; see {url}/setup for the correct URL",
         ),
+        ("hexpm:acme {url}/repo/repos/acme x\n", {}, "mix hex.config api_url {url}/api"),
         ("hub {url}\n", {"HEX_MIRROR": "{url}"}, "unset HEX_MIRROR"),
         ("hub {url}\n", {"HEX_UNSAFE_REGISTRY": "1"}, "unset HEX_UNSAFE_REGISTRY"),
         ("hub {url}\n", {"HEX_MIRROR": "{url}/repo"}, "export HEX_MIRROR={url}"),

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import json
-import re
 from pathlib import Path
 
 import pytest
 
+from tests.end_to_end import hex_clients
 from tests.end_to_end.mix import Mix, write_project
 from tests.support.node import RunningNode
 from tests.support.packages import mix_project, tarball
@@ -52,21 +52,15 @@ def mix(node: RunningNode, mara: str, tmp_path_factory: pytest.TempPathFactory) 
     node.command("policy", "put", "acme", "strict", str(root / "policy.json"))
     (root / "hub.pem").write_bytes(node.request("GET", "/public_key").body)
     reader = node.create_key("mara", "repositories", name="reader")
-    mix = Mix(root / "home", {"HEX_API_URL": node.url + "/api", "HEX_API_KEY": mara})
+    current = hex_clients.require("current").environment
+    mix = Mix(root / "home", current | {"HEX_API_URL": node.url + "/api", "HEX_API_KEY": mara})
     url = ("--url", node.url + "/repo", "--public-key", str(root / "hub.pem"))
     mix.run(root, "hex.repo", "set", "hexpm", *url, "--auth-key", reader)
+    mix.run(root, "hex.organization", "auth", "acme", "--key", reader)
     return mix
 
 
-def needs_hex(mix: Mix, tmp_path: Path, *oldest: int) -> None:
-    """Skip where an older Hex is installed."""
-    version = re.search(r"Hex: +(\d+)\.(\d+)\.(\d+)", mix.run(tmp_path, "hex.info"))
-    if version is None or tuple(map(int, version.groups())) < oldest:
-        pytest.skip(f"only Hex from {'.'.join(map(str, oldest))} knows this")
-
-
 def test_audit_reports_an_advisory(mix: Mix, tmp_path: Path) -> None:
-    needs_hex(mix, tmp_path, 2, 5, 0)
     project = write_project(tmp_path, "garden", "0.1.0", '[{:seed, "1.0.0"}]')
     mix.run(project, "deps.get")
 
@@ -78,7 +72,6 @@ def test_audit_reports_an_advisory(mix: Mix, tmp_path: Path) -> None:
 
 
 def test_a_policy_is_shown_explained_and_obeyed(mix: Mix, tmp_path: Path) -> None:
-    needs_hex(mix, tmp_path, 2, 5, 0)
     governed = mix.extended({"HEX_POLICY": "hexpm:acme/strict"})
     project = write_project(tmp_path, "garden", "0.1.0", '[{:seed, "~> 1.0"}]')
 
@@ -100,7 +93,6 @@ def test_an_exception_for_one_advisory_lifts_it(
     node: RunningNode, mix: Mix, tmp_path: Path
 ) -> None:
     """By the lines that the pages show: `acme` added, and the policy named by it."""
-    needs_hex(mix, tmp_path, 2, 5, 2)
     exception = {"action": "advisory", "package": "seed", "advisory_id": "EEF-CVE-2026-0001"}
     rules = {"repository": "hexpm", "advisory_min_severity": "low", "overrides": [exception]}
     (tmp_path / "policy.json").write_text(json.dumps({"repositories": [rules]}))

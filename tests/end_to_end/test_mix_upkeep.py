@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.end_to_end import hex_clients
 from tests.end_to_end.mix import Mix, write_project
 from tests.support.node import RunningNode
 from tests.support.packages import tarball
@@ -84,7 +85,8 @@ def test_keys_of_an_organization_are_made_listed_and_revoked(
 def test_organization_auth_creates_a_repository_key_with_an_api_key(node, mara, tmp_path):
     node.create_organization("copse", admin="mara")
     key = node.create_key("mara", "api")
-    mix = Mix(tmp_path / "home", {"HEX_API_URL": node.url + "/api", "HEX_API_KEY": key})
+    oldest = hex_clients.require("oldest").environment  # Hex 2.6 requires --key
+    mix = Mix(tmp_path / "home", oldest | {"HEX_API_URL": node.url + "/api", "HEX_API_KEY": key})
     mix.run(tmp_path, "hex.repo", "set", "hexpm", "--url", node.url)
     mix.run(tmp_path, "hex.organization", "auth", "copse")
     created = [each["permissions"] for each in node.request("GET", "/api/keys", key=key).json()]

@@ -14,7 +14,8 @@ from typing import Any
 import pyotp
 import pytest
 
-from tests.end_to_end.mix import Mix, hex_predates_oauth, write_project
+from tests.end_to_end import hex_clients
+from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.person import Person
 from tests.support.node import PASSWORD, Answer, RunningNode
 from tests.support.packages import tarball
@@ -70,7 +71,8 @@ def post(node: RunningNode, path: str, fields: dict[str, Any], **headers: str) -
 @pytest.fixture(scope="module")
 def mix(node: RunningNode, tmp_path_factory: pytest.TempPathFactory) -> Mix:
     root = tmp_path_factory.mktemp("mix")
-    mix = Mix(root / "home", {"HEX_API_URL": f"{node.url}/api"})
+    current = hex_clients.require("current").environment  # the device flow needs Hex 2.4
+    mix = Mix(root / "home", current | {"HEX_API_URL": f"{node.url}/api"})
     pem = root / "hub.pem"
     pem.write_bytes(node.request("GET", "/public_key").body)
     mix.run(root, "hex.repo", "set", "hexpm", "--url", f"{node.url}/repo", "--public-key", str(pem))
@@ -82,14 +84,14 @@ def signed_in(mix: Mix, account: Account, tmp_path_factory: pytest.TempPathFacto
     """mix after `mix hex.user auth`, let in by a person."""
     folder = tmp_path_factory.mktemp("auth")
     with mix.start(folder, "hex.user", "auth") as process:
-        account.let_in(_shown_address(process))
+        account.let_in(shown_address(process))
         printed, _ = process.communicate(timeout=WAIT_S)
     assert process.returncode == 0
     assert "You are authenticated!" in printed
     return mix
 
 
-def _shown_address(process: subprocess.Popen[str]) -> str:
+def shown_address(process: subprocess.Popen[str]) -> str:
     """The address that the client prints, for a browser that it could not open."""
     assert process.stdout is not None
     deadline = time.monotonic() + WAIT_S
@@ -106,7 +108,6 @@ def _shown_address(process: subprocess.Popen[str]) -> str:
 
 
 @pytest.mark.mix
-@pytest.mark.skipif(hex_predates_oauth(), reason="the device flow needs Hex 2.4 or later")
 class TestMix:
     def test_it_knows_who_is_signed_in(self, signed_in: Mix, tmp_path: Path) -> None:
         assert signed_in.run(tmp_path, "hex.user", "whoami").strip() == "mara"

@@ -248,3 +248,18 @@ def test_rebar3_fetches(reader: Reader) -> None:
     reader.paste(reader.machine("rebar", project), *store_key, export, "rebar3 get-deps")
 
     assert (project / "_build/default/lib/my_trunk").is_dir()
+
+
+def test_rebar3_does_not_look_up_a_private_name_on_hexpm(reader: Reader) -> None:
+    """Without the key, rebar3 falls back to `hexpm`, where anyone can publish that name."""
+    require_rebar3()
+    project = reader.folder / "rebar-private"
+    for path, content in rebar3_project("consumer", "0.1.0").items():
+        (project / path).parent.mkdir(parents=True, exist_ok=True)
+        (project / path).write_bytes(content)
+    blocks = reader.shown("/setup?repository=acme")
+    config = "\n".join(each for each in blocks if each.startswith(("{hex,", "{deps,")))
+    (project / "rebar.config").write_text(config.replace("my_package", "ledger") + "\n")
+    (export,) = [each for each in blocks if each.startswith("export HEX_CDN=")]
+
+    reader.paste(reader.machine("rebar-private", project), export, "! rebar3 get-deps")

@@ -40,7 +40,8 @@ def test_mix_keeps_its_lock_file_and_credentials(node, mara, tmp_path):
         project,
         f"mix hex.repo set hexpm --url {node.url}/repo --public-key old.pem\n"
         f"mix hex.repo add acme {node.url}/repos/acme --public-key old.pem --auth-key {reader}\n"
-        f"HEX_API_URL={node.url}/api mix hex.organization auth acme --key {reader}\n"
+        f"mix hex.config api_url {node.url}/api\n"
+        f"mix hex.organization auth acme --key {reader}\n"
         "mix deps.get",
     )
     lock = (project / "mix.lock").read_text()
@@ -50,7 +51,7 @@ def test_mix_keeps_its_lock_file_and_credentials(node, mara, tmp_path):
     publish(node, mara, "vault", "1.1.0", "acme")
     shutil.rmtree(project / "deps")
     rejected = mix.try_run(project, "deps.get")
-    assert rejected.code != 0
+    # From Hex 2.5, it then uses its cache and exits with 0.
     assert "Could not verify authenticity" in rejected.text
 
     mix.shell(project, printed["mix-replace-key"])

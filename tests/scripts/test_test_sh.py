@@ -54,6 +54,7 @@ def test_a_missing_client_that_cannot_be_installed_does_not_stop_the_tests(
     assert (code, output) == (0, f"{RAN}\n")
     assert "need rebar3 (Debian, Ubuntu: apt install rebar3)" in errors
     assert "some tests need elixir" in errors
+    assert "some tests need a current Hex" in errors
 
 
 def test_release_and_coverage_options_combine(checkout):
@@ -62,8 +63,11 @@ def test_release_and_coverage_options_combine(checkout):
     assert output.endswith(" -m (release or hypothesis) and not long -x\n")
 
 
-def test_an_installed_hex_is_used(checkout):
-    checkout.put_on_path("mix", "#!/bin/bash\nexit 0\n")
-    code, _, errors = checkout.run("test.sh")
+def test_installed_hex_clients_are_reported_and_not_installed_again(checkout, tmp_path):
+    for archive in ("mix/archives/hex-2.0.6", "mix-current/archives/hex-2.6.0"):
+        (tmp_path / "programs" / archive).mkdir(parents=True)
+    code, _, errors = checkout.run("test.sh", PROGRAMS_DIR=str(tmp_path / "programs"))
     assert code == 0
+    assert "Hex clients: 2.0.6 2.6.0" in errors
     assert "elixir" not in errors
+    assert "current Hex" not in errors

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 from playwright.sync_api import Page
 
+from tests.end_to_end.blocking_proxy import default_proxy
 from tests.end_to_end.browser.content import Filled
 from tests.end_to_end.mix import Mix, mix_home
 from tests.end_to_end.rebar3 import require_rebar3
@@ -36,6 +37,7 @@ def _run(script: str, folder: Path, **variables: str) -> None:
         "HOME": str(home),
         "LANG": "C.UTF-8",
         "TERM": "dumb",
+        **default_proxy().environment,
     }
     command = ["bash", "-ec", script]
     done = run(command, cwd=folder, environment=environment | variables, timeout_s=60)
@@ -79,7 +81,7 @@ def test_rebar3_fetches_what_is_private_with_a_key_made_on_the_spot(
         '{application,consumer,[{vsn,"0.1.0"},{applications,[kernel,stdlib]}]}.\n'
     )
     (project / "rebar.config").write_text(config.replace("my_package", "anvil"))
-    _run("rebar3 compile", project, HEX_CDN=hub.node.url)
+    _run(f"{lines['Set the repository URL']}\nrebar3 compile", project)
     assert (project / "_build/default/lib/anvil/ebin/anvil.beam").exists()
 
 

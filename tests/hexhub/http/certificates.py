@@ -37,3 +37,30 @@ def write(folder: Path, host: str, name: str = "hub", *more: str) -> tuple[Path,
     certificate_file.write_bytes(made.public_bytes(Encoding.PEM))
     key_file.write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
     return certificate_file, key_file
+
+
+def write_with_authority(folder: Path, *hosts: str) -> tuple[Path, Path, Path]:
+    """The paths of a new authority, a certificate that it issued, and that certificate's key.
+
+    Erlang rejects a self-signed server certificate, even a trusted one.
+    """
+    authority_key, key = (ec.generate_private_key(ec.SECP256R1()) for _ in range(2))
+
+    def issue(name, subject_key, extension):
+        subject, issuer = (
+            x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, each)]) for each in (name, "test CA")
+        )
+        start, end = utc_now() - timedelta(minutes=1), utc_now() + timedelta(days=1)
+        builder = x509.CertificateBuilder(
+            issuer, subject, subject_key.public_key(), x509.random_serial_number(), start, end
+        )
+        signed = builder.add_extension(extension, critical=False).sign(authority_key, SHA256())
+        return signed.public_bytes(Encoding.PEM)
+
+    files = folder / "authority.pem", folder / "server.pem", folder / "server.key"
+    files[0].write_bytes(issue("test CA", authority_key, x509.BasicConstraints(True, None)))
+    files[1].write_bytes(
+        issue(hosts[0], key, x509.SubjectAlternativeName(map(x509.DNSName, hosts)))
+    )
+    files[2].write_bytes(key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption()))
+    return files

@@ -13,6 +13,12 @@ OLD_HEX_NOTE = "With Hex 2.3 or older, omit --no-oauth-exchange."
 TRUSTED_NOTE = (
     "First add the source repository as a trusted publisher of the package or organization."
 )
+DOCKER_NOTE = "Build with --secret id=hub_key,env=HUB_KEY. No layer stores the key."
+SIGN_IN_NOTE = (
+    "This replaces hex.pm on your machine, also for publishing. If you are signed in to hex.pm, "
+    "first run mix hex.user deauth, and mix hex.organization deauth for each organization."
+)
+ORGANIZATION_TAB = "mix (organization:)"
 MCP_NOTE = "Use an API key with the mcp permission, which can only read packages and documentation."
 
 
@@ -82,16 +88,33 @@ def tools(target: Target, gleam_entries: str | None = None) -> dict[str, list[St
         "Versions are pinned, not resolved. List every package from this hub under [dependencies], "
         "including transitive ones. Each package's page shows its complete list.",
     )
+    organization = [
+        step("organization-dependency", "Keep each dependency", "mix.lock needs no change either."),
+        step("mix-sign-in", "Developers: sign in", SIGN_IN_NOTE),
+        step(
+            "organization-fetch",
+            "CI: fetch with an API key",
+            "Use an organization key. Run the commands before every fetch, "
+            "because Hex 2.6 keeps the authorization for only 25 minutes.",
+        ),
+        step("organization-docker", "Docker: fetch dependencies", DOCKER_NOTE),
+    ]
+    workload = step(
+        "github-workload",
+        f"{publish} with Hex 2.6 workload identity",
+        f"{TRUSTED_NOTE} Private dependencies must use organization: instead of repo:.",
+    )
     return {
         "mix": [
             step("mix-repository", "Add the repository"),
             step("mix-dependency", "Add a dependency"),
             step("mix-publish", publish, publish_note),
         ],
+        **({ORGANIZATION_TAB: organization} if target.private else {}),
         "rebar3": [
             step("rebar3-repository", "Add the repository", "Merge it with any existing hex term."),
             *([rebar3_key] if target.needs_key else []),
-            *([] if target.private else [step("rebar3-environment", "Set the repository URL")]),
+            step("rebar3-environment", "Set the repository URL", _rebar3_url_note(target)),
             step("rebar3-dependency", "Add a dependency"),
             step("rebar3-plugin", "Add the publishing plugin"),
             step(
@@ -119,12 +142,14 @@ def tools(target: Target, gleam_entries: str | None = None) -> dict[str, list[St
             step(
                 "docker",
                 "Fetch dependencies",
-                with_key("Build with --secret id=hub_key,env=HUB_KEY. No layer stores the key."),
+                with_key(DOCKER_NOTE),
             )
         ],
         "GitHub": [
             step("github-fetch", "Fetch dependencies", secret_note),
             step("github-trusted", trusted, TRUSTED_NOTE),
+            # Hex sends this credential only to organizations, so public packages must be open.
+            *([workload] if target.anonymous_read else []),
         ],
         "GitLab": [
             step("gitlab-fetch", "Fetch dependencies", secret_note),
@@ -141,6 +166,17 @@ def tools(target: Target, gleam_entries: str | None = None) -> dict[str, list[St
         "Renovate": [step("renovate", "Add the registry", _renovate_note(target))],
         "Dependabot": [step("dependabot", "Add the registry", secret_note)],
     }
+
+
+def _rebar3_url_note(target: Target) -> str:
+    if not target.private:
+        return ""
+    note = (
+        "Otherwise, rebar3 installs a package of the same name from hex.pm if the key is rejected."
+    )
+    if target.anonymous_read:
+        return f"{note} Skip this if HEX_CDN already points at the hub."
+    return f"{note} For public packages, also follow the setup under Public packages."
 
 
 def _renovate_note(target: Target) -> str:

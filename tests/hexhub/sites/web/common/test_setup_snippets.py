@@ -97,3 +97,9 @@ async def test_the_generated_key_reads_only_the_selected_organization(hub):
     reader = Person(hub, "mara", key)
     assert (await reader.get("/repos/zeta/names")).status == 200
     assert (await reader.get("/repos/able/names")).status in (403, 404)
+
+
+def test_the_style_sheet_can_show_every_tab():
+    styles = (Path(setup_snippets.__file__).parents[1] / "static/hub.css").read_text()
+    for number, _ in enumerate(setup_snippets.tools(Target(URL, "acme")), 1):
+        assert f"input:nth-of-type({number}):checked ~ div:nth-of-type({number})" in styles

@@ -1,0 +1,61 @@
+"""Setups for projects that declare dependencies with `organization:`, as they do on hex.pm.
+
+Hex sends credentials to two URLs: that of the `hexpm` repository, and the stored API URL, where it
+exchanges keys and renews tokens during later commands. Both default to hex.pm, so every setup
+changes both before it authenticates. The commands are the same for Hex 2.0 to 2.6.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from hexhub.schema import PUBLIC
+from hexhub.snippets import commands
+from hexhub.snippets.target import Target
+
+
+def replace_hexpm(target: Target, *, with_key: bool = False) -> list[str]:
+    """The commands that make Hex use the hub in place of hex.pm."""
+    auth = f" --auth-key {target.read_key}" if with_key else ""
+    return [
+        f"mix hex.config api_url {target.url}/api",
+        f"mix hex.repo add hexpm {target.url}/repo --fetch-public-key {target.fingerprint}{auth}",
+    ]
+
+
+def sign_in(target: Target) -> str:
+    """The commands that sign a developer in, for all of their organizations."""
+    return _chain([*replace_hexpm(target), "mix hex.user auth"])
+
+
+def fetch(target: Target) -> str:
+    """The commands that fetch with an API key. Hex 2.6 keeps the authorization for 25 minutes."""
+    return _chain(_fetch_steps(target))
+
+
+def dependency(target: Target) -> str:
+    """The mix.exs entry for a package of the organization."""
+    return f'{{:{target.package}, "~> 1.0", organization: "{target.repository}"}}'
+
+
+def dockerfile(target: Target) -> str:
+    """Dockerfile steps that fetch with a build secret, and leave no credential in the layer."""
+    steps = _fetch_steps(replace(target, read_key='"$(cat /run/secrets/hub_key)"'))
+    steps.append(f"mix hex.organization deauth {target.repository}")
+    if not target.anonymous_read:
+        steps.append(f"mix hex.repo remove {PUBLIC}")
+    run = " \\\n    && ".join(steps)
+    return f"RUN {commands.INSTALL_HEX}\nRUN --mount=type=secret,id=hub_key \\\n    {run}"
+
+
+def _fetch_steps(target: Target) -> list[str]:
+    return [
+        *replace_hexpm(target, with_key=not target.anonymous_read),
+        f"mix hex.organization auth {target.repository} --key {target.read_key}",
+        "mix deps.get",
+    ]
+
+
+def _chain(steps: list[str]) -> str:
+    """Stop at the first failure, after which a credential could go to hex.pm."""
+    return " &&\n".join(steps)

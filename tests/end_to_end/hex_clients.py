@@ -1,0 +1,40 @@
+"""The installed Hex clients. scripts/test_programs.sh provides the oldest and the current one."""
+
+from __future__ import annotations
+
+import os
+import re
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests import programs
+
+NAMES = ("oldest", "current", *(["extra"] if os.environ.get("EXTRA_MIX_HOME") else []))
+"""Set EXTRA_MIX_HOME to test the client setups with another version as well."""
+
+
+@dataclass(frozen=True)
+class HexClient:
+    """A MIX_HOME with a Hex archive. Its `bin`, if any, has the matching `mix`."""
+
+    home: Path
+
+    @property
+    def version(self) -> tuple[int, ...]:
+        """The major and minor version, or nothing if Hex is not installed."""
+        for archive in self.home.glob("archives/hex-*"):
+            return tuple(map(int, re.findall(r"\d+", archive.name)[:2]))
+        return ()
+
+    @property
+    def environment(self) -> dict[str, str]:
+        return {"MIX_HOME": str(self.home), "PATH": f"{self.home / 'bin'}:{os.environ['PATH']}"}
+
+
+def require(name: str) -> HexClient:
+    """Return one of NAMES. Without it, skip the test, or fail it in CI."""
+    home = os.environ.get(f"{name.upper()}_MIX_HOME")
+    client = HexClient(Path(home or os.devnull))
+    if not client.version:
+        programs.cannot(f"the {name} Hex client is not installed: run ./scripts/test.sh")
+    return client

@@ -1,0 +1,366 @@
+"""Every mix setup on /setup works with each Hex client, lasts, and sends nothing private to hex.pm.
+
+Each setup runs the displayed commands in an empty home directory, against three nodes behind the
+generated HAProxy configuration. A proxy decrypts, records and refuses all outside requests.
+"""
+
+from __future__ import annotations
+
+import html
+import re
+import shutil
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from email.utils import parsedate_to_datetime
+from hashlib import sha256
+from pathlib import Path
+
+import pytest
+import yaml
+
+from hexhub.formats.tarball import read_metadata
+from hexhub.sites.web.common.setup_snippets import OLD_HEX_NOTE, ORGANIZATION_TAB
+from tests.deploy.test_gen_config import generated
+from tests.end_to_end import balancers, hex_clients
+from tests.end_to_end.blocking_proxy import blocking_proxy
+from tests.end_to_end.clean import Machine
+from tests.end_to_end.mix import write_project
+from tests.end_to_end.person import Person
+from tests.end_to_end.test_clocks import Clock
+from tests.end_to_end.test_mirror import mirroring
+from tests.end_to_end.test_oauth import shown_address
+from tests.end_to_end.test_trusted_publishing import JOB
+from tests.ports import free_port
+from tests.support import members
+from tests.support.issuer import issuing_beside
+from tests.support.node import PASSWORD, RunningNode
+from tests.support.packages import Requirement, mix_project, tarball
+from tests.support.processes import Started
+
+pytestmark = pytest.mark.release
+
+NO_BUSY_WAITING = {"ERL_FLAGS": "+S 1 +sbwt none +sbwtdcpu none +sbwtdio none"}
+BY_HAND, WORKLOAD = "mix: Publish", "GitHub: .*workload identity"
+STEP = re.compile(
+    r'<pre [^>]*aria-label="([^"]*)">(.*?)</pre></div>\s*(?:<p[^>]*>(.*?)</p>)?', re.S
+)
+
+
+def library(name, **requirements):
+    deps = ", ".join(
+        f'{{:{each}, "~> 1.0"' + (', organization: "acme"}' if source == "acme" else "}")
+        for each, source in requirements.items()
+    )
+    needs = {
+        each: Requirement("~> 1.0", repository=source) for each, source in requirements.items()
+    }
+    return tarball(name, "1.0.0", mix_project(name, "1.0.0", f"[{deps}]"), requirements=needs)
+
+
+MIRRORED, PUBLIC = library("soil"), library("moss", soil="hexpm")
+VAULT, LEDGER = library("vault"), library("ledger", vault="acme", soil="hexpm")
+
+
+def hexpm_lock():
+    """The mix.lock that Hex wrote while `ledger` was in a hex.pm organization."""
+
+    def needs(name, repository):
+        return f'{{:{name}, "~> 1.0", [hex: :{name}, repo: "{repository}", optional: false]}}'
+
+    def entry(name, data, repository, deps=""):
+        inner, outer = read_metadata(data).inner_checksum.hex(), sha256(data).hexdigest()
+        fields = f':hex, :{name}, "1.0.0", "{inner}", [:mix], [{deps}], "{repository}", "{outer}"'
+        return f'  "{name}": {{{fields}}},\n'
+
+    deps = f"{needs('soil', 'hexpm')}, {needs('vault', 'hexpm:acme')}"
+    entries = (
+        entry("ledger", LEDGER, "hexpm:acme", deps),
+        entry("soil", MIRRORED, "hexpm"),
+        entry("vault", VAULT, "hexpm:acme"),
+    )
+    return "%{\n" + "".join(entries) + "}\n"
+
+
+@dataclass
+class Lab:
+    """A hub, a client, and the steps that the hub's setup pages display."""
+
+    folder: Path
+    client: hex_clients.HexClient
+    stack: ExitStack
+    closed: bool
+    steps: dict[tuple[str, str], str] = field(default_factory=dict)
+    used: set[tuple[str, str]] = field(default_factory=set)
+
+    @property
+    def repositories(self):
+        """The repositories to set up. Closing the hub does not change the commands for `repo:`."""
+        return ("hexpm",) if self.closed else ("acme", "hexpm")
+
+    def start(self):
+        stack, folder, port = self.stack, self.folder, free_port()
+        self.url = f"http://127.0.0.1:{port}"
+        self.clock = Clock(folder / "clock")
+        # Reading the file for every call would take most of the test's time.
+        del self.clock.settings["FAKETIME_NO_CACHE"]
+        self.clock.settings["FAKETIME_CACHE_DURATION"] = "1"
+        self.outside = stack.enter_context(blocking_proxy(folder))
+        self.issuer = stack.enter_context(issuing_beside())
+        self.issuer.claims = JOB
+        (folder / "upstream").mkdir()
+        upstream = RunningNode(folder / "upstream", {})
+        stack.callback(upstream.stop)
+        upstream.create_user("author")
+        upstream.must_publish(MIRRORED, upstream.create_key("author", "api"))
+        (folder / "upstream.pem").write_text(upstream.public_key())
+        settings = mirroring(upstream.url, folder / "upstream.pem") | {
+            "HEXHUB_URL": self.url,
+            "HEXHUB_README_PICTURES": "false",
+            "BEHIND_PROXY": "127.0.0.1",
+            "ANONYMOUS_READ": str(not self.closed).lower(),
+        }
+        self.nodes = members.start(folder, 3, **settings, **self.clock.settings)
+        stack.callback(self.nodes.stop)
+        self.nodes.wait_until_healthy()
+        servers = (f"--node=127.0.0.1:{node.port}" for node in self.nodes)
+        self.balancer = stack.enter_context(
+            balancers.running("haproxy", generated("haproxy", *servers), folder / "balancer", port)
+        )
+        self._fill(self.nodes.leader)
+
+    def _fill(self, node):
+        node.create_user("mara")
+        node.create_organization("acme", admin="mara")
+        self.publisher = node.create_key("mara", "api", "repositories")
+        for data, repository in ((PUBLIC, None), (VAULT, "acme"), (LEDGER, "acme")):
+            node.must_publish(data, self.publisher, repository)
+        node.must_publish(library("open_core"), self.publisher)
+        node.command("issuer", "add", "ci", self.issuer.url, "--kind", "github")
+        for package in ("acme/core", "open_core"):
+            node.command(
+                "publisher", "add", package, "--issuer", "ci", "--claim", "repository=acme/core"
+            )
+        permissions = [{"domain": "repository", "resource": "acme"}]
+        self.key = node.operator("POST", "/keys", name="ci", org="acme", permissions=permissions)[
+            "secret"
+        ]
+        self.browser = Person(self.balancer)
+        self.browser.sign_in("mara", PASSWORD)
+        for repository in ("acme", "hexpm"):
+            page = self.browser.get(f"/setup?repository={repository}").body.decode()
+            for label, block, note in STEP.findall(page):
+                text = html.unescape(re.sub("<[^>]+>", "", block))
+                if OLD_HEX_NOTE in note and self.client.version < (2, 4):
+                    text = text.replace(" --no-oauth-exchange", "")
+                self.steps[repository, html.unescape(label)] = text
+
+    def advance_clock(self, hours):
+        """Move the hub's clock, and that of clients with `clock.settings`, past every token's end."""
+        self.clock.set(f"+{hours}h")
+
+        def has_advanced(node):
+            date = parsedate_to_datetime(node.request("GET", "/health/live").headers["date"])
+            return date.timestamp() - time.time() > hours * 3600 - 60
+
+        running = [node for node in self.nodes if node.runs]
+        members.until(lambda: all(map(has_advanced, running)), "the clocks have advanced")
+
+    def step(self, repository, label):
+        """The one displayed snippet whose label matches."""
+        (found,) = [key for key in self.steps if key[0] == repository and re.match(label, key[1])]
+        self.used.add(found)
+        return self.steps[found]
+
+    def machine(self, name, dependency, app="app", version="0.1.0"):
+        """An empty home directory and a project."""
+        project = write_project(self.folder / name, app, version, f"[{dependency}]")
+        if "organization:" in dependency:
+            (project / "mix.lock").write_text(hexpm_lock())
+        variables = self.client.environment | self.outside.environment | NO_BUSY_WAITING
+        return Machine(self.folder / name / "home", project, variables)
+
+    def run(self, machine, script, key=None):
+        """Run a snippet, without the step that would replace the client under test."""
+        script = re.sub(r"(?m)^(RUN )?mix local\.hex.*\n|^apt-get .*\n", "", script)
+        return machine.run(re.sub(r"\bKEY\b", key or self.key, script))
+
+    def sign_in(self, machine, script):
+        """Run a snippet that ends with `mix hex.user auth`, and respond as the developer."""
+        if self.client.version < (2, 4):
+            machine.run(f"{script} <<< $'mara\\n{PASSWORD}\\nlocal\\nlocal'")
+            return
+        with Started(
+            ["bash", "-c", script],
+            cwd=machine.directory,
+            env=machine.environment,
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.PIPE,
+            stderr=subprocess.STDOUT,
+            text=True,
+        ) as process:
+            consent = self.browser.submit(self.browser.get(shown_address(process)), "/oauth/device")
+            self.browser.submit(consent, "/oauth/device/authorize", decision="approve")
+            printed, _ = process.communicate(timeout=120)
+        assert process.returncode == 0, printed
+
+
+@dataclass
+class Build:
+    """A configured machine, and the script that it runs for every build."""
+
+    machine: Machine
+    script: str
+    packages: set[str]
+    uses_key: bool = True
+    disposable: bool = False
+    """Whether each build starts with an empty home directory, so that no token can expire in it."""
+
+    def fetch(self, lab):
+        """Fetch with empty caches, because Hex hides errors behind cached entries."""
+        home, project = self.machine.home, self.machine.directory
+        for cache in (project / "deps", home / ".hex/packages"):
+            shutil.rmtree(cache, ignore_errors=True)
+        (home / ".hex/cache.ets").unlink(missing_ok=True)
+        printed = lab.run(self.machine, self.script)
+        assert {each.name for each in (project / "deps").iterdir()} == self.packages, printed
+        if "ledger" in self.packages:
+            assert (project / "mix.lock").read_text() == hexpm_lock()
+
+
+def workflow_script(lab, machine, text):
+    """Return the commands of a CI workflow, and set the variables that its runner would set."""
+    workflow = yaml.safe_load(text)
+    (job,) = workflow.get("jobs", workflow).values()
+    step = job["steps"][-1] if "steps" in job else {"run": job["script"][0]}
+    variables = {"HUB_KEY": lab.key} if "$HUB_KEY" in text else {}
+    variables |= {name: value for name, value in step.get("env", {}).items() if name != "HUB_KEY"}
+    if "id-token: write" in text or "enable-openid-connect" in text:
+        variables["ACTIONS_ID_TOKEN_REQUEST_URL"] = f"{lab.issuer.url}/job-token?v=1"
+        variables["ACTIONS_ID_TOKEN_REQUEST_TOKEN"] = "of this job"
+    for name, token in job.get("id_tokens", {}).items():
+        variables[name] = lab.issuer.sign(token["aud"], jti=str(machine.home), **JOB)
+    machine.environment |= variables
+    return step["run"].replace("mix test", "")
+
+
+def docker_script(lab, machine, text):
+    """Translate a Dockerfile, and check that its layer keeps no key or token."""
+    secret = lab.folder / f"{machine.home.parent.name}.secret"
+    secret.write_text(lab.key)
+    text = re.sub(r"(?m)^ADD (\S+) (\S+)", r"curl -fsSo \2 \1", text.partition("\n")[2])
+    text = re.sub(r"(?m)^RUN (--mount=\S+)?", "", text).replace("/run/secrets/hub_key", str(secret))
+    return f"{text} && ! grep -rE '{lab.key}|access_token' ~"
+
+
+def fetching_setups(lab):
+    """Yield a function for each setup, which configures a machine and returns its build."""
+
+    def ci(name, repository, label, dependency, packages, translate=None):
+        def configure():
+            machine, text = lab.machine(name, dependency), lab.step(repository, label)
+            if translate is None:
+                return Build(machine, text, packages)
+            return Build(machine, translate(lab, machine, text), packages, disposable=True)
+
+        return configure
+
+    def developer(name, repository, label, dependency, packages):
+        def configure():
+            machine, text = lab.machine(name, dependency), lab.step(repository, label)
+            signs_in = "hex.user auth" in text
+            (lab.sign_in if signs_in else lab.run)(machine, text)
+            return Build(machine, "mix deps.get", packages, uses_key=not signs_in)
+
+        return configure
+
+    def mirror():
+        machine = lab.machine("mirror", '{:soil, "~> 1.0"}')
+        # The mock upstream cannot sign with the key of hex.pm.
+        machine.run(f"mix hex.repo set hexpm --public-key {lab.folder}/upstream.pem")
+        return Build(machine, lab.step("hexpm", "Transparent mirror") + "\nmix deps.get", {"soil"})
+
+    examples = {"acme": ("vault", {"vault"}), "hexpm": ("moss", {"moss", "soil"})}
+    for repository in lab.repositories:
+        package, packages = examples[repository]
+        project = lab.step(repository, "mix: Add a dep").replace("my_package", package), packages
+        yield developer(f"{repository}-mix", repository, "mix: Add the repository", *project)
+        yield ci(f"{repository}-docker", repository, "Docker:", *project, docker_script)
+        for tab in ("GitHub", "GitLab"):
+            yield ci(f"{repository}-{tab}", repository, f"{tab}: Fetch", *project, workflow_script)
+    tab = re.escape(ORGANIZATION_TAB)
+    dependency = lab.step("acme", f"{tab}: Keep").replace("my_package", "ledger")
+    project = dependency, {"ledger", "vault", "soil"}
+    yield developer("sign-in", "acme", f"{tab}: Developers", *project)
+    yield ci("organization-ci", "acme", f"{tab}: CI", *project)
+    yield ci("organization-docker", "acme", f"{tab}: Docker", *project, docker_script)
+    if not lab.closed:
+        yield mirror
+
+
+def publishing_setups(lab):
+    """Yield the repository, label and a new version for each displayed way to publish."""
+    labels = [BY_HAND, *(f"{tab}: .*stored secret" for tab in ("GitHub", "GitLab", "Forgejo"))]
+    for repository in lab.repositories:
+        for number, label in enumerate(labels if lab.closed else [*labels, WORKLOAD], 1):
+            lab.step(repository, label)
+            if label != WORKLOAD or lab.client.version >= (2, 6):
+                yield repository, label, f"1.{number}.0"
+
+
+def publish(lab, repository, label, version):
+    """Publish a release with its documentation. A CI job first fetches a dependency."""
+    text, app, dependency = lab.step(repository, label), "open_core", '{:moss, "~> 1.0"}'
+    if repository == "acme":
+        source = "organization" if label == WORKLOAD else "repo"
+        app, dependency = "core", f'{{:vault, "~> 1.0", {source}: "acme"}}'
+    machine = lab.machine(f"{app}-{version}", "" if label == BY_HAND else dependency, app, version)
+    if label == BY_HAND:
+        lab.run(machine, text, lab.publisher)
+    else:
+        lab.run(machine, workflow_script(lab, machine, text))
+    path = f"/api/repos/{repository}/packages/{app}/releases/{version}"
+    release = lab.balancer.request("GET", path, key=lab.publisher).json()
+    assert release["has_docs"], label
+    assert release["provenance"]["kind"] == ("key" if label == BY_HAND else "ci"), label
+    assert label != WORKLOAD or not re.search(r"curl|KEY", text)
+
+
+def in_parallel(function, items):
+    with ThreadPoolExecutor(2) as pool:
+        return list(pool.map(function, items))
+
+
+@pytest.mark.parametrize("hub", ["open", "closed"])
+@pytest.mark.parametrize("client", hex_clients.NAMES)
+def test_every_documented_setup(client, hub, tmp_path):
+    with ExitStack() as stack:
+        lab = Lab(tmp_path, hex_clients.require(client), stack, closed=hub == "closed")
+        lab.start()
+
+        builds = in_parallel(lambda configure: configure(), fetching_setups(lab))
+        in_parallel(lambda build: build.fetch(lab), builds)
+        in_parallel(lambda setup: publish(lab, *setup), publishing_setups(lab))
+        displayed = {key for key, text in lab.steps.items() if re.search(r"\bmix [hd]", text)}
+        assert {key for key in displayed if key[0] in lab.repositories} <= lab.used
+        assert lab.outside.possible_leaks() == []
+
+        # Every token has expired, on the clocks of both the hub and the clients.
+        lab.advance_clock(1)
+        builds = [each for each in builds if not each.disposable]
+        for build in builds:
+            build.machine.environment |= lab.clock.settings
+        in_parallel(lambda build: build.fetch(lab), builds)
+        assert lab.outside.possible_leaks() == []
+
+        # Builds with an API key continue without a quorum, and need new tokens again.
+        survivor, *others = lab.nodes
+        for node in others:
+            node.stop()
+        members.until(lambda: not survivor.state()["quorum"], "the quorum is lost")
+        lab.advance_clock(2)
+        in_parallel(lambda build: build.fetch(lab), [each for each in builds if each.uses_key])
+        assert lab.outside.possible_leaks() == []
+        assert not any("Traceback" in node.log_text() for node in lab.nodes)
