@@ -14,12 +14,11 @@ from hexhub.snippets import commands
 from hexhub.snippets.target import Target
 
 
-def replace_hexpm(target: Target, *, with_key: bool = False) -> list[str]:
+def replace_hexpm(target: Target) -> list[str]:
     """The commands that make Hex use the hub in place of hex.pm."""
-    auth = f" --auth-key {target.read_key}" if with_key else ""
     return [
         f"mix hex.config api_url {target.url}/api",
-        f"mix hex.repo add hexpm {target.url}/repo --fetch-public-key {target.fingerprint}{auth}",
+        f"mix hex.repo add hexpm {target.url}/repo --fetch-public-key {target.fingerprint}",
     ]
 
 
@@ -49,8 +48,11 @@ def dockerfile(target: Target) -> str:
 
 
 def _fetch_steps(target: Target) -> list[str]:
+    # A separate command, because Hex 2.6 fails on `hex.repo add hexpm` with both options.
+    public_access = f"mix hex.repo set hexpm --auth-key {target.read_key}"
     return [
-        *replace_hexpm(target, with_key=not target.anonymous_read),
+        *replace_hexpm(target),
+        *([] if target.anonymous_read else [public_access]),
         f"mix hex.organization auth {target.repository} --key {target.read_key}",
         "mix deps.get",
     ]

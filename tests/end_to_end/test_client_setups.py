@@ -223,7 +223,8 @@ class Build:
         home, project = self.machine.home, self.machine.directory
         for cache in (project / "deps", home / ".hex/packages"):
             shutil.rmtree(cache, ignore_errors=True)
-        (home / ".hex/cache.ets").unlink(missing_ok=True)
+        for registry in home.glob(".hex/cache.*"):
+            registry.unlink()
         printed = lab.run(self.machine, self.script)
         assert {each.name for each in (project / "deps").iterdir()} == self.packages, printed
         if "ledger" in self.packages:

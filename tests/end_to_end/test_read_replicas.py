@@ -223,6 +223,8 @@ def test_a_distant_replica_fails_no_cached_read_when_its_link_stalls(stack, tmp_
     with replica.partitioned():
         while replica.state()["leader"]:
             assert cluster.fetch(replica, "inner").status == 200
+        check = "/api/auth?domain=repository&resource=acme"  # mix hex.organization auth
+        assert replica.request("GET", check, key=cluster.key).status == 200
         token = exchange(replica, cluster.key)
         assert cluster.fetch(replica, "inner", token).status == 200
         assert b"cannot reach a voter" in cluster.fetch(replica, "uncached").body
