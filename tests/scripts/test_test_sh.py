@@ -18,7 +18,7 @@ def checkout(tmp_path: Path) -> Checkout:
     copy.put_on_path("python3.11")
     for program in ("rebar3", "chromium", "nginx", "haproxy", "caddy", "faketime"):
         copy.put_on_path(program)
-    for program in ("curl", "git", "jq", "groff", "systemd-analyze"):
+    for program in ("curl", "git", "jq", "npm", "groff", "systemd-analyze"):
         copy.put_on_path(program)
     return copy
 
