@@ -71,8 +71,12 @@ install_mix() {
   export OLDEST_MIX_HOME="$PROGRAMS_DIR/mix" CURRENT_MIX_HOME="$PROGRAMS_DIR/mix-current"
   local own=false each found=()
   (cd / && HEX_OFFLINE=1 mix hex.info) </dev/null >/dev/null 2>&1 && own=true
-  [ -d "$OLDEST_MIX_HOME/archives" ] || install_oldest_hex "$OLDEST_MIX_HOME" || true
-  [ -d "$CURRENT_MIX_HOME/archives" ] || install_current_hex "$CURRENT_MIX_HOME" || true
+  mkdir -p "$PROGRAMS_DIR"
+  {
+    ! command -v flock >/dev/null || flock 9 # several checkouts may share PROGRAMS_DIR
+    [ -d "$OLDEST_MIX_HOME/archives" ] || install_oldest_hex "$OLDEST_MIX_HOME" || true
+    [ -d "$CURRENT_MIX_HOME/archives" ] || install_current_hex "$CURRENT_MIX_HOME" || true
+  } 9>"$PROGRAMS_DIR/mix.lock"
   if [ $own = false ] && [ -d "$OLDEST_MIX_HOME/archives" ]; then
     export PATH="$OLDEST_MIX_HOME/bin:$PATH" MIX_HOME="$OLDEST_MIX_HOME"
   fi
