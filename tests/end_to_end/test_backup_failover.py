@@ -43,8 +43,7 @@ def test_every_backup_stays_intact(tmp_path):
         for each in cluster:
             stack.callback(each.kill)
         cluster.wait_until_healthy()
-        leader = cluster.leader
-        node = cluster.others(leader)[0]
+        node = cluster.others(cluster.leader)[0]
 
         def listed():
             return node.operator("GET", "/backups")["backups"]
@@ -57,6 +56,8 @@ def test_every_backup_stays_intact(tmp_path):
         node.create_user("mara")
         node.must_publish(stalling, node.create_key("mara", "api"))
         assert proxy.stalled.wait(PATIENCE_S)
+        leader = cluster.leader  # a busy machine may have caused an election
+        node = cluster.others(leader)[0]
         leader.process.send_signal(signal.SIGSTOP)
         proxy.marker, before = b"nothing stalls", listed()
         until(lambda: listed() != before, "the next leader takes over", 300)
