@@ -1,5 +1,10 @@
 """Runs one seed: a random sequence of steps, with the invariants checked after each."""
 
+import shutil
+import tempfile
+import time
+import traceback
+from pathlib import Path
 from random import Random
 
 from tests.operator_model import data_steps, membership_steps
@@ -51,4 +56,19 @@ def run(seed, folder):
         raise
     finally:
         site.close()
+    return steps
+
+
+def run_and_report(seed):
+    """Return the seed's steps, or None if it failed. A failed seed's directory is retained."""
+    folder, started = Path(tempfile.mkdtemp(prefix=f"seed{seed}-")), time.monotonic()
+    try:
+        steps = run(seed, folder)
+    except Exception:
+        print(f"seed {seed} FAILED\n{traceback.format_exc()}", flush=True)
+        return None
+    shutil.rmtree(folder)
+    print(
+        f"seed {seed} passed in {time.monotonic() - started:.0f} s: {' '.join(steps)}", flush=True
+    )
     return steps
