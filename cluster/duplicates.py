@@ -125,9 +125,7 @@ class Duplicates:
     def _record(self, peer: Hello) -> None:
         name, address = name_of(peer.member), format_address(peer.address)
         if address not in self.reported:
-            log.error(
-                "rejected %s at %s: it runs on a copy of the data of %s", peer.name, address, name
-            )
+            log.error("rejected the node at %s: it runs on a copy of the data of %s", address, name)
         self._copies[peer.address] = name, time.monotonic()
 
     def _on_rejected(self) -> None:
@@ -155,7 +153,7 @@ async def detect_copy(opened: OpenData, streams: Streams, book: AddressBook, own
         found = await _greet(streams, book.addresses.get(member), MEMBERS)
         if found is not None and found.member == member and found.process != own.process:
             return _duplicate_reason(member)
-        # The ID has the name that it was created with, and a single node may have changed it since.
+        # A member that was renamed under an older release has its first name in its ID.
         if last_name is not None and own.name not in (last_name, name_of(member)):
             return (
                 f"its data belongs to the member {last_name}, and a member of a multi-node cluster "

@@ -27,6 +27,7 @@ from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
+from cluster.configuration import name_of
 from cluster.errors import DECODE_ERRORS, LinkRefused
 
 PROTOCOL: Final = 1
@@ -268,7 +269,8 @@ async def _read_hello(link: Link) -> Hello:
             f"{hello.name} speaks protocol {hello.protocol} (version {hello.version}), this node "
             f"{PROTOCOL}: run the same version on both"
         )
-    return hello
+    # Members address each other by the name in the ID. Older releases let NODE_NAME differ from it.
+    return msgspec.structs.replace(hello, name=name_of(hello.member) or hello.name)
 
 
 async def _connect(

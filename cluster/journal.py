@@ -106,6 +106,14 @@ class Journal:
         self.rebase(self.last_index, identity.members, NO_NON_VOTERS)
         self.setCurrentTerm(self._term, None)
 
+    def rename_sole_member(self, member: str) -> None:
+        """Change the ID of the only member, within the same cluster; durable."""
+        _, non_voters = self.configuration_at(self.last_index).to_stored()
+        self.rebase(self.last_index, (member,), non_voters)
+        self._update_identity(
+            msgspec.structs.replace(self.identity, member=member, members=(member,))
+        )
+
     def raise_format(self) -> None:
         """Raise the format before anything is written that older programs would misread; durable."""
         if self.identity.format < FORMAT:

@@ -356,7 +356,7 @@ class Membership:
             case Knock(index) if peer is not None:
                 return await self._add_member(peer, index)
             case Remove():
-                return await self._remove(raft, request)
+                return await self._remove(raft, request, peer)
             case Transfer(name):
                 return await self._transfer(name)
         return No("unexpected request")
@@ -521,11 +521,12 @@ class Membership:
             kind = ADD_REPLICA if replica else ADD
             return await self._change(raft, MemberChange(kind, member, *address))
 
-    async def _remove(self, raft: Raft, request: Remove) -> Reply:
+    async def _remove(self, raft: Raft, request: Remove, peer: Hello | None = None) -> Reply:
         # An expired replica may share the name of a member.
         while (configuration := await _committed_configuration(raft)) is not None:
             found = _named(configuration.tracked, request.name)
-            if not found:
+            # A node that was never added must not remove the member whose name it shares.
+            if not found or (peer and peer.name == request.name and peer.member not in found):
                 return Done()
             member = min(found, key=lambda each: each in configuration.voters)
             if raft.alone and member == raft.member:

@@ -335,17 +335,21 @@ class Node:
 
     async def check_departure(self, name: str, action: str = "remove") -> None:
         """Raise NotJoined or NoLeader unless a majority of the other voters responds."""
-        await self._require_membership().check_departure(self.raft, name, action)
+        await self._require_membership().check_departure(self.raft, self._member_name(name), action)
 
     async def promote(self, name: str, *, voters: frozenset[str] | None = None) -> None:
         """Turn a replica that has caught up into a voter. Raises the errors of `remove`."""
-        await self._require_membership().set_role(name, replica=False, voters=voters)
+        await self._require_membership().set_role(
+            self._member_name(name), replica=False, voters=voters
+        )
         with suppress(NoLeader):  # the change is committed
             await self.store.barrier()
 
     async def demote(self, name: str, *, voters: frozenset[str] | None = None) -> None:
         """Turn a voter into a replica. A leader steps down first. Raises the errors of `remove`."""
-        await self._require_membership().set_role(name, replica=True, voters=voters)
+        await self._require_membership().set_role(
+            self._member_name(name), replica=True, voters=voters
+        )
         with suppress(NoLeader):  # the change is committed
             await self.store.barrier()
 
@@ -379,7 +383,7 @@ class Node:
         if self.raft.alone:
             raise NotJoined(f"{self.settings.name} is the only member of its cluster")
         if not self.removed:
-            await self._require_membership().remove(self.settings.name, voters=voters)
+            await self._require_membership().remove(name_of(self.raft.member), voters=voters)
         self._left = True
         self._mark_removed()
 
@@ -506,7 +510,13 @@ class Node:
         """
         if self.raft.alone and name in (None, self.settings.name):
             raise NotJoined(f"{self.settings.name} is the only member of its cluster")
-        await self._require_membership().transfer(name)
+        await self._require_membership().transfer(name and self._member_name(name))
+
+    def _member_name(self, name: str) -> str:
+        """The name by which the cluster knows a node. Older releases let a member change its own."""
+        if name != self.settings.name or self._opened is None:
+            return name
+        return name_of(self._opened.journal.identity.member)
 
     def _require_membership(self) -> Membership:
         if self._membership is None:
@@ -734,7 +744,9 @@ class Node:
         former = markers.read(settings.directory, markers.FORMER_MEMBER)
         self.removed = former == raft.member or (self.removed and not raft.standing)
         self.former_member = self.removed or former is not None
-        raft.abstains = self._resync is not None and self._resync.identity.member == raft.member
+        if self._resync is not None:  # in another cluster, it has never acknowledged an entry
+            before, identity = self._resync.identity, opened.journal.identity
+            raft.abstains = (before.cluster, before.member) == (identity.cluster, identity.member)
         self._raft = raft
         store.attach(raft, opened.state)
         if self._streams is not None:

@@ -19,7 +19,7 @@ import msgspec
 
 from cluster import damaged_tables, log_entries, markers, snapshots as snapshot_files
 from cluster.compaction import read_batch
-from cluster.configuration import NO_NON_VOTERS, Configuration
+from cluster.configuration import FORGET, NO_NON_VOTERS, Configuration
 from cluster.disk import DATA, Log, State
 from cluster.errors import Damaged, DataInUse, SchemaTooNew
 from cluster.files import copy_file, remove_tree, rename_durably, replace_file, sync_directory
@@ -235,6 +235,7 @@ def reconcile(
             _replay_committed(journal, state)
             journal.commit_floor = state.applied[0]
             journal.check_writable()
+            _adopt_name(journal, meta, directory, name)
             snapshots = Snapshots(directory / SNAPSHOTS, state, journal, room=room)
         except BaseException:
             state.close()
@@ -312,6 +313,21 @@ def _begin(journal: Journal, state: State, meta: Meta | None, directory: Path, n
             "The node cannot start without it: restore a snapshot into an empty directory"
         )
     journal.begin(FIRST, _identity(name))
+
+
+def _adopt_name(journal: Journal, meta: Meta | None, directory: Path, name: str) -> None:
+    """Put a single node's current name into its ID, by which later members will address it."""
+    former = journal.identity.member
+    member = f"{former.partition('/')[0]}/{name}"
+    if member == former or journal.configuration_at(journal.last_index).tracked != {former}:
+        return
+    if any(change.kind == FORGET for change in journal.changes.values()):
+        return  # that replica may return and catch up from the log, which contains no renames
+    if meta is not None:
+        members = tuple(member if each == former else each for each in meta.members)
+        renamed = msgspec.structs.replace(meta, members=members)
+        replace_file(directory / SNAPSHOTS / snapshot_files.META, msgspec.msgpack.encode(renamed))
+    journal.rename_sole_member(member)
 
 
 def _identity(name: str) -> Identity:

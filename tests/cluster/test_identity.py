@@ -9,8 +9,18 @@ from typing import Any
 
 import pytest
 
-from cluster import LinkRefused, Node, NoLeader, node as node_module, recover, restore, resync
+from cluster import (
+    LinkRefused,
+    Node,
+    NoLeader,
+    markers,
+    node as node_module,
+    recover,
+    restore,
+    resync,
+)
 from cluster.connection_manager import ADDRESSES, AddressBook
+from cluster.membership import SERVICE as MEMBERS
 from cluster.raft_connections import RaftConnection
 from cluster.streams import RAFT
 from tests.cluster.members import Members, Seen, until, written
@@ -310,3 +320,41 @@ async def test_a_replica_whose_name_was_reused_reports_it(members):
     await until(lambda: "a member named r already exists" in old.rejoin_refusal)
     await new.close()
     await until(lambda: old.lease_valid() and not old.rejoin_refusal)
+
+
+async def test_a_renamed_single_node_forms_a_cluster_under_its_new_name(members):
+    first = await members.open("first")
+    await put(first, "one")
+    await first.snapshot()
+    await first.close()
+    a = await members.open("a", directory=members.root / "first")
+    b = await members.join("b", a)
+    assert [each.name for each in b.members()] == ["b", "a"]
+    await a.leave()
+    await put(b, "two")
+    assert ([each.name for each in b.members()], names(b)) == (["b"], {"one", "two"})
+
+
+async def test_a_member_that_an_older_release_let_change_its_name_is_reached_and_leaves(members):
+    a = await members.open("a")
+    await (await members.join("b", a)).close()
+    (members.root / "b" / markers.NAME).unlink()
+    b = await members.open("renamed", directory=members.root / "b")
+    await put(b, "one")
+    async with a.streams.meet("b", MEMBERS) as (peer, _, _):
+        assert peer.name == "b"  # objects are sent only to the member with the expected name
+    await b.leave()
+    await put(a, "two")
+    assert [each.name for each in a.members()] == ["a"]
+
+
+async def test_a_node_that_was_never_added_leaves_without_its_namesake(members):
+    a = await members.open("a")
+    late = await members.open("b", directory=members.root / "late")
+    await late.join(a.address)
+    await late.close()
+    members.nodes["member"] = await members.join("b", a)
+    late = await members.open("b", directory=members.root / "late")
+    await until(lambda: "a member named b already exists" in late.waits_for)
+    await late.leave()
+    assert [each.name for each in a.members()] == ["a", "b"]
