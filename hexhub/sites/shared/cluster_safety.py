@@ -47,6 +47,8 @@ async def _require_safe(hub: Hub, wait_s: float) -> list[LostObject]:
     await _require_voters(hub, index)
     if not isinstance(hub.storage, PeerStorage):
         return []
+    if await hub.storage.reachability.delays_writes():
+        raise Unavailable(f"another voter cannot connect to {node.settings.name} yet")
     names = sorted(member.name for member in node.voters())
     copy = ObjectCopy(
         inventory=hub.storage.inventory, members=node.members, targets=names, copies=len(names)

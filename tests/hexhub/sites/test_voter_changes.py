@@ -15,7 +15,7 @@ from hexhub.errors import StateConflict, Unavailable
 from hexhub.node import app
 from hexhub.schema import AuditRecord, CachedFile
 from hexhub.sites.shared import cluster_changes, cluster_objects, cluster_safety
-from hexhub.storage import backfill, peers
+from hexhub.storage import backfill, peers, reachability
 from tests.hexhub import hubs
 from tests.hexhub.packages import package
 from tests.ports import free_ports
@@ -241,6 +241,14 @@ async def test_status_is_safe_only_when_every_voter_has_every_object(cluster):
     cluster.unblock()
     assert (await cluster.admin.get("/api/admin/cluster/safety?wait=120")).value["safe"]
     assert await lacks(second, cluster.old) == []
+
+
+async def test_status_is_not_safe_on_a_voter_that_cannot_receive_objects(cluster):
+    cluster.unblock()
+    cluster.first.hub.node.streams.serve(reachability.SERVICE, AsyncMock())  # never confirms
+    second = await cluster.add("hub2")
+    result = await cluster_safety.check(second.hub, 120)
+    assert result["waits_for"] == "another voter cannot connect to hub2 yet"
 
 
 async def test_the_first_run_link_works_on_every_member(tmp_path):
