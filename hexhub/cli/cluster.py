@@ -10,7 +10,13 @@ import click
 
 from hexhub.cli.checks_identity import identity_findings
 from hexhub.cli.cluster_state import REJOIN, read_any_state, read_state
-from hexhub.cli.cluster_waiting import print_lost, request_change, request_removal, wait_until_safe
+from hexhub.cli.cluster_waiting import (
+    print_lost,
+    request_change,
+    request_removal,
+    wait_until_safe,
+    warn_if_not_copied,
+)
 from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
@@ -158,6 +164,7 @@ def leave(options: Options, skip_copy: bool, as_json: bool) -> None:
     Objects are first copied to a majority of the remaining voters, which must respond.
     """
     value = request_removal(options, None, skip_copy=skip_copy)
+    warn_if_not_copied(value)
     print_lost(value)
     # A former member cannot be reached through the hub.
     if not options.is_remote and not _reopens(options, cleared="removed"):
@@ -234,6 +241,7 @@ def show_removal(value: dict[str, Any], as_json: bool, name: str) -> None:
     """Print the result of `cluster remove`. Raises Failed if the member remains."""
     if pending := value.get("pending_objects"):
         raise Failed(f"{name} is still a member, with {pending} objects to copy: run it again", 6)
+    warn_if_not_copied(value)
     print_lost(value)
     show(value, as_json, f"{name} is no longer a member")
 

@@ -118,6 +118,17 @@ def _check_safety(options: Options, wait_s: int) -> dict[str, Any]:
         return {"safe": False, "waits_for": reason}  # the load balancer may choose another node
 
 
+def warn_if_not_copied(value: Mapping[str, Any]) -> None:
+    """Warn after a removal by an older node, which reports success without copying objects."""
+    if "lost" not in value:
+        click.echo(
+            "Warning: the node that ran this command is older than 0.4.0, and copied no objects. "
+            "With local storage, keep the former member's data until `hexhub storage verify` "
+            "succeeds on a remaining voter.",
+            err=True,
+        )
+
+
 def print_lost(value: Mapping[str, Any]) -> bool:
     """List the objects that no member stores. Return whether a hosted release is among them."""
     lost = value.get("lost", ())
