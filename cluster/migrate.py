@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import secrets
 from collections.abc import Awaitable, Callable, Iterator
+from typing import Any
 
 import msgspec
 
@@ -13,13 +14,14 @@ from cluster.disk import State
 from cluster.errors import Conflict, SchemaTooNew
 from cluster.state_machine import Outcome
 from cluster.store import DEADLINE_SECONDS, Store
-from cluster.table import SEPARATOR, Schema, after
+from cluster.table import SEPARATOR, Schema, Table, after
 from cluster.view import Transaction
 
 PART_BYTES_MAX = 512 * 1024
 ATTEMPTS_MAX = 10
 
 _encode_shape = msgspec.msgpack.Encoder(order="sorted").encode
+_decode_shape = msgspec.msgpack.Decoder(dict[str, dict[str, list[str]]]).decode
 
 
 def check_schema_supported(stored: int, schema: Schema) -> None:
@@ -37,7 +39,7 @@ def pending_steps(
     """The schema numbers to migrate to, and the tables whose indexes must be rebuilt."""
     if not stored:
         return (), ()
-    before = msgspec.msgpack.decode(shape, type=dict[str, dict[str, list[str]]])
+    before = _decode_shape(shape)
     now = schema.shape
     numbers = tuple(n for n in range(stored + 1, schema.number + 1) if n in schema.migrations)
     return numbers, tuple(
@@ -75,11 +77,14 @@ def _convert(
     state: State, schema: Schema
 ) -> tuple[tuple[log_entries.Write, ...], tuple[log_entries.Range, ...]]:
     """The writes of the migration, and the revision of every table that it used."""
-    numbers, indexed = pending_steps(*state.read_schema(), schema)
+    stored, shape = state.read_schema()
+    numbers, indexed = pending_steps(stored, shape, schema)
     with Transaction(state.read, schema) as tx:
         for number in numbers:
             schema.migrations[number](tx)
-        _reindex(tx, schema, indexed)
+        for table in schema:
+            if table.name in indexed:
+                _reindex(tx, table, _decode_shape(shape).get(table.name, {}))
         # Whole tables, because a list of all rows that were read may not fit into one entry.
         used = {key.partition(SEPARATOR)[0].partition(b".")[0].decode() for key in tx.used_keys()}
         return tx.writes(), tuple(
@@ -89,11 +94,14 @@ def _convert(
         )
 
 
-def _reindex(tx: Transaction, schema: Schema, indexed: tuple[str, ...]) -> None:
-    for table in schema:
-        if table.name in indexed:
-            for record in tx.scan(table.record):
-                tx.put(record)
+def _reindex(tx: Transaction, table: Table[Any], before: dict[str, list[str]]) -> None:
+    """Rewrite a table's rows. If indexes were only added, rows that they omit stay unchanged."""
+    now = {name: list(index.attributes) for name, index in table.indexes.items()}
+    only_added = all(now.get(name) == attributes for name, attributes in before.items())
+    added = [index for name, index in table.indexes.items() if name not in before]
+    for record in tx.scan(table.record):
+        if not only_added or any(any(index.keys_of(record, b"")) for index in added):
+            tx.put(record)
 
 
 async def _propose(

@@ -132,7 +132,7 @@ class Provenance(Value, kw_only=True):
     started_by_email: str | None = None
 
 
-@schema.table("keys", key=("lookup",), indexes={"owner": ("owner", "name")})
+@schema.table("keys", key=("lookup",), indexes={"owner": ("owner", "name"), "grant": ("grantor",)})
 class Key(Record, kw_only=True):
     """An API key. Only a keyed hash of the secret is stored, split into lookup and verifier.
 
@@ -164,6 +164,14 @@ class Key(Record, kw_only=True):
         """
         end = self.revoke_at
         return end is not None and (end <= now or end <= self.updated_at)
+
+    @property
+    def grantor(self) -> str | None:
+        """The user who created this key for another owner. None for a revoked key or a CI job's."""
+        creator = self.made_by or ""
+        delegated = creator.startswith("user:") and creator != self.owner
+        active = self.provenance is None and not self.revoked(self.updated_at)
+        return creator if delegated and active else None
 
 
 @schema.table("key_uses", key=("lookup",))

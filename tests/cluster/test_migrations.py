@@ -173,6 +173,23 @@ async def test_a_new_index_lists_the_old_rows(open_node: OpenNode) -> None:
         assert [person.name for person in view.find(PersonNow, "mail")] == ["ann", "ann"]
 
 
+async def test_a_new_index_rewrites_only_the_rows_that_it_lists(open_node: OpenNode) -> None:
+    sparse = Schema(number=2)
+
+    @sparse.table("people", key=("name",), indexes={"ann": ("if_ann",)})
+    class Sparse(PersonWas, kw_only=True):
+        @property
+        def if_ann(self) -> str | None:
+            return self.name if self.name.lower() == "ann" else None
+
+    await old_rows(open_node)
+    node = await open_node(sparse)
+    with node.store.view() as view:
+        (listed,) = view.find(Sparse, "ann")
+        (omitted,) = (row for row in view.scan(Sparse) if row != listed)
+        assert view.revision(Sparse, omitted.name) < view.revision(Sparse, listed.name)
+
+
 async def test_a_plan_says_what_the_next_start_would_do(
     open_node: OpenNode, tmp_path: Path
 ) -> None:

@@ -6,7 +6,7 @@ rejects a stored secret that is missing from it.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
 from enum import Enum, auto
@@ -15,8 +15,8 @@ from typing import Any, TypeAlias
 from cluster import View
 from hexhub.domain.accounts import grants
 from hexhub.domain.accounts.grants import HUB, Grant
-from hexhub.domain.core import scim_token
-from hexhub.schema import PUBLIC, Hook, Invitation, Key, Link, OauthClient, Publisher
+from hexhub.domain.core import cluster_version, scim_token
+from hexhub.schema import PUBLIC, Hook, Invitation, Key, Link, Membership, OauthClient, Publisher
 
 
 class OnOffboarding(Enum):
@@ -36,16 +36,25 @@ Found: TypeAlias = Iterator[tuple[Grant, Any]]
 
 
 @dataclass(frozen=True, slots=True)
+class Query:
+    """Selects the active grants of one creator or all, in one organization or all."""
+
+    now: datetime
+    username: str | None = None
+    organization: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class GrantKind:
     """`secrets` and `creator` are `table.field`, or `settings.NAME`.
 
-    `find` lists the grants, and may skip those outside the organization that it is given.
+    `find` lists the grants, and may skip those that the query excludes.
     """
 
     secrets: tuple[str, ...]
     creator: str
     on_offboarding: OnOffboarding
-    find: Callable[[View, datetime, str | None], Found] | None = None
+    find: Callable[[View, Query], Found] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,49 +66,61 @@ class Entry:
     row: Any
 
 
-def _keys(view: View, now: datetime, organization: str | None) -> Found:
+def _keys(view: View, query: Query) -> Found:
     """Organization keys, and personal keys that an administrator created for another user."""
-    rows = view.find(Key, "owner", f"org:{organization}") if organization else view.scan(Key)
-    for key in rows:
-        if key.provenance is not None or key.revoked(now):  # a job's key depends on its publisher
-            continue
-        creator = key.made_by or ""
-        if key.owner.startswith("org:") or (creator.startswith("user:") and creator != key.owner):
+    for key in _candidate_keys(view, query):
+        if key.provenance is not None or key.revoked(query.now):
+            continue  # a job's key depends on its publisher
+        if key.owner.startswith("org:") or key.grantor is not None:
             yield grants.from_key(key), key
 
 
-def _publishers(view: View, now: datetime, organization: str | None) -> Found:
-    scopes = ((organization,), (PUBLIC,)) if organization else ((),)
+def _candidate_keys(view: View, query: Query) -> Iterable[Key]:
+    """Offboarding reads an index: CI jobs leave many keys, and each new one would be a conflict."""
+    if query.username is None:
+        return view.scan(Key)
+    found = {key.lookup: key for key in view.find(Key, "grant", f"user:{query.username}")}
+    if not cluster_version.all_members_run(view, "0.4.0"):  # the index lacks older members' keys
+        joined = (row.organization for row in view.find(Membership, "user", query.username))
+        for name in (query.organization,) if query.organization else joined:
+            found |= {key.lookup: key for key in view.find(Key, "owner", f"org:{name}")}
+    return sorted(found.values(), key=lambda key: (key.owner, key.name))
+
+
+def _publishers(view: View, query: Query) -> Found:
+    scopes = ((query.organization,), (PUBLIC,)) if query.organization else ((),)
     rows = (row for scope in scopes for row in view.scan(Publisher, *scope))
     return ((grants.from_publisher(view, row), row) for row in rows)
 
 
-def _webhooks(view: View, now: datetime, organization: str | None) -> Found:
-    rows = view.scan(Hook, organization) if organization else view.scan(Hook)
+def _webhooks(view: View, query: Query) -> Found:
+    rows = view.scan(Hook, query.organization) if query.organization else view.scan(Hook)
     return ((grants.from_webhook(view, row), row) for row in rows)
 
 
-def _invitations(view: View, now: datetime, organization: str | None) -> Found:
-    rows = view.scan(Invitation, organization) if organization else view.scan(Invitation)
+def _invitations(view: View, query: Query) -> Found:
+    rows = (
+        view.scan(Invitation, query.organization) if query.organization else view.scan(Invitation)
+    )
     return ((grants.from_invitation(view, row), row) for row in rows)
 
 
-def _password_links(view: View, now: datetime, organization: str | None) -> Found:
-    for row in () if organization else view.scan(Link):
-        if row.created_by and row.created_at and row.expires_at > now:
+def _password_links(view: View, query: Query) -> Found:
+    for row in () if query.organization else view.scan(Link):
+        if row.created_by and row.created_at and row.expires_at > query.now:
             command = f"hexhub user sign-out {row.username}"
             name = f"for {row.username}"
             yield Grant("password link", HUB, name, row.created_by, row.created_at, command), row
 
 
-def _scim_token(view: View, now: datetime, organization: str | None) -> Found:
-    if not organization and (row := scim_token.current(view)) is not None:
+def _scim_token(view: View, query: Query) -> Found:
+    if not query.organization and (row := scim_token.current(view)) is not None:
         command = "hexhub sso scim-token"
         yield Grant("token", HUB, "SCIM", row.created_by, row.created_at, command), row
 
 
-def _oauth_clients(view: View, now: datetime, organization: str | None) -> Found:
-    for row in () if organization else view.scan(OauthClient):
+def _oauth_clients(view: View, query: Query) -> Found:
+    for row in () if query.organization else view.scan(OauthClient):
         command = f"hexhub client remove {row.client_id}"
         created_at = row.created_at or scim_token.UNKNOWN_TIME
         yield Grant("OAuth client", HUB, row.name, row.created_by, created_at, command), row
@@ -130,17 +151,21 @@ KINDS = (
 )
 
 
-def entries(view: View, now: datetime, organization: str | None = None) -> Iterator[Entry]:
-    """Yield the grants that can outlive their creator's access, in one organization or all."""
+def _search(view: View, query: Query) -> Iterator[Entry]:
     for kind in KINDS:
-        for grant, row in kind.find(view, now, organization) if kind.find else ():
-            if organization in (None, grant.organization):
+        for grant, row in kind.find(view, query) if kind.find else ():
+            by_user = query.username is None or grant.created_by == f"user:{query.username}"
+            if by_user and query.organization in (None, grant.organization):
                 yield Entry(grant, kind.on_offboarding, row)
+
+
+def entries(view: View, now: datetime) -> Iterator[Entry]:
+    """Yield all grants that can outlive their creator's access. This reads every key."""
+    return _search(view, Query(now))
 
 
 def created_by(
     view: View, username: str, now: datetime, organization: str | None = None
 ) -> list[Entry]:
-    """Return the entries that a user created."""
-    found = entries(view, now, organization)
-    return [entry for entry in found if entry.grant.created_by == f"user:{username}"]
+    """Return the entries that a user created, in one organization or all."""
+    return list(_search(view, Query(now, username, organization)))

@@ -6,12 +6,12 @@ from pathlib import Path
 import pytest
 
 import hexhub
-from hexhub.domain.accounts import emails, grant_kinds, sessions, suspension, users
+from hexhub.domain.accounts import emails, grant_kinds, offboarding, sessions, suspension, users
 from hexhub.domain.core import scim_token, settings
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import access_review
 from hexhub.mail.text import render_email
-from hexhub.schema import AuditRecord, Link, Mail, Setting, User, schema
+from hexhub.schema import AuditRecord, Key, Link, Mail, Provenance, Setting, User, schema
 from tests.hexhub.packages import package
 from tests.hexhub.sites.scim.directory import directing
 
@@ -178,3 +178,27 @@ async def test_a_reset_link_ends_with_the_address_that_received_it(hub, mara):
     assert [link.purpose for link in rows(hub, Link)] == ["password"]
     await operate(hub, emails.choose_primary, "mara", "new@example.org")
     assert rows(hub, Link) == []
+
+
+def add_key(tx, number, owner, now, **fields):
+    fields = {"lookup": f"{number:032}", "name": f"key{number}", "made_by": "user:olaf"} | fields
+    tx.put(Key(verifier="", owner=owner, permissions=(), created_at=now, updated_at=now, **fields))
+
+
+async def test_offboarding_reads_only_the_keys_that_the_user_granted(hub, mara):
+    await hub.user("olaf")
+    await hub.organization("acme", mara, olaf="admin")
+    store, now = hub.hub.store, hub.hub.now()
+    await store.transact(add_key, 0, "org:acme", now)
+    await store.transact(add_key, 1, "org:acme", now, provenance=Provenance(kind="ci"))
+    await store.transact(add_key, 2, "org:acme", now, revoke_at=now)
+    await store.transact(add_key, 3, "org:acme", now, made_by="user:mara")
+
+    def offboard(tx, organization):
+        report = offboarding.offboard(tx, OPERATOR, "olaf", now, organization)
+        ranges = [each for each in tx.commit().ranges if each.start.startswith(b"keys")]
+        return report.key_names, [(each.start, each.rows) for each in ranges]
+
+    for organization in (None, "acme"):
+        expected = (["key0"], [(b"keys.grant\0user:olaf\0", 1)])
+        assert await store.transact(offboard, organization) == expected
