@@ -10,7 +10,7 @@ import click
 from hexhub.cli import input_files
 from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.groups import CommandGroup
-from hexhub.cli.node import Failed, Options, as_json, show
+from hexhub.cli.node import STREAM_TIMEOUT_S, Failed, Options, as_json, show
 from hexhub.local import private_files
 
 
@@ -44,7 +44,9 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
         click.confirm(
             "Every node must be restarted with the new secret afterwards. Continue?", abort=True
         )
-    value = options.request("POST", "/secret/rotate", body={"secret": new})
+    value = options.request(
+        "POST", "/secret/rotate", body={"secret": new}, timeout_s=STREAM_TIMEOUT_S
+    )
     config = options.config
     file = options.node_dir / "secret"
     if config.sources["data_dir"] == "default":
@@ -56,6 +58,12 @@ def rotate(options: Options, to_file: Path, yes: bool, as_json: bool) -> None:
     text += f" ({file} was updated)" if in_file else " with it"
     text += _unreadable(value)
     show(value | {"file": str(file) if in_file else None}, as_json, text)
+    if value.get("signed_out") is False:
+        raise Failed(
+            "The secret was rotated, but some users are still signed in. "
+            "Run this command again with the same file, before or after the restart.",
+            1,
+        )
 
 
 @secret.command("repair")

@@ -19,7 +19,7 @@ LIVE_MAX = 5
 CONFIRMED_FOR = timedelta(hours=1)
 """How long sensitive actions are allowed after the user authenticates."""
 
-BATCH_SIZE = 25
+BATCH_SIZE = 500
 BROWSER, OAUTH = "browser", "oauth"
 
 
@@ -117,10 +117,14 @@ def terminate(tx: Transaction, session: Session, now: datetime) -> None:
 
 
 def terminate_batch(tx: Transaction, now: datetime) -> int:
-    """Revoke some of the sessions that were created before `now`. Returns their number."""
+    """Delete some of the sessions that were created before `now`. Returns their number.
+
+    A token is refused without its session, so tokens are left to expire. Their number is unbounded.
+    """
     batch = list(islice((row for row in tx.scan(Session) if row.created_at <= now), BATCH_SIZE))
     for session in batch:
-        terminate(tx, session, now)
+        tx.delete(session)
+        tx.delete(SessionUse(session=session.id, used_at=now, ip="", user_agent=""))
     return len(batch)
 
 

@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator
 import structlog
 from aiohttp.web import StreamResponse
 
-from cluster import Record, View
+from cluster import ClusterError, Record, View
 from hexhub.backup import reencryption, secret, write
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import sessions
@@ -96,9 +96,19 @@ async def rotate(call: Call) -> StreamResponse:
     with hub.store.view() as view:
         batches.require_none(view)
     count = await reencryption.rotate(hub.store, hub.keys.root, new)
-    while await hub.store.transact_in_thread(sessions.terminate_batch, call.now):
-        pass
-    return json_response({"rewrapped": count, "unreadable": await _unreadable(call, new)})
+    signed_out, unreadable = await _sign_out_everyone(call), await _unreadable(call, new)
+    return json_response({"rewrapped": count, "unreadable": unreadable, "signed_out": signed_out})
+
+
+async def _sign_out_everyone(call: Call) -> bool:
+    """Return False on failure. The secret has already changed, and the caller must store it."""
+    try:
+        while await call.hub.store.transact_in_thread(sessions.terminate_batch, call.now):
+            pass
+    except ClusterError as error:
+        structlog.get_logger().warning("sign-out after secret rotation failed", error=str(error))
+        return False
+    return True
 
 
 @routes.post("/secret/repair", allow=WRITE)

@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from cluster import Conflict
 from hexhub.backup import write
 from hexhub.domain.accounts import sessions
 from hexhub.domain.core.encryption import StaleRootSecret
@@ -78,7 +79,8 @@ async def test_values_of_an_earlier_generation_are_listed_and_repaired(node, tmp
     assert (done.code, done.out) == (0, "Re-encrypted 1 value(s).\n")
 
 
-async def test_rotation_signs_every_user_out(node, tmp_path):
+async def test_rotation_signs_every_user_out(node, tmp_path, monkeypatch):
+    monkeypatch.setattr(sessions, "BATCH_SIZE", 3)
     hub = node.hub.hub
     await node.hub.user("olaf")
     for number in range(sessions.BATCH_SIZE + 1):
@@ -87,6 +89,34 @@ async def test_rotation_signs_every_user_out(node, tmp_path):
     await rotate(node, tmp_path / "new")
     with hub.store.view() as view:
         assert list(sessions.live(view, "user:olaf", hub.now())) == []
+
+
+async def test_signing_out_does_not_depend_on_the_number_of_tokens(node):
+    hub, now = node.hub.hub, node.hub.hub.now()
+
+    def sign_in(tx):
+        for number in range(sessions.BATCH_SIZE):
+            tx.put(sessions.new_browser_session("user:" + "o" * 40, f"{number:032}", "", "", now))
+
+    def sign_out(tx):
+        return sessions.terminate_batch(tx, now), {key.split(b"\0")[0] for key in tx.used_keys()}
+
+    await hub.store.transact(sign_in)
+    expected = (sessions.BATCH_SIZE, {b"sessions", b"session_uses"})
+    assert await hub.store.transact(sign_out) == expected
+
+
+async def test_a_failed_sign_out_still_reports_the_rotation(node, tmp_path, monkeypatch):
+    def fail(tx, now):
+        raise Conflict("busy")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(sessions, "terminate_batch", fail)
+        done = await node("secret", "rotate", "--to-file", str(tmp_path / "new"), "--yes")
+    assert done.code == 1
+    assert "restart every node" in done.out
+    assert "still signed in" in done.err
+    assert (await rotate(node, tmp_path / "new"))["signed_out"] is True
 
 
 async def test_rotation_spans_transactions_and_skips_unreadable_values(node, tmp_path):
