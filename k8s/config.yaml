@@ -6,7 +6,8 @@ metadata:
   labels: {app.kubernetes.io/name: hexhub}
 data:
   HEXHUB_URL: "https://hub.example.org"
-  # Addresses of the ingress: the pods' network. Any client in this range can choose its IP address.
+  # IP addresses of the ingress controller. Any pod in this range that can reach the hub can claim
+  # another IP address, and so pass HEXHUB_ADMIN_NETWORKS. See docs/operations/kubernetes.md.
   BEHIND_PROXY: "10.0.0.0/8"
   CLUSTERING_ENABLED: "true"
   CLUSTER_EXPECT: "3"

@@ -44,9 +44,10 @@ def check_settings(config: Config) -> Iterator[Finding]:
     else:
         yield Finding("settings", "ok", "valid")
     for proxies in config.behind_proxy:
-        if proxies.num_addresses > 1 and any(map(proxies.overlaps, config.admin_networks)):
+        if proxies.num_addresses > 1 and config.admin_networks:
             problem = f"clients in {proxies} (BEHIND_PROXY) can claim an IP address in HEXHUB_ADMIN_NETWORKS"
-            yield Finding("proxies", "note", problem, "list only the proxies in BEHIND_PROXY")
+            fix = "list only the proxies in BEHIND_PROXY, or let no other client reach the nodes"
+            yield Finding("proxies", "note", problem, fix)
     if config.backup_dir is None:
         yield Finding(
             "backups",

@@ -163,11 +163,12 @@ def _require_scraper(call: Call, *, insider: bool) -> None:
 
 def _is_local_request(call: Call) -> bool:
     """Whether the request originated on this machine, rather than passing a local proxy."""
-    address = ip_addresses.parse(call.ip)
+    # A remote client inside BEHIND_PROXY can claim a loopback address, so the peer counts too.
+    addresses = map(ip_addresses.parse, (call.ip, call.request.remote or ""))
     unnamed_proxy = not call.hub.limits.proxies and any(
         name in call.request.headers for name in ("X-Forwarded-For", "Forwarded", "Via")
     )
-    return address is not None and address.is_loopback and not unnamed_proxy
+    return all(each is not None and each.is_loopback for each in addresses) and not unnamed_proxy
 
 
 def metrics_routes(metrics: Metrics) -> Routes:

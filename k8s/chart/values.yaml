@@ -33,9 +33,12 @@ settings: {}
 # environment variables that it refers to in `secrets.settings`.
 hub: {}
 
-# IP addresses of the ingress controller, usually the pod network. Any client in this range can
-# choose its IP address: narrow it, and keep it apart from HEXHUB_ADMIN_NETWORKS.
+# IP addresses of the ingress controller, usually the pod network. Any pod in this range that can
+# reach the hub can claim another IP address: narrow the range, or set `networkPolicy.httpFrom`.
 behindProxy: "10.0.0.0/8"
+# Confirms that only proxies reach the hub from `behindProxy`. With a range, HEXHUB_ADMIN_NETWORKS
+# requires this or `networkPolicy.httpFrom`.
+confirmBehindProxy: false
 
 secrets:
   # An existing Secret with the key secret_key_base and a key for each name in `secrets.settings`.
@@ -85,6 +88,8 @@ networkPolicy:
   enabled: true
   # Additional egress ports. Common ports, and those of URLs in these values, are already open.
   ports: []
+  # NetworkPolicy peers that may reach the HTTP port, such as the ingress controller; empty: all.
+  httpFrom: []
 
 disruptionBudget:
   enabled: true

@@ -20,8 +20,13 @@ ROOT = Path(__file__).resolve().parents[2]
 RELEASES = ("1.27", "1.37")
 CHART = ROOT / "k8s/chart"
 
+INGRESS = [{"namespaceSelector": {"matchLabels": {"kubernetes.io/metadata.name": "ingress-nginx"}}}]
+ADMIN_NETWORKS = {"HEXHUB_ADMIN_NETWORKS": "192.0.2.0/24"}
+
 SETS: dict[str, dict[str, Any]] = {
     "as it comes": {},
+    "null settings": {"settings": None, "secrets": {"settings": None}},
+    "admin networks": {"settings": ADMIN_NETWORKS, "networkPolicy": {"httpFrom": INGRESS}},
     "one node": {
         "replicas": 1,
         "antiAffinity": "preferred",
@@ -204,3 +209,37 @@ def test_wrong_values_are_refused(values: dict[str, Any]) -> None:
 
     with helm_python.Chart.load(str(CHART)) as chart, pytest.raises(helm_python.HelmValuesError):
         chart.validate_schema(values)
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        {"settings": ADMIN_NETWORKS},
+        {"secrets": {"settings": ADMIN_NETWORKS}},
+        {"readReplicas": {"count": 1, "settings": ADMIN_NETWORKS}},
+        {"settings": ADMIN_NETWORKS, "behindProxy": "10.0.0.9, fd00::/32"},
+        {"settings": ADMIN_NETWORKS | {"BEHIND_PROXY": "10.1.0.0/16"}, "behindProxy": "10.0.0.9"},
+        {"settings": ADMIN_NETWORKS, "networkPolicy": {"enabled": False, "httpFrom": INGRESS}},
+    ],
+)
+def test_admin_networks_are_refused_while_a_pod_can_choose_its_ip_address(values) -> None:
+    rendered({})
+    import helm_python
+
+    with pytest.raises(helm_python.HelmError, match="HEXHUB_ADMIN_NETWORKS cannot be enforced"):
+        rendered(values)
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        {"behindProxy": "10.0.0.9, 10.0.0.10/32, fd00::9/128"},
+        {"confirmBehindProxy": True},
+        {"networkPolicy": {"httpFrom": INGRESS}},
+    ],
+)
+def test_admin_networks_are_accepted_when_only_proxies_are_trusted(values) -> None:
+    assert "can claim" in rendered({})["NOTES.txt"]
+    assert "can claim" not in rendered(values | {"settings": ADMIN_NETWORKS})["NOTES.txt"]
+    http = objects(values)["NetworkPolicy", "hexhub"]["spec"]["ingress"][0]
+    assert http.get("from") == values.get("networkPolicy", {}).get("httpFrom")

@@ -116,3 +116,29 @@ matchLabels: {app.kubernetes.io/name: {{ .Values.name }}}
 {{- fail (printf "Scaling from %d replicas to %d would lose the quorum. First run `hexhub cluster leave` in each pod that will be deleted, then upgrade with --set confirmScaleDown=true." $members (int .Values.replicas)) -}}
 {{- end -}}
 {{- end }}
+
+{{/* The trusted ranges from which a pod other than the proxy can send X-Forwarded-For, if any. */}}
+{{- define "hexhub.openProxyRanges" -}}
+{{- $restricted := and .Values.networkPolicy.enabled .Values.networkPolicy.httpFrom -}}
+{{- if not (or $restricted .Values.confirmBehindProxy) -}}
+{{- $trusted := list ((.Values.settings).BEHIND_PROXY | default .Values.behindProxy) -}}
+{{- range list .Values.settings .Values.secrets.settings (.Values.readReplicas).settings | compact -}}
+{{- $trusted = concat $trusted (values (pick . "BEHIND_PROXY" "HEXHUB_BEHIND_PROXY")) -}}
+{{- end -}}
+{{- $ranges := list -}}
+{{- range regexFindAll `[0-9A-Fa-f.:]+/[0-9.]+` (join " " $trusted) -1 -}}
+{{- if not (regexMatch `^[0-9.]+/32$|/128$` .) }}{{ $ranges = append $ranges . }}{{ end -}}
+{{- end -}}
+{{ $ranges | uniq | join ", " }}
+{{- end -}}
+{{- end }}
+
+{{/* An allowlist of IP addresses restricts nothing while a client can choose its address. */}}
+{{- define "hexhub.checkAdminNetworks" -}}
+{{- $secret := hasKey (.Values.secrets.settings | default dict) "HEXHUB_ADMIN_NETWORKS" -}}
+{{- if or $secret (.Values.settings).HEXHUB_ADMIN_NETWORKS ((.Values.readReplicas).settings).HEXHUB_ADMIN_NETWORKS -}}
+{{- with include "hexhub.openProxyRanges" . -}}
+{{- fail (printf "HEXHUB_ADMIN_NETWORKS cannot be enforced: any pod in %s (behindProxy) can claim an allowed IP address. Set networkPolicy.httpFrom to the ingress controller, or list its addresses in behindProxy. If only proxies can connect from that range, set confirmBehindProxy=true." .) -}}
+{{- end -}}
+{{- end -}}
+{{- end }}

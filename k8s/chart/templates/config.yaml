@@ -1,3 +1,4 @@
+{{- include "hexhub.checkAdminNetworks" . -}}
 # Settings: see docs/configuration.md. Pods read them at startup.
 apiVersion: v1
 kind: ConfigMap
@@ -6,7 +7,8 @@ metadata:
   labels: {app.kubernetes.io/name: {{ .Values.name }}}
 data:
   HEXHUB_URL: {{ .Values.url | quote }}
-  # Addresses of the ingress: the pods' network.
+  # IP addresses of the ingress controller. Any pod in this range that can reach the hub can claim
+  # another IP address, and so pass HEXHUB_ADMIN_NETWORKS. See docs/operations/kubernetes.md.
   BEHIND_PROXY: {{ .Values.behindProxy | quote }}
   CLUSTERING_ENABLED: "true"
   CLUSTER_EXPECT: {{ .Values.replicas | quote }}

@@ -1,6 +1,6 @@
 {{- if .Values.networkPolicy.enabled }}
-# HTTP from everywhere inside, the cluster port from members alone; out: DNS, members, and the usual
-# ports of what settings name. Another port than these is dropped without a word: add it here.
+# Ingress: HTTP from every pod unless its rule has `from`, and the cluster port from members.
+# Egress: DNS, members and common service ports. Other ports are dropped silently: add them here.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -13,6 +13,9 @@ spec:
   ingress:
     - ports:
         - {port: http, protocol: TCP}
+{{- with .Values.networkPolicy.httpFrom }}
+      from: {{ toJson . }}
+{{- end }}
     - from:
         - podSelector:
             {{ include "hexhub.allNodes" . }}

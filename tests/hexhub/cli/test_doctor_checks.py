@@ -196,8 +196,8 @@ def test_a_certificate_for_another_name_is_named(tmp_path: Path) -> None:
     assert [each.level for each in checks_local.check_certificate(swapped)] == ["bad"]
 
 
-def test_admin_networks_inside_the_proxy_range_are_reported(tmp_path: Path) -> None:
-    for proxies, reported in {"10.0.0.0/8": True, "10.20.0.9": False, "fd00::/8": False}.items():
+def test_admin_networks_behind_any_proxy_range_are_reported(tmp_path: Path) -> None:
+    for proxies, reported in {"10.0.0.0/8": True, "10.20.0.9": False, "fd00::/8": True}.items():
         config = settings(tmp_path, BEHIND_PROXY=proxies, HEXHUB_ADMIN_NETWORKS="10.20.0.0/16")
         findings = checks_local.check_settings(config)
         assert any("can claim" in each.said for each in findings) == reported

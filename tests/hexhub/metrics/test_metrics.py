@@ -184,6 +184,12 @@ async def test_it_can_be_for_this_machine_alone(tmp_path: Path) -> None:
         assert (await hub.nobody.get("/metrics", X_Forwarded_For="192.0.2.7")).status == 403
 
 
+async def test_a_remote_client_cannot_claim_to_be_this_machine(tmp_path, monkeypatch) -> None:
+    async with hubs.running(tmp_path, hexhub_metrics="loopback", behind_proxy="10.0.0.0/8") as hub:
+        monkeypatch.setattr("aiohttp.web.BaseRequest.remote", "10.1.2.3")
+        assert (await hub.nobody.get("/metrics", X_Forwarded_For="127.0.0.1")).status == 403
+
+
 async def test_health_says_what_stands_against_writes(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
