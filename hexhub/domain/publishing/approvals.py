@@ -248,6 +248,11 @@ def _independence_problem(view: View, actor: Actor, row: StagedRelease) -> str |
         return f"{others[0]} created this key and is an author of the release; use your own key"
     if publishing_rules.requires_ci_mapping(view, row.repository, row.package):
         for starter in ci_starters.unidentified(view, row):
+            if starter.issuer is None:
+                return (
+                    "it was uploaded with an organization key, which identifies no user; "
+                    "publish it again with a trusted publisher or a personal key"
+                )
             if starter.map_command is None:
                 return "its CI token names no user; only the operator can approve it, on a node"
             return (

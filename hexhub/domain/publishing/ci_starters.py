@@ -11,14 +11,18 @@ from hexhub.domain.accounts import approvals_eligibility
 from hexhub.domain.core.provenance import CI
 from hexhub.domain.trusted_publishing import ci_logins, issuers
 from hexhub.formats.shell import quote_argument
-from hexhub.schema import Provenance, StagedRelease
+from hexhub.schema import Organization, Provenance, StagedRelease
 
 
 @dataclass(frozen=True, slots=True)
 class Starter:
-    """`login` is None if the token named no user, and `username` if the login is not mapped."""
+    """The user who started a CI run, as far as known.
 
-    issuer: str
+    `issuer` is None for an upload with an organization key, `login` if the credential named no
+    user, and `username` if the login is not mapped.
+    """
+
+    issuer: str | None
     login: str | None
     username: str | None
 
@@ -30,9 +34,13 @@ class Starter:
         return f"hexhub issuer map {self.issuer} {quote_argument(self.login)} USERNAME"
 
 
-def _runs(row: StagedRelease) -> list[Provenance]:
+def _sources(row: StagedRelease) -> list[Provenance]:
     sources = (None if row.docs_only else row.release.provenance, row.docs_provenance)
-    return [run for run in sources if run is not None and run.kind == CI]
+    return [source for source in sources if source is not None]
+
+
+def _runs(row: StagedRelease) -> list[Provenance]:
+    return [source for source in _sources(row) if source.kind == CI]
 
 
 def _key(run: Provenance) -> str:
@@ -63,6 +71,8 @@ def of_release(view: View, row: StagedRelease) -> list[Starter]:
         mapping, issuer = ci_logins.find(view, run), issuers.by_url(view, run.issuer)
         username = row.starters.get(_key(run)) or (mapping.username if mapping else None)
         found.append(Starter(issuer.name if issuer else "ISSUER", run.started_by, username))
+    if any(each.kind != CI and view.get(Organization, each.by or "") for each in _sources(row)):
+        found.append(Starter(None, None, None))  # any user or pipeline may hold such a key
     return list(dict.fromkeys(found))
 
 

@@ -112,6 +112,17 @@ async def test_an_unidentified_starter_blocks_approval_where_a_mapping_is_requir
     assert approval_record(hub)["independent"]
 
 
+async def test_an_organization_key_identifies_no_starter(hub, ci):
+    key = await hub.key("acme", "api", organization=True)
+    await key.publish(package("core"), repository="acme")
+    assert "not recorded as independent" in (await (await signed_in(hub, "vera")).get(PAGE)).text
+    await require(hub, require_ci_mapping=True)
+    assert await approve(hub, "vera") == 403
+    await require(hub, require_ci_mapping=False)
+    assert await approve(hub, "vera") == 303
+    assert not approval_record(hub)["independent"]
+
+
 async def test_a_later_mapping_discards_the_starters_approval(hub, ci):
     await require(hub, approvals=2)
     await stage(ci, user_login="o-lee")
