@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
+from tests.hexhub import hubs
 from tests.hexhub.browser import Browser
 from tests.hexhub.hubs import Person, TestHub
 
@@ -85,3 +88,21 @@ async def test_the_only_administrator_of_an_organization_stays(
     left = await browser.submit(await browser.get(members), "/orgs/acme/members/mara", role="")
     assert left.location == "/orgs"
     assert "You left acme." in (await browser.get(left.location)).text
+
+
+async def test_a_sibling_host_cannot_prefill_a_form(tmp_path: Path) -> None:
+    """Over HTTPS, another host can set any cookie for the domain, except one named `__Host-`."""
+    async with hubs.running(tmp_path, hexhub_url="https://hub.example.org") as hub:
+        await hub.user("mara", password=PASSWORD)
+        browser = Browser(hub)
+        await browser.sign_in("mara", PASSWORD)
+        page, session = await browser.get("/orgs"), dict(browser.cookies)
+        await browser.send("/dashboard", "/logout")
+        browser.cookies = session
+        await browser.submit(page, "/orgs", name="north")
+        saved = browser.cookies.pop("__Host-hexhub-typed")
+        await browser.sign_in("mara", PASSWORD)
+        for cookie, prefilled in (("hexhub-typed", ""), ("__Host-hexhub-typed", "north")):
+            browser.cookies[cookie] = saved
+            assert (await browser.get("/orgs")).form("/orgs").fields["name"] == prefilled
+        assert "__Host-hexhub-typed" not in browser.cookies
