@@ -11,7 +11,8 @@ NAMES_SHOWN = 10
 GAPS = {
     "unchecked_users": (
         "Users who cannot be re-checked",
-        "ask them to sign in with SSO again; if they just did, set HEXHUB_OIDC_PROMPT_CONSENT=true",
+        "ask them to sign in with SSO again; if that stores no refresh token, "
+        "set HEXHUB_OIDC_PROMPT_CONSENT=true first (not for Entra ID)",
     ),
     "unmatched_scim_users": (
         "SCIM users without a matching account",

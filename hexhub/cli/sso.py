@@ -84,7 +84,8 @@ def status(options: Options, as_json: bool) -> None:
     sections = [
         f"{title}:\n"
         + format_table([(row["name"], row["reason"]) for row in value[key]], ("USER", "REASON"))
-        for key, (title, _) in GAPS.items()
+        + f"\nNext step: {advice}."
+        for key, (title, advice) in GAPS.items()
         if value[key]
     ]
     show(value, as_json, "\n\n".join(sections) or "No users need attention.")

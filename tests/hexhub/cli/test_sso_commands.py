@@ -93,8 +93,9 @@ async def test_status_and_doctor_list_the_gaps_in_deprovisioning(tmp_path):
         await sso_group_roles.apply(store, "nils", ["staff"], "scim", now)
         lena = ScimUser(id="2", user_name="lena", created_at=now, updated_at=now)
         await store.transact(lambda tx: tx.put(lena))
-        assert "no refresh token is stored" in (await node("sso", "status")).out
-        report = (await node("doctor")).out
+        status, report = (await node("sso", "status")).out, (await node("doctor")).out
+        assert "no refresh token is stored" in status
+        assert all("HEXHUB_OIDC_PROMPT_CONSENT=true" in text for text in (status, report))
         assert "Users who cannot be re-checked: mara" in report
         assert "SCIM users without a matching account: lena" in report
         assert "Accounts detached from SCIM: nils" in report
