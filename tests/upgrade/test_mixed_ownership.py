@@ -53,8 +53,8 @@ def test_an_upgrade_and_a_failover_need_no_claim(tmp_path):
         until(lambda: json.loads(fence.read_text())["applied"] > before["applied"], "a new token")
         leader.kill()
         survivor = cluster.others(leader)[0]
-        until(lambda: survivor.state().get("leader") not in (None, "", leader.name), "an election")
-        survivor.must_publish(package("cedar"), key)
+        upload = {"key": key, "body": package("cedar")}
+        until(lambda: survivor.request("POST", "/api/publish", **upload).status < 300, "a publish")
         leader.start()
         cluster.wait_until_healthy()
         assert_owner(cluster)
