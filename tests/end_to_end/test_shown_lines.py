@@ -163,7 +163,7 @@ def test_a_release_is_retired_and_taken_back_as_the_mail_says(reader: Reader) ->
 
 def _steps(reader: Reader, tool: str) -> list[str]:
     """What the page "Set up" has a build server run, but for the installing of Hex itself."""
-    shown = [each for each in reader.shown("/setup" + PUBLIC) if "trusted-publishing" not in each]
+    shown = [each for each in reader.shown("/setup" + PUBLIC) if "hex.publish" not in each]
     (block,) = [each for each in shown if tool in each]
     found = yaml.safe_load(block)
     script = (
