@@ -55,8 +55,9 @@ class Destination(Protocol):
 class Fence:
     """One node's fencing state for one destination."""
 
-    def __init__(self, node: Node, kind: Kind) -> None:
+    def __init__(self, node: Node, kind: Kind, now: Callable[[], datetime]) -> None:
         self._node = node
+        self._now = now
         self._kind: Kind = kind
         self._session = secrets.token_hex(8)
         self.cluster = node.status().cluster
@@ -106,6 +107,7 @@ class Fence:
                 token = await self._node.store.transact(
                     ledger.issue_token, self._kind, self.cluster, self._session
                 )
+                token = msgspec.structs.replace(token, stored_at=self._now())
                 await destination.write_marker(FENCE, msgspec.json.encode(token))
                 self._stored = token
                 self._first_token_at = self._first_token_at or time.monotonic()
@@ -164,6 +166,15 @@ class Fence:
                 self._on_change = lambda: None
 
         return Task(name, step, CHECK_INTERVAL_S, initial_delay_s=0, wake=wake, resources=waking)
+
+
+async def used_since(destination: Destination, moment: datetime) -> bool:
+    """Whether the destination's token is newer than `moment`, or unreadable."""
+    try:
+        token = await _read_token(destination)
+    except msgspec.DecodeError:
+        return True
+    return token is not None and token.stored_at is not None and token.stored_at > moment
 
 
 async def _read_token(destination: Destination) -> Token | None:

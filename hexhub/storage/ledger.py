@@ -28,6 +28,7 @@ class Token(msgspec.Struct, frozen=True):
     session: str
     counter: int
     applied: int
+    stored_at: datetime | None = None
 
 
 class Ledger(msgspec.Struct, frozen=True):

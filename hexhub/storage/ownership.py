@@ -28,7 +28,7 @@ import structlog
 from cluster import ClusterError, Node, markers
 from hexhub.errors import StateConflict
 from hexhub.schema import Release
-from hexhub.storage.fence import Destination, Fence
+from hexhub.storage.fence import Destination, Fence, used_since
 from hexhub.storage.ledger import Kind
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.s3 import S3Storage
@@ -107,7 +107,7 @@ class Rule:
         self.node = node
         self._kind = kind
         self.now = now
-        self.fence = Fence(node, kind)
+        self.fence = Fence(node, kind, now)
         self.cluster = self.fence.cluster
         self.copy_marker = WRITER + self.cluster + COPY
 
@@ -135,7 +135,7 @@ class Rule:
     async def check(self, destination: Destination, *, is_copy: bool) -> Status:
         """Determine this cluster's status. `is_copy`: the tables were restored or recovered."""
         status = await evaluate(destination, self.cluster)
-        if status.state == "foreign" and self.is_member() and self._replaces(status.owner):
+        if status.state == "foreign" and await self._inherits(destination, status.owner):
             # The takeover ran on another member, which has a different directory.
             await write_claim(destination, self.marker())
             for each in filter(self._replaces, (status.owner, *status.other_writers)):
@@ -152,6 +152,17 @@ class Rule:
             lost = not self.has_releases() and not await destination.is_empty()
             return replace(status, needs_restore=lost)
         return status
+
+    async def _inherits(self, destination: Destination, owner: Marker | None) -> bool:
+        """Whether an earlier takeover, or a join, also covers this destination."""
+        if owner is None or not self.is_member() or not self._replaces(owner):
+            return False
+        if owner.cluster == self._empty_predecessor():
+            return True
+        # A restored copy may have taken over its own locations, and now has the settings of its
+        # live original. All members use the same bucket, so a takeover never misses one.
+        at = self.fence.read_ledger().replaced[owner.cluster]
+        return not isinstance(destination, S3Storage) and not await used_since(destination, at)
 
     def _replaces(self, marker: Marker | None) -> bool:
         if marker is None:

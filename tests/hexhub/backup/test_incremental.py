@@ -465,6 +465,18 @@ async def test_a_stale_copy_cannot_back_up_to_the_bucket(site):
     await site.back_up()
 
 
+async def test_a_takeover_of_another_prefix_does_not_cover_the_original_one(site):
+    await site.back_up(seconds=1)
+    assert (await site.offline("restore")).code == 0
+    staging = site.settings | {"HEXHUB_BACKUP_DIR": site.schedule.location + "-staging"}
+    async with operated(site.folder / "new", **staging) as copy:
+        copy.hub.clock.ahead = timedelta(minutes=1)
+        assert (await copy("takeover")).code == 0
+    async with operated(site.folder / "new", **site.settings) as copy:
+        assert (await copy("backup", "run")).code == 5
+    await site.back_up()
+
+
 async def test_the_bucket_holds_no_queued_password_reset_link(site):
     for values in ({"link": "/password/new?key=secret-token"}, {"name": "harmless"}):
         mail = ("mara@example.org", "password_reset", values, site.hub.now())
