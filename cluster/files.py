@@ -71,8 +71,7 @@ def rename_durably(source: Path, target: Path) -> None:
     """
     os.replace(source, target)
     for directory in dict.fromkeys((target.parent, source.parent)):
-        with suppress(PermissionError):  # a write-only directory cannot be opened for an fsync
-            sync_directory(directory)
+        sync_directory_if_possible(directory)
 
 
 def copy_file(source: Path, target: Path) -> None:
@@ -92,6 +91,17 @@ def sync_directory(path: Path) -> None:
         os.fsync(fd)
     finally:
         os.close(fd)
+
+
+def sync_directory_if_possible(path: Path) -> None:
+    """Fsync a directory, unless it is write-only or its file system has no such operation."""
+    try:
+        sync_directory(path)
+    except PermissionError:
+        pass
+    except OSError as error:
+        if error.errno not in (errno.EINVAL, errno.ENOTSUP):  # some SMB and FUSE mounts
+            raise
 
 
 def remove_tree(path: Path) -> None:

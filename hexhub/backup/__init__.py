@@ -60,8 +60,8 @@ class Header(msgspec.Struct, frozen=True, kw_only=True):
     keys: dict[str, bytes]
     epoch: int = 0
     """Raised by each takeover, after which `applied` may be lower than in earlier backups."""
-    empty: bool = False
-    """Whether the hub had no releases."""
+    empty: bool | None = None
+    """Whether the hub had no releases. Releases before 0.4.0 did not record this."""
 
 
 class FileSum(msgspec.Struct, frozen=True):

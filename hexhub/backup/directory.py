@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass
-from datetime import datetime
 from pathlib import Path
 
 from cluster.files import rename_durably
@@ -34,10 +33,6 @@ class DirectorySchedule(Schedule):
     async def entries(self) -> list[Entry]:
         return await asyncio.to_thread(catalog.list_directory, self.folder)
 
-    def due(self, now: datetime) -> bool:
-        """Whether a backup is due, based on the newest file in the directory."""
-        return self._is_due_after(catalog.list_directory(self.folder), now)
-
     def _open_briefly(self) -> AbstractAsyncContextManager[BackupFolder]:
         return nullcontext(BackupFolder(self.folder))
 
@@ -60,21 +55,30 @@ class DirectorySchedule(Schedule):
         """Whether this cluster is the last one that used the unmarked directory."""
         rule, headers = self.ownership(source).rule, await BackupFolder(self.folder).read_headers()
         ours = {rule.cluster, *rule.replaced_clusters()}
-        others = [each for each, h in headers.items() if h is None or h.cluster not in ours]
+        own = [each for each, h in headers.items() if h and h.cluster in ours]
+        others = {each: h for each, h in headers.items() if each.size and each not in own}
+        has_releases = rule.has_releases()
+        if own and has_releases:  # an unreadable file is no evidence of another hub
+            others = {each: h for each, h in others.items() if h}
         if not others:
             return True
-        if not rule.has_releases():  # it may have backed itself up after a disaster
-            return False
+        # A node backs up its empty hub before it joins a cluster.
+        all_empty = all(h and h.empty for h in others.values())
         # The others are leftovers if this hub has created a backup since, here or on another member.
         with source.node.store.view() as view:
             names = [each.file for each in backups.outcomes(view).values()]
         created = [catalog.parse_name(name, ARCHIVE_SUFFIX) for name in names]
-        return any(each and each.at > max(others).at for each in (*headers, *created))
+        superseded = any(each and each.at > max(others).at for each in (*own, *created))
+        # A hub without releases may have backed itself up after a disaster.
+        return (all_empty or superseded) if has_releases else (all_empty and superseded)
 
     async def _is_due(self, source: write.Source) -> bool:
         # Another hub's backups do not count.
-        self.ownership(source).require_usable(await self.read_ownership(source))
-        return await asyncio.to_thread(self.due, source.now())
+        guard = self.ownership(source)
+        guard.require_usable(await self.read_ownership(source))
+        headers = await BackupFolder(self.folder).read_headers()
+        own = [each for each, h in headers.items() if h is None or h.cluster == guard.rule.cluster]
+        return self._is_due_after(own, source.now())
 
     async def _create(self, source: write.Source, progress: Progress, rescan: bool) -> Outcome:
         path = await self.create_backup(source, progress)

@@ -5,13 +5,19 @@ from __future__ import annotations
 import asyncio
 import os
 import secrets
+import stat
+from contextlib import suppress
+from functools import lru_cache
 from pathlib import Path
 
+from cluster.files import rename_durably, sync_directory_if_possible
 from hexhub.backup import Header, InvalidBackup, catalog, read
 from hexhub.backup.catalog import Entry
-from hexhub.storage.local import sync_folder
+from hexhub.errors import HubError
 
 MARKERS = ".hexhub-backup"
+EMPTY_BACKUP_BYTES_MAX = 1 << 20
+"""A larger backup from before 0.4.0 is assumed to have releases, and is not unpacked."""
 
 
 class BackupFolder:
@@ -29,7 +35,7 @@ class BackupFolder:
         headers: dict[Entry, Header | None] = {}
         for entry in catalog.list_directory(self._path):
             try:
-                headers[entry] = read.read_header(self._path / entry.name)[0]
+                headers[entry] = _read_header(self._path / entry.name, entry.size or 0)
             except InvalidBackup:
                 if (self._path / entry.name).exists():  # otherwise it was just pruned
                     headers[entry] = None
@@ -60,20 +66,44 @@ class BackupFolder:
 
     def _write_marker(self, name: str, content: bytes) -> None:
         if not self._markers.is_dir():
-            self._path.mkdir(parents=True, exist_ok=True, mode=0o700)
-            self._markers.mkdir(exist_ok=True)
-            sync_folder(self._path)
+            self._create_marker_directory()
         temporary = self._markers / f"{secrets.token_hex(8)}.part"  # members may write at once
         try:
             with temporary.open("xb") as file:
+                with suppress(OSError):  # not every share has permissions
+                    os.fchmod(file.fileno(), 0o644)
                 file.write(content)
                 file.flush()
                 os.fsync(file.fileno())
-            temporary.rename(self._markers / name)
+            rename_durably(temporary, self._markers / name)
         finally:
             temporary.unlink(missing_ok=True)
-        sync_folder(self._markers)
+
+    def _create_marker_directory(self) -> None:
+        """Copy the backup directory's permissions: members may use it with different user IDs."""
+        self._path.mkdir(parents=True, exist_ok=True, mode=0o700)
+        self._markers.mkdir(exist_ok=True)
+        parent = self._path.stat()
+        with suppress(OSError):
+            os.chown(self._markers, -1, parent.st_gid)
+        with suppress(OSError):  # without the sticky bit: members replace each other's markers
+            self._markers.chmod(stat.S_IMODE(parent.st_mode) & ~stat.S_ISVTX | stat.S_IRWXU)
+        sync_directory_if_possible(self._path)
 
     async def delete_marker(self, name: str) -> None:
         """Delete a marker, if it exists."""
         await asyncio.to_thread((self._markers / name).unlink, missing_ok=True)
+
+
+def _read_header(path: Path, size: int) -> Header:
+    header = read.read_header(path)[0]
+    if header.empty is None and size <= EMPTY_BACKUP_BYTES_MAX:
+        with suppress(HubError):
+            return _inspect(path, header.cluster, header.applied)
+    return header
+
+
+@lru_cache(maxsize=1024)
+def _inspect(path: Path, cluster: str, applied: int) -> Header:
+    """Complete a header from the backup's tables. `cluster` and `applied` are the cache key."""
+    return read.verify(path).header

@@ -8,7 +8,7 @@ import tarfile
 import zlib
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import IO, TypeVar
 
@@ -76,6 +76,7 @@ class VerifiedBackup:
 def verify(path: Path, progress: Progress = ignore_progress) -> VerifiedBackup:
     """Verify every checksum, and check the tables as a restore does.
 
+    The returned header's `empty` is set from the tables, also for an older release's backup.
     Raises InvalidBackup, or Unavailable if there is no space to unpack the tables.
     """
     with table_check.scratch_directory() as folder:
@@ -95,8 +96,8 @@ def verify(path: Path, progress: Progress = ignore_progress) -> VerifiedBackup:
         backup = walk(path, take)
         if write_error is not None:
             raise write_error
-        table_check.check_tables(folder, backup.header)
-    return backup
+        has_releases = table_check.check_tables(folder, backup.header)
+    return replace(backup, header=msgspec.structs.replace(backup.header, empty=not has_releases))
 
 
 def walk(path: Path, take: Callable[[str, Iterator[bytes]], None]) -> VerifiedBackup:

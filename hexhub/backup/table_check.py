@@ -14,14 +14,18 @@ from cluster.offline import open_snapshot
 from hexhub.backup import Header, InvalidBackup
 from hexhub.domain.core import settings
 from hexhub.errors import Unavailable
-from hexhub.schema import schema
+from hexhub.schema import Release, schema
 
 
-def check_tables(folder: Path, header: Header) -> None:
-    """Verify an unpacked snapshot, which is consumed. Raises InvalidBackup."""
+def check_tables(folder: Path, header: Header) -> bool:
+    """Verify and consume an unpacked snapshot; return whether it has releases.
+
+    Raises InvalidBackup.
+    """
     try:
         with closing(open_snapshot(folder, schema)) as state, View(state.read, schema) as view:
             check_signing_key(view, header)
+            return view.count(Release) > 0
     except (Damaged, SchemaTooNew) as error:
         problem = str(error).replace(f"{folder}{os.sep}", "")
         raise InvalidBackup(f"the tables of this backup cannot be restored: {problem}") from None
@@ -40,7 +44,11 @@ def scratch_directory() -> Iterator[Path]:
 
     The system's temporary directory is small in containers, where DATA_DIR has more space.
     """
-    parent, data_dir = Path(tempfile.gettempdir()), os.environ.get("DATA_DIR", "")
+    data_dir = os.environ.get("DATA_DIR", "")
+    try:
+        parent = Path(tempfile.gettempdir())
+    except FileNotFoundError:  # a container with a read-only root file system
+        parent = Path(data_dir)
     if os.access(data_dir, os.W_OK) and free_bytes(Path(data_dir)) > 2 * free_bytes(parent):
         parent = Path(data_dir)
     try:

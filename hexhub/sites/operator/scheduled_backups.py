@@ -32,9 +32,12 @@ async def list_backups(call: Call) -> StreamResponse:
     hub, schedule = call.hub, require_schedule(call.hub.backups)
     try:
         entries = await schedule.entries()
-        problem = describe_problem(await schedule.read_ownership(hub.backup_source()))
     except OSError as error:
         raise Unavailable(f"cannot read {schedule.location}: {error.strerror}") from None
+    try:
+        problem = describe_problem(await schedule.read_ownership(hub.backup_source()))
+    except OSError as error:  # a full or read-only directory can still be listed
+        problem = f"cannot access the ownership markers in {schedule.location}: {error.strerror}"
     with hub.store.view() as view:
         latest = max(backups.outcomes(view).values(), key=lambda each: each.at, default=None)
         if schedule.incremental and not problem:

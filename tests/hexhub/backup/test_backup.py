@@ -289,9 +289,9 @@ async def test_scheduled_backups_are_made_when_due_and_the_newest_are_kept(
 
     made = []
     for _ in range(4):
-        assert schedule().due(filled.clock())
+        assert await schedule()._is_due(filled.hub.backup_source())
         made.append(await schedule().create_backup(filled.hub.backup_source()))
-        assert not schedule().due(filled.clock())
+        assert not await schedule()._is_due(filled.hub.backup_source())
         filled.clock.ahead += timedelta(hours=6, seconds=1)
     assert sorted((tmp_path / "kept").glob("hexhub-*")) == made[2:]
     for path in made[2:]:
@@ -331,7 +331,7 @@ async def test_incomplete_scheduled_backups_fail_and_never_replace_a_complete_on
         with suppress(HubError):
             await schedule.task(lambda: source).step()
         assert complete.exists()
-        assert not schedule.due(filled.clock())
+        assert not await schedule._is_due(filled.hub.backup_source())
 
     assert (schedule.failures, schedule.last) == (2, last_success)
     (incomplete,) = set(schedule.folder.glob("hexhub-*")) - {complete}
@@ -375,6 +375,6 @@ async def test_a_file_dated_in_the_future_does_not_stop_the_schedule(filled, tmp
     schedule = DirectorySchedule(
         folder=tmp_path, every=timedelta(hours=1), keep=1, passphrase=None, tables_only=True
     )
-    assert schedule.due(filled.clock())
+    assert await schedule._is_due(filled.hub.backup_source())
     assert (await schedule.create_backup(filled.hub.backup_source())).exists()
-    assert not schedule.due(filled.clock())
+    assert not await schedule._is_due(filled.hub.backup_source())

@@ -1,14 +1,19 @@
 """Empty hubs and stale copies neither displace a hub's backups nor delete its objects."""
 
 import asyncio
+import errno
 import json
+import os
 import shutil
+import stat
 from contextlib import asynccontextmanager
 from datetime import timedelta
+from unittest.mock import patch
 
 import pytest
 
 from cluster import NoLeader
+from hexhub.backup import Header, read
 from hexhub.backup.folder import BackupFolder
 from hexhub.cli.checks_backups import check_backups
 from hexhub.cli.checks_storage import check_storage
@@ -351,3 +356,125 @@ async def test_restore_and_pruning_follow_the_log_after_a_clock_correction(site)
         await site.back_up(node, 600)
         newest = await site.back_up(node, -590)
     assert await site.restore("new", "--dry-run") == newest
+
+
+async def leave_empty_backup(site, seconds=2):
+    """Add a 0.3.0 backup of a hub without releases to the directory, and remove all markers."""
+    own = {
+        name: str(site.folder / "single" / name) for name in ("STORAGE_PATH", "HEXHUB_BACKUP_DIR")
+    }
+    (site.folder / "single").mkdir()
+    async with site.start("single", **own) as node:
+        with patch("hexhub.backup.write.Header", lambda empty, **fields: Header(**fields)):
+            name = await site.back_up(node, seconds)
+    site.backups.mkdir(exist_ok=True)
+    shutil.copy(site.folder / "single/HEXHUB_BACKUP_DIR" / name, site.backups)
+    assert read.read_header(site.backups / name)[0].empty is None
+    shutil.rmtree(site.backups / ".hexhub-backup", ignore_errors=True)
+    return name
+
+
+async def test_an_upgraded_mirror_ignores_the_backup_of_a_node_that_joined_it(site):
+    leftover = await leave_empty_backup(site)
+    async with site.start("hub", HEXHUB_BACKUP_DIR=str(site.folder / "leader")) as node:
+        await site.back_up(node)
+    async with site.start("hub") as node:
+        await site.back_up(node)
+    assert site.files()[-1] == await site.restore("new", "--dry-run")
+    assert leftover in site.files()
+
+
+async def test_a_recent_backup_of_a_node_that_joined_does_not_delay_the_schedule(site):
+    async with site.start("hub") as node:
+        await publish(node.hub, "acorn")
+    leftover = await leave_empty_backup(site)
+    site.elapsed += timedelta(seconds=2)
+    async with site.start("hub") as node:
+        await run_task(node.hub, "backup")
+    assert len(site.files()) == 2
+    assert await site.restore("new", "--dry-run") != leftover
+
+
+@pytest.mark.parametrize("content", [b"", b"truncated"])
+async def test_an_unreadable_file_does_not_stop_the_backups_of_an_upgraded_hub(site, content):
+    await create_hub(site)
+    shutil.rmtree(site.backups / ".hexhub-backup")
+    (site.backups / "hexhub-20990101T000000Z.tar.gz").write_bytes(content)
+    async with site.start("hub") as node:
+        await site.back_up(node)
+
+
+async def test_the_later_backup_of_an_empty_hub_is_not_adopted_or_restored(site):
+    await create_hub(site)
+    [real] = site.files()
+    await leave_empty_backup(site)
+    async with site.start("single", STORAGE_PATH=str(site.folder / "single/STORAGE_PATH")) as node:
+        assert (await site.try_backup(node)).code == 5
+        assert await site.restore("new", "--dry-run") == real
+        assert (await node("takeover", "--force")).code == 0
+        assert await site.back_up(node) == await site.restore("new", "--dry-run")
+
+
+async def test_a_takeover_elsewhere_does_not_displace_an_original_that_is_in_use(site):
+    await create_hub(site)
+    await site.restore("staging")
+    elsewhere = {name: str(site.folder / name) for name in ("STORAGE_PATH", "HEXHUB_BACKUP_DIR")}
+    async with site.start("staging", **elsewhere) as node:
+        assert (await node("takeover")).code == 0
+    async with site.start("hub") as original:
+        await site.assert_owner(original)
+    async with site.start("staging") as node:
+        await site.assert_blocked(node)
+
+
+async def test_members_with_different_user_ids_can_use_the_markers(tmp_path):
+    tmp_path.chmod(0o1777)
+    previous = os.umask(0o077)  # as in the systemd unit
+    try:
+        await BackupFolder(tmp_path).write_marker("owner", b"{}")
+    finally:
+        os.umask(previous)
+    markers = tmp_path / ".hexhub-backup"
+    assert stat.S_IMODE(markers.stat().st_mode) == 0o777
+    assert stat.S_IMODE((markers / "owner").stat().st_mode) == 0o644
+
+
+async def test_backups_work_on_a_share_that_cannot_sync_directories(site, monkeypatch):
+    site.backups.mkdir()
+    real_fsync = os.fsync
+
+    def fsync(descriptor):
+        shares = (each for each in (site.backups, site.backups / ".hexhub-backup") if each.exists())
+        if any(os.path.samestat(os.fstat(descriptor), each.stat()) for each in shares):
+            raise OSError(errno.EINVAL, "Invalid argument")
+        real_fsync(descriptor)
+
+    monkeypatch.setattr(os, "fsync", fsync)
+    await create_hub(site)
+
+
+async def test_a_restore_needs_no_temporary_directory(site, monkeypatch):
+    await create_hub(site)
+
+    def fail():
+        raise FileNotFoundError("No usable temporary directory found")
+
+    monkeypatch.setattr("tempfile.gettempdir", fail)
+    (site.folder / "new/data").mkdir(parents=True)
+    assert [await site.restore("new")] == site.files()
+
+
+async def test_a_read_only_directory_can_be_listed_and_restored(site, monkeypatch):
+    await create_hub(site)
+    shutil.rmtree(site.backups / ".hexhub-backup")
+
+    async def fail(*arguments):
+        raise OSError(errno.EROFS, "Read-only file system")
+
+    monkeypatch.setattr(BackupFolder, "write_marker", fail)
+    async with site.start("hub") as node:
+        listed = await node("backup", "list")
+        assert (listed.code, site.files()[0] in listed.out) == (0, True), listed
+        assert "Read-only file system" in await doctor(node)
+        assert (await site.try_backup(node)).code == 6
+    assert [await site.restore("new")] == site.files()
