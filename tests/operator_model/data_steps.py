@@ -164,7 +164,7 @@ def restore(site, random):
 
 def migrate(site, random):
     """Move the objects between the disks and the bucket, by the manual's procedure."""
-    if not _all_running(site):
+    if not site.bucket or not _all_running(site):
         return False
     target = "s3" if site.settings["STORAGE_TYPE"] == "local" else "local"
     succeed(random.choice(site.voters), "storage", "migration", "start", "--to", target)

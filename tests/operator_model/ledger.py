@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from tests.hexhub.packages import package
 
 ORGANIZATION = "acme"
-PAUSE_S = 0.3
+PAUSE_S = 0.5
 UNREACHABLE = (OSError, http.client.HTTPException)
 
 

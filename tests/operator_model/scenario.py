@@ -30,13 +30,14 @@ WEIGHTS = {
     data_steps.roll_back_follower: 2,
     data_steps.roll_back: 2,
     data_steps.restore: 2,
-    data_steps.migrate: 2,
+    data_steps.migrate: 8,
 }
 
 
 def run(seed, folder):
     """Run a seed, and return the names of its steps. The seed determines the steps, not the timing."""
-    random, site, steps = Random(seed), Site(folder), []
+    random, steps = Random(seed), []
+    site = Site(folder, with_bucket=seed % 4 == 0)  # S3 doubles the cost of a seed
     try:
         site.open()
         for _ in range(random.choice([0, 2, 2])):

@@ -17,7 +17,7 @@ from tests.support.members import MemberNode, until
 
 PATIENCE_S = 60.0
 NAMES = [f"hub{number}" for number in range(1, 7)]
-INITIAL_RELEASES = 40
+INITIAL_RELEASES = 30
 USER = "mara"
 
 
@@ -52,14 +52,15 @@ class Machine(MemberNode):
 
 
 class Site:
-    def __init__(self, folder):
+    def __init__(self, folder, *, with_bucket):
         self.folder = folder
         self.backups, self.passphrase = folder / "backups", folder / "passphrase"
         self.backups.mkdir()
         self.passphrase.write_text("correct horse battery\n")
-        self._bucket = Minio(folder / "minio")
-        self._bucket.start()
-        self.settings = self._bucket.settings | {
+        self.bucket = Minio(folder / "minio") if with_bucket else None
+        if self.bucket:
+            self.bucket.start()
+        self.settings = (self.bucket.settings if self.bucket else {}) | {
             "STORAGE_TYPE": "local",
             "HEXHUB_README_PICTURES": "false",
             "RATE_LIMITS": "false",
@@ -91,7 +92,8 @@ class Site:
         for machine in self.machines:
             machine.kill()
         self.publisher.stop()
-        self._bucket.stop()
+        if self.bucket:
+            self.bucket.stop()
 
     def start_machine(self, name=None, **settings):
         """Start an empty node, by default under the first unused name."""
