@@ -78,6 +78,8 @@ async def apply(hub: Hub, change: MemberChange) -> Outcome:
     outcome is unknown, or if the change was committed but step 5 failed.
     """
     node = hub.node
+    if node.suspended:  # the advice for a lost quorum would be wrong
+        raise Unavailable(f"nothing was changed, because this node is suspended: {node.suspended}")
     if change.action == "leave" and len(node.members()) == 1:
         raise StateConflict(
             f"{change.name} is the only member of its cluster: stop it, and delete its data"
