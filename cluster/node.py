@@ -871,7 +871,8 @@ class Node:
                 ours = peer.cluster == raft.journal.identity.cluster
                 cluster_responds |= ours and peer.member not in raft.replicas | {raft.member}
                 if raft.replica and raft.journal.identity.cluster in peer.ancestors:
-                    successor = address
+                    if resync.may_follow(self.settings, self._book, address):
+                        successor = address
                     continue
                 if ours and raft.replica and not stands.out and self._mesh is not None:
                     await self._mesh.connect_to_leader(stands.leader, stands.members)

@@ -27,6 +27,7 @@ from cluster.forming import FreshNode
 from cluster.handshake import Address, Hello, format_address
 from cluster.journal import Identity, Journal
 from cluster.membership import Membership
+from cluster.settings import NodeSettings
 
 log = logging.getLogger(__name__)
 
@@ -62,6 +63,11 @@ class Resync(msgspec.Struct, frozen=True):
 def is_unrelated_restore(peer: Hello, cluster: str) -> bool:
     """Whether a node's cluster was restored or recovered, and not from `cluster`."""
     return bool(peer.ancestors) and cluster not in (peer.cluster, *peer.ancestors)
+
+
+def may_follow(settings: NodeSettings, book: AddressBook, address: Address) -> bool:
+    """Whether a restored cluster at this address is meant to replace a replica's own."""
+    return not settings.discovers_other_clusters or address in book.addresses.values()
 
 
 def request(
@@ -127,7 +133,8 @@ async def copy_from_leader(
                 peer, _ = await membership.query_state(address)
             except (ClusterError, OSError, TimeoutError):
                 continue
-            if not pending.accepts(peer):
+            switches = peer.cluster != pending.identity.cluster and not pending.abandon
+            if not pending.accepts(peer) or (switches and not may_follow(settings, book, address)):
                 continue
             try:
                 addresses = await membership.fetch(address, settings.room, replica=pending.replica)

@@ -50,6 +50,9 @@ class NodeSettings:
     decides its role."""
     replica_expiry_seconds: float = 3600.0
     """While this node leads, it removes replicas that are unreachable for this long; 0: never."""
+    discovers_other_clusters: bool = False
+    """Whether `discovery` also returns unrelated nodes, as mDNS does. A replica then never follows a
+    restored cluster that it finds there, which may be a staging copy."""
 
     def room(self, size: int = 0) -> bool:
         """Whether this many bytes can be written without touching the reserve."""

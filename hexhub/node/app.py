@@ -371,6 +371,7 @@ async def _open_node(config: Config, root: bytes, discovery: Discovery | None) -
         expect=config.cluster_expect,
         clustering=config.clustering_enabled,
         discovery=discovery,
+        discovers_other_clusters=config.cluster_discovery_type == "mdns",
         believe_seconds=config.stale_rights,
         replica=config.cluster_role == "replica" and discovery is not None,
         replica_expiry_seconds=config.replica_expiry,

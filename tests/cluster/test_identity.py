@@ -23,7 +23,7 @@ from cluster.connection_manager import ADDRESSES, AddressBook
 from cluster.membership import SERVICE as MEMBERS
 from cluster.raft_connections import RaftConnection
 from cluster.streams import RAFT
-from tests.cluster.members import Members, Seen, until, written
+from tests.cluster.members import Members, Seen, peers_of, until, written
 from tests.cluster.tables import Counter
 from tests.ports import free_port
 
@@ -358,3 +358,23 @@ async def test_a_node_that_was_never_added_leaves_without_its_namesake(members):
     await until(lambda: "a member named b already exists" in late.waits_for)
     await late.leave()
     assert [each.name for each in a.members()] == ["a", "b"]
+
+
+@pytest.mark.parametrize("resynchronizing", [False, True])
+async def test_a_replica_ignores_a_staging_hub_on_its_network(members, resynchronizing):
+    a = await members.open("a")
+    seen = Seen()
+    ambient = {"discovery": seen, "discovers_other_clusters": True}
+    replica = await members.join("r", a, replica=True, **ambient)
+    shutil.copytree(await a.snapshot(), members.root / "backup")
+    restore(members.root / "staging", members.root / "backup", name="staging")
+    seen.found = peers_of(await members.open("staging"))
+    await a.close()
+    if resynchronizing:
+        await replica.resynchronize("a test requested it")
+        replica = await restart(members, "r", **ambient)
+    await seen.rounds(6)
+    assert not replica.suspended
+
+    await put(await restart(members, "a"), "production")
+    await until(lambda: replica.has_cluster and "production" in names(replica))
