@@ -103,7 +103,9 @@ class Divergence:
         """
         raft, conflicts = self._raft, self.conflicts.copy()
         outvoted = 2 * len(raft.voters - conflicts.keys()) <= len(raft.voters)
-        if not (outvoted or (raft.replica and raft.cut_off)):
+        # Any copy of a former single node leads a conflicting history, so a voter must confirm it.
+        abandoned = raft.replica and raft.cut_off and not raft.voters.isdisjoint(conflicts)
+        if not (outvoted or abandoned):
             return None
         return next((member for member, leads in conflicts.items() if leads), None)
 

@@ -378,3 +378,19 @@ async def test_a_replica_ignores_a_staging_hub_on_its_network(members, resynchro
 
     await put(await restart(members, "a"), "production")
     await until(lambda: replica.has_cluster and "production" in names(replica))
+
+
+async def test_a_replica_ignores_an_older_copy_of_its_voter(members):
+    await members.open("a")
+    await save(members, "a")
+    a, seen = members.nodes["a"], Seen()
+    replica = await members.join("r", a, replica=True, discovery=seen)
+    seen.found = peers_of(await start_copy(members, "a", "staging"))
+    await put(replica, "one", "two")
+    await a.close()
+    await until(lambda: replica.cut_off and any(replica.raft.divergence.conflicts.values()))
+    await seen.rounds(3)
+    assert not replica.suspended
+
+    await put(await restart(members, "a"), "production")
+    await until(lambda: "production" in names(replica))
