@@ -11,7 +11,7 @@ from playwright.sync_api import expect
 
 from tests.end_to_end.browser.conftest import PATIENCE_MS, sign_in
 from tests.end_to_end.browser.content import Filled, ex_doc
-from tests.support.node import RunningNode
+from tests.support.node import PASSWORD, RunningNode
 from tests.support.packages import tarball
 
 PRIVATE = "/repos/acme/docs/ledger/"
@@ -110,6 +110,16 @@ def test_links_search_and_the_version_menu_work(member):
     member.select_option("select", label="v1.0.0")
     member.wait_for_url("**/ledger/1.0.0/**/Ledger.html")
     expect(member.locator("h1")).to_have_text("Ledger v1.0.0")
+
+
+def test_signing_in_returns_to_the_documentation(chromium, site):
+    with chromium.new_context(base_url=site) as context:
+        page = context.new_page()
+        page.goto(f"{PRIVATE}Ledger.html", timeout=PATIENCE_MS)
+        page.fill("input[name=username]", "mara")
+        page.fill("input[name=password]", PASSWORD)
+        page.click("main button", no_wait_after=True)
+        expect(page.locator("h1")).to_have_text("Ledger v1.1.0")
 
 
 def test_the_frames_of_edoc_work(member):

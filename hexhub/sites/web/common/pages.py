@@ -26,7 +26,7 @@ from hexhub.http.call import Call
 from hexhub.http.link_previews import is_preview_bot
 from hexhub.http.routes import Access, Handler
 from hexhub.hub import Branding, Hub
-from hexhub.sites.shared import visibility
+from hexhub.sites.shared import docs_urls, visibility
 from hexhub.sites.web.common import (
     audit_values,
     browser_sessions,
@@ -158,6 +158,9 @@ def _context(nonce: str, values: Mapping[str, object]) -> dict[str, object]:
 
 def _html_response(text: str, nonce: str, status: int, forms_to: str = "") -> Response:
     call = _CALL.get()
+    if call and call.hub.docs_host:
+        # Browsers apply `form-action` to redirects, and a sign-in can return to the documentation.
+        forms_to = f"{forms_to} {docs_urls.origin(call)}".strip()
     headers = HEADERS | {"Content-Security-Policy": POLICY.format(nonce=nonce, forms_to=forms_to)}
     body = text.encode()
     if call and "gzip" in call.request.headers.get("Accept-Encoding", "") and len(body) > 1000:
