@@ -145,3 +145,31 @@ def test_grants_and_group_removals_hold_with_a_member_that_runs_0_3(tmp_path, ss
         assert "hub2 runs 0.3.0" in new.try_command("issuer", "map", "github", "m", "mara").stderr
     finally:
         members.stop()
+
+
+def test_offboarding_reports_a_key_from_0_3_before_and_after_the_migration(tmp_path):
+    root = releases.check_out(releases.FOURTH, tmp_path / "old")
+    members = start(tmp_path, 2, root=root, CLUSTER_EXPECT="2")
+    try:
+        members.wait_until_healthy()
+        new, old = members
+        old.create_user("olaf")
+        old.create_organization("acme", "olaf")
+        body = {"name": "deploy", "permissions": [{"domain": "repository", "resource": "acme"}]}
+        send(old, old.create_key("olaf", "api"), "POST", "/api/orgs/acme/keys", body)
+
+        def suspend_and_count_reports():
+            new.command("user", "suspend", "olaf")
+            new.command("user", "resume", "olaf")
+            events = [
+                row for row in new.operator("GET", "/audit") if row["action"] == "user.offboard"
+            ]
+            return sum(row["params"]["remaining"] == ['key "deploy"'] for row in events)
+
+        upgrade(new, members)
+        assert suspend_and_count_reports() == 1
+        upgrade(old, members)
+        wait_for_migration(members)
+        assert suspend_and_count_reports() == 2
+    finally:
+        members.stop()
