@@ -123,6 +123,11 @@ def _end(
         text += with_hub(
             "\nThe objects were not verified: run `hexhub storage verify` on each node."
         )
+    elif verb == "finish" and not no_wait:
+        text += with_hub(
+            "\nBefore you delete the old storage, run `hexhub storage verify --deep` and create a "
+            "backup: earlier backups may contain no objects."
+        )
     show(value, as_json, text)
 
 

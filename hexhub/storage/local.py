@@ -416,6 +416,10 @@ class LocalStorage:
         self._recent.discard(checksum)
         self.damage.discard(checksum)
 
+    async def create_folder(self) -> None:
+        """Create the directory again if it was deleted while this storage was open."""
+        await self._run(self._folder.mkdir, parents=True, exist_ok=True)
+
     async def writable(self) -> bool:
         """Whether the local disk is neither read-only nor full."""
         return not (is_read_only(self._folder) or _is_full(self._folder))

@@ -8,13 +8,14 @@ from typing import Literal, TypeAlias
 
 import structlog
 
-from hexhub.errors import HubError
+from hexhub.errors import HubError, Unavailable
 from hexhub.storage import Spooled, Storage
 from hexhub.storage.damage import Damaged
 from hexhub.storage.member import MemberBucket, MemberDisk
 from hexhub.storage.spool import Spool
 
 IN_MEMORY_MAX = 256 * 1024
+CHECK_TIMEOUT_S = 8.0
 
 Backend: TypeAlias = MemberBucket | MemberDisk
 
@@ -61,6 +62,27 @@ class StoragePair:
                 self._opening = asyncio.create_task(self._open())
             await asyncio.shield(self._opening)
         return self.second
+
+    async def prepare_second(self) -> None:
+        """Open the second storage and test it. `error` is then None if it accepts objects.
+
+        An unreachable bucket opens too, and the operator may have deleted a storage that is still
+        open from an earlier migration.
+        """
+        if (second := await self.open_second()) is None:
+            return
+        try:
+            async with asyncio.timeout(CHECK_TIMEOUT_S):
+                if isinstance(second, MemberBucket):
+                    await second.check()
+                else:
+                    await second.local.create_folder()
+                    if not await second.writable():
+                        raise Unavailable("STORAGE_PATH is read-only or full")
+        except (HubError, OSError) as error:  # TimeoutError is an OSError without a message
+            self.error = str(error) or "it does not respond"
+        else:
+            self.error = None
 
     async def _open(self) -> None:
         try:

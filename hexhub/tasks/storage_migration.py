@@ -163,7 +163,7 @@ class StorageMigration:
         if bare := sorted(name for name, each in reports.items() if not each.bucket):
             return f"restart {', '.join(bare)} with S3_BUCKET and the other S3 settings"
         for name, report in reports.items():
-            if not report.second_open:
+            if not report.second_open or report.second_error:
                 return f"{name} cannot open the second storage: {report.second_error}"
         for name in sorted(reports.keys() - {me}):
             if (same := self.sharing.shares_bucket(name)) is None:

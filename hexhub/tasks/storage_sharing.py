@@ -200,8 +200,8 @@ class StorageSharing:
         if migration.state == "copying" and self.pair.kind == migration.target:
             return (
                 f"{self._me} uses {migration.target} storage before the migration has copied all "
-                "objects there. Restore its previous STORAGE_TYPE, or wait for "
-                f"`hexhub storage migration start --to {migration.target}` to complete."
+                "objects there. Restore its previous STORAGE_TYPE, and change it only after "
+                f"`hexhub storage migration start --to {migration.target}` has completed."
             )
         if self.pair.second is None and self.pair.error:
             needs = BUCKET_SETTINGS if self.pair.kind == "local" else "STORAGE_PATH"
@@ -260,7 +260,9 @@ class StorageSharing:
     async def _compare(
         self, members: Sequence[Member], *, again: bool = False, prepare: bool = False
     ) -> None:
-        if prepare or self.migration is not None:
+        if prepare:
+            await self.prepare()
+        elif self.migration is not None:
             await self.pair.open_second()
         names = [each.name for each in members if _can_respond(each)]
         self._contacted |= dict.fromkeys(names, time.monotonic())
@@ -366,7 +368,7 @@ class StorageSharing:
 
     async def prepare(self) -> None:
         """Open the second storage, so that it accepts objects as soon as a migration starts."""
-        await self.pair.open_second()
+        await self.pair.prepare_second()
 
     # member.Policy
 

@@ -2,6 +2,7 @@
 
 import hashlib
 import os
+import shutil
 
 import pytest
 
@@ -188,3 +189,37 @@ async def test_a_lost_bucket_does_not_trap_the_cluster(cluster, s3_server, monke
         await first.end(force=True)
         await cluster.publish(first)
         await cluster.assert_served_by(first)
+
+
+async def test_a_single_node_does_not_start_with_an_unreachable_bucket(
+    cluster, s3_server, monkeypatch
+):
+    monkeypatch.setattr("hexhub.storage.s3_client.TRIES", 1)
+    name = (await buckets.make_bucket(s3_server)).name
+    async with buckets.faulty(s3_server) as (proxy, faults):
+        (first,) = await cluster.form(settings(proxy, name, "local"))
+        faults.down = True
+        with pytest.raises(StateConflict, match="cannot open the second storage: .* unavailable"):
+            await first.begin("s3")
+        await cluster.publish(first)
+
+        faults.down = False
+        await first.begin("s3")
+        await copied(first)
+
+
+async def test_a_migration_starts_after_the_copies_of_an_earlier_one_were_deleted(
+    cluster, s3_server
+):
+    (first,) = await cluster.form(await bucket_settings(s3_server))
+    await first.restart(storage_path=str(first.folder / "objects"))
+    await cluster.publish(first)
+    await first.begin("local")
+    await copied(first)
+    await first.end(cancel=True)
+    shutil.rmtree(first.folder / "objects")
+
+    await first.begin("local")
+    assert await first.hub.storage.writable()
+    await cluster.publish(first)
+    await copied(first)
