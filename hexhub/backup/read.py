@@ -50,6 +50,8 @@ class Summary:
     objects: int
     size: int
     missing: tuple[str, ...]
+    storage_incomplete: bool = False
+    """Whether only tables were restored, and the storage lacks most of a sample of their objects."""
 
 
 @dataclass(frozen=True)

@@ -13,7 +13,8 @@ import hashlib
 import shutil
 import threading
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from itertools import islice
 from pathlib import Path
 from typing import Protocol
 
@@ -30,6 +31,8 @@ from hexhub.backup import (
     reencryption,
     table_check,
 )
+from hexhub.domain.core import objects
+from hexhub.errors import Unavailable
 from hexhub.schema import schema
 from hexhub.storage import Spooled, Storage, ownership
 from hexhub.storage.backends import backend_of
@@ -37,6 +40,7 @@ from hexhub.storage.local import sync_folder
 
 RESTORING = "restoring"
 CLUSTER = "cluster"
+SAMPLE_SIZE = 10
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -139,7 +143,11 @@ async def restore(backup: Backup, old: bytes, target: Target, progress: Progress
     await asyncio.to_thread(
         restore_tables, made / CLUSTER, made / TABLES.rstrip("/"), name=target.node
     )
-    cluster = await _verify_and_rekey(made / CLUSTER, target, header, old)
+    cluster, sample = await _verify_and_rekey(made / CLUSTER, target, header, old)
+    if header.tables_only:
+        with contextlib.suppress(Unavailable):  # an outage of the bucket must not block a restore
+            absent = await target.storage.missing(sample)
+            checked = replace(checked, storage_incomplete=2 * len(absent) > len(sample))
     copied_tables.mark(made / CLUSTER)
     if claims and not await ownership.list_claims(backend):
         await ownership.write_claim(backend, ownership.Marker(cluster, target.node))
@@ -181,10 +189,10 @@ def _write(path: Path, pieces: Iterator[bytes]) -> Spooled:
     return Spooled(path, size, digest.digest())
 
 
-async def _verify_and_rekey(folder: Path, target: Target, header: Header, old: bytes) -> str:
+async def _verify_and_rekey(folder: Path, target: Target, header: Header, old: bytes) -> tuple[str, list[bytes]]:
     """Check the restored tables against the header, and re-encrypt them if the secret differs.
 
-    Returns the new cluster ID.
+    Returns the new cluster ID, and a sample of the referenced objects.
     """
     node = await Node.open(
         NodeSettings(name=target.node, directory=folder, version=__version__), schema
@@ -192,8 +200,9 @@ async def _verify_and_rekey(folder: Path, target: Target, header: Header, old: b
     try:
         with node.store.view() as view:
             table_check.check_signing_key(view, header)
+            sample = list(islice(objects.referenced_checksums(view), SAMPLE_SIZE))
         if old != target.root:
             await reencryption.rotate(node.store, old, target.root)
-        return node.status().cluster
+        return node.status().cluster, sample
     finally:
         await node.close()

@@ -334,6 +334,13 @@ def restore(
     async def work() -> dict[str, Any]:
         async with Selection(file, at, include_incomplete).open(options) as (name, found):
             checked = await _restore(options, found, passphrase, dry_run)
+        if checked.storage_incomplete:
+            click.echo(
+                "hexhub: warning: this backup contains no objects, and they are missing from the "
+                "configured storage. Downloads will fail. Start the node with the storage settings "
+                "from the time of the backup, or restore a backup that contains the objects.",
+                err=True,
+            )
         return _describe_backup(name, checked) | {"data_dir": str(options.config.data_dir)}
 
     value = execute("restore", work())

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import io
 import os
+import sys
 import tarfile
 from collections.abc import AsyncIterator
 from contextlib import suppress
@@ -25,6 +26,7 @@ from hexhub.node import app, components
 from tests.hexhub import hubs
 from tests.hexhub.hubs import TestHub
 from tests.hexhub.packages import package
+from tests.support import node
 
 PASSPHRASE = "correct horse battery"
 NEW_SECRET = "n" * 64
@@ -378,3 +380,20 @@ async def test_a_file_dated_in_the_future_does_not_stop_the_schedule(filled, tmp
     assert await schedule._is_due(filled.hub.backup_source())
     assert (await schedule.create_backup(filled.hub.backup_source())).exists()
     assert not await schedule._is_due(filled.hub.backup_source())
+
+
+@pytest.mark.parametrize("storage", ["old", "new"])
+async def test_restoring_only_tables_warns_if_the_storage_lacks_their_objects(
+    filled, tmp_path, storage
+):
+    path = await backup(filled, tmp_path / "b", passphrase=None, tables_only=True)
+    environment = {
+        "PATH": os.environ["PATH"],
+        "DATA_DIR": str(tmp_path / "new/data"),
+        "STORAGE_PATH": str(tmp_path / storage / "data/storage"),
+        "SECRET_KEY_BASE": filled.hub.keys.root.decode(),
+    }
+    command = [sys.executable, "-m", "hexhub", "backup", "restore", str(path)]
+    output = await asyncio.to_thread(node.run, command, cwd=node.ROOT, environment=environment)
+    assert output.code == 0, output
+    assert ("missing from the configured storage" in output.stderr) == (storage == "new")
