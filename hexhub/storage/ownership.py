@@ -132,9 +132,11 @@ class Rule:
         found = markers.read(self.node.settings.directory, EMPTY_PREDECESSOR)
         return None if found == self.cluster else found
 
-    async def check(self, destination: Destination, *, is_copy: bool) -> Status:
+    async def check(
+        self, destination: Destination, *, is_copy: bool, names: list[str] | None = None
+    ) -> Status:
         """Determine this cluster's status. `is_copy`: the tables were restored or recovered."""
-        status = await evaluate(destination, self.cluster)
+        status = await evaluate(destination, self.cluster, names)
         if status.state == "foreign" and await self._inherits(destination, status.owner):
             # The takeover ran on another member, which has a different directory.
             await write_claim(destination, self.marker())
@@ -306,7 +308,9 @@ class Ownership:
             elif self._rule.is_member():
                 await self._register(names, writing=writing)
             is_copy = self._tenant.is_copy()
-            return self._update(await self._rule.check(self._backend, is_copy=is_copy))
+            listed = names if self._writer in names else None  # registering may have added some
+            status = await self._rule.check(self._backend, is_copy=is_copy, names=listed)
+            return self._update(status)
 
     def task(self) -> Task:
         """Return the task that checks the markers and advances the fencing token."""
@@ -410,9 +414,14 @@ async def read_owner(destination: Destination) -> str:
     return (await _read(destination, OWNER)).cluster
 
 
-async def evaluate(destination: Destination, cluster: str) -> Status:
-    """Determine a cluster's status from the owner and writer markers."""
-    names = await list_claims(destination)
+async def evaluate(
+    destination: Destination, cluster: str, names: list[str] | None = None
+) -> Status:
+    """Determine a cluster's status from the owner and writer markers.
+
+    `names` are the markers if they were just listed, because S3 bills every listing.
+    """
+    names = names or await list_claims(destination)
     others = tuple([await _read(destination, name) for name in _other_writers(cluster, names)])
     if OWNER not in names:
         empty = not others and await destination.is_empty()
