@@ -164,6 +164,8 @@ async def open_member_storage(config: Config, node: Node, spool: Spool) -> Stora
             # Moves the cache to a subdirectory; see `_open_local`.
             (config.storage_path / MARKERS).mkdir(parents=True, exist_ok=True)
         storage = adapt(await open_storage(config))
+        if isinstance(storage, HybridStorage):
+            storage.reserve = _reserve(config, node)
     if isinstance(storage, S3Storage | HybridStorage):
         shared = storage.bucket if isinstance(storage, HybridStorage) else storage
         shared.may_sweep = partial(_may_sweep_bucket, node)

@@ -33,12 +33,17 @@ class DiskReserve:
         self._expires_at = 0.0
 
     @asynccontextmanager
-    async def claim(self, size: int, *, headroom: bool = False) -> AsyncIterator[None]:
-        """Set `size` bytes aside while the block writes them. Raises StorageFull."""
+    async def claim(
+        self, size: int, *, headroom: bool = False, for_read: bool = False
+    ) -> AsyncIterator[None]:
+        """Set `size` bytes aside while the block writes them. Raises StorageFull.
+
+        Reads continue on a full disk, so a write that one needs may use half of the reserve.
+        """
         if self._folder is None:
             yield
             return
-        needed = self._size + size + (HEADROOM if headroom else 0)
+        needed = (self._size // 2 if for_read else self._size) + size + (HEADROOM if headroom else 0)
         if self._free - self._writing < needed or time.monotonic() >= self._expires_at:
             await self._measure(self._folder)
         if self._free - self._writing < needed:

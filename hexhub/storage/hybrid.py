@@ -10,6 +10,7 @@ from datetime import datetime
 from hexhub.errors import NotFound, StorageFull
 from hexhub.storage import Blob, Spooled
 from hexhub.storage.damage import Damaged
+from hexhub.storage.disk_reserve import DiskReserve
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.s3 import S3Storage
 from hexhub.storage.spool import Spool
@@ -24,6 +25,8 @@ class HybridStorage:
         self._local = local
         self._spool = spool
         self.size_max = size_max
+        self.reserve = DiskReserve()
+        """The cache stops growing before it fills the disk, and reads then go to the bucket."""
         self.may_evict: Callable[[], bool] = lambda: True
         """False while the cache's directory is also the local storage of a migration."""
         self._used: OrderedDict[bytes, int] = OrderedDict()
@@ -97,7 +100,10 @@ class HybridStorage:
         blob = await self.bucket.open(checksum)
         if blob.size > self.size_max // 2:
             raise StorageFull("the object is too large for the cache")
-        async with self._spool.take(blob.chunks(0, blob.size), blob.size) as spooled:
+        async with (
+            self.reserve.claim(blob.size, headroom=True),
+            self._spool.take(blob.chunks(0, blob.size), blob.size) as spooled,
+        ):
             await self._local.put(spooled)
         self._mark_used(checksum, blob.size)
         await self._evict()
@@ -111,7 +117,8 @@ class HybridStorage:
 
     async def _copy(self, spooled: Spooled) -> None:
         try:
-            await self._local.put(spooled)
+            async with self.reserve.claim(spooled.size, headroom=True):
+                await self._local.put(spooled)
         except (OSError, StorageFull):
             return
         self._mark_used(spooled.checksum, spooled.size)

@@ -230,13 +230,16 @@ class PeerStorage:
         Voters do not fetch from a replica, so a replica also sends the object to one of them. So
         does a voter that is about to be removed.
         """
-        await self._put_here(self._destination, spooled)
+        await self._put_here(self._destination, spooled, for_read=True)  # a mirrored file
         if (self._is_replica or self.inventory.is_departing) and (voters := self._others()):
             with suppress(StorageFull):  # `supply_voters` sends it later
                 await self._send(random.choice(voters), spooled)
 
-    async def _put_here(self, destination: LocalStorage, spooled: Spooled) -> None:
-        async with self._reserve.claim(len(spooled.data or b"")):  # a spooled file has its space
+    async def _put_here(
+        self, destination: LocalStorage, spooled: Spooled, *, for_read: bool = False
+    ) -> None:
+        size = len(spooled.data or b"")  # a spooled file has its space
+        async with self._reserve.claim(size, for_read=for_read):
             await destination.put(spooled)
 
     async def supply_voters(self) -> None:

@@ -4,10 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable
-from contextlib import suppress
 
-from hexhub.errors import StorageFull
-from hexhub.storage import Spooled
 from hexhub.storage.disk_reserve import DiskReserve
 from hexhub.storage.fetch_queue import FetchQueue
 from hexhub.storage.hybrid import HybridStorage
@@ -29,7 +26,7 @@ class ReplicaBucketStorage(HybridStorage):
     ) -> None:
         super().__init__(bucket, cache, spool, sys.maxsize)
         self.cache = cache
-        self._reserve = reserve or DiskReserve()
+        self.reserve = reserve or DiskReserve()
         self._is_replica = is_replica
         self.queue = FetchQueue()
 
@@ -57,20 +54,6 @@ class ReplicaBucketStorage(HybridStorage):
     async def fetch(self, checksum: bytes) -> None:
         """Copy an object from the bucket. Raises NotFound, StorageFull, Unavailable."""
         await self._fetch(checksum)
-
-    async def _fetch(self, checksum: bytes) -> None:
-        """After StorageFull, a read is served from the bucket."""
-        blob = await self.bucket.open(checksum)
-        async with (
-            self._reserve.claim(blob.size, headroom=True),
-            self._spool.take(blob.chunks(0, blob.size), blob.size) as spooled,
-        ):
-            await self.cache.put(spooled)
-
-    async def _copy(self, spooled: Spooled) -> None:
-        with suppress(StorageFull):
-            async with self._reserve.claim(spooled.size, headroom=True):
-                await super()._copy(spooled)
 
     async def erase(self, checksum: bytes) -> None:
         """Delete the cached copy. Only voters delete from the bucket."""

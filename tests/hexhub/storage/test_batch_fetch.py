@@ -142,3 +142,13 @@ async def test_concurrent_claims_share_the_free_space(tmp_path, monkeypatch):
     async with reserve.claim(60):
         with pytest.raises(StorageFull):
             await reserve.claim(60).__aenter__()
+
+
+async def test_a_mirrored_file_may_use_half_of_the_reserve(nodes, monkeypatch):
+    node = nodes[0]
+    leave_free(monkeypatch, RESERVE // 2 - 1)
+    with pytest.raises(StorageFull):
+        await node.storage.keep(node.spooled(LARGE))
+    leave_free(monkeypatch, RESERVE - 1)
+    await node.storage.keep(node.spooled(LARGE))
+    assert node.holds(sha256(LARGE))

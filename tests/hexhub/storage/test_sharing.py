@@ -8,7 +8,7 @@ from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations.storage_locations import Voter, is_outranked
 from hexhub.errors import StateConflict
 from hexhub.sites.shared import cluster_changes, cluster_safety, storage_sharing
-from hexhub.storage import ownership
+from hexhub.storage import disk_reserve, ownership
 from tests.hexhub.storage import buckets
 from tests.hexhub.storage.clusters import bucket_settings, until
 from tests.hexhub.storage.test_s3 import settings
@@ -179,3 +179,13 @@ def test_one_unestablished_voter_does_not_take_a_replica_out_of_service():
     assert not is_outranked([], [Voter("a", established=False)], "abc")
     assert is_outranked([], [Voter("a", established=True)], "abc")
     assert is_outranked([], [Voter("a", established=False), Voter("b", established=False)], "abc")
+
+
+async def test_the_cache_of_a_hybrid_voter_respects_the_disk_reserve(
+    cluster, s3_server, monkeypatch
+):
+    (first,) = await cluster.form(await bucket_settings(s3_server, "hybrid"))
+    monkeypatch.setattr(disk_reserve, "free_bytes", lambda folder: disk_reserve.HEADROOM)
+    content = await cluster.publish(first)
+    await cluster.assert_served_by(first)
+    assert not first.path(content).exists()
