@@ -146,7 +146,7 @@ async def restore(backup: Backup, old: bytes, target: Target, progress: Progress
     cluster, sample = await _verify_and_rekey(made / CLUSTER, target, header, old)
     if header.tables_only:
         with contextlib.suppress(Unavailable):  # an outage of the bucket must not block a restore
-            absent = await target.storage.missing(sample)
+            absent = await backend.missing(sample)
             checked = replace(checked, storage_incomplete=2 * len(absent) > len(sample))
     copied_tables.mark(made / CLUSTER)
     if claims and not await ownership.list_claims(backend):
@@ -189,7 +189,9 @@ def _write(path: Path, pieces: Iterator[bytes]) -> Spooled:
     return Spooled(path, size, digest.digest())
 
 
-async def _verify_and_rekey(folder: Path, target: Target, header: Header, old: bytes) -> tuple[str, list[bytes]]:
+async def _verify_and_rekey(
+    folder: Path, target: Target, header: Header, old: bytes
+) -> tuple[str, list[bytes]]:
     """Check the restored tables against the header, and re-encrypt them if the secret differs.
 
     Returns the new cluster ID, and a sample of the referenced objects.

@@ -43,7 +43,9 @@ class DiskReserve:
         if self._folder is None:
             yield
             return
-        needed = (self._size // 2 if for_read else self._size) + size + (HEADROOM if headroom else 0)
+        needed = (
+            (self._size // 2 if for_read else self._size) + size + (HEADROOM if headroom else 0)
+        )
         if self._free - self._writing < needed or time.monotonic() >= self._expires_at:
             await self._measure(self._folder)
         if self._free - self._writing < needed:

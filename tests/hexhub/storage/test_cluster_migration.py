@@ -199,7 +199,7 @@ async def test_a_single_node_does_not_start_with_an_unreachable_bucket(
     async with buckets.faulty(s3_server) as (proxy, faults):
         (first,) = await cluster.form(settings(proxy, name, "local"))
         faults.down = True
-        with pytest.raises(StateConflict, match="cannot open the second storage: .* unavailable"):
+        with pytest.raises(StateConflict, match=r"cannot open the second storage: .* unavailable"):
             await first.begin("s3")
         await cluster.publish(first)
 
