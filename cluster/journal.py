@@ -340,14 +340,14 @@ class Journal:
         self._commit = int.from_bytes(values.get(b"commit", b""), "big")
         self._term, self._vote = 0, None
         try:
-            _verify_metadata(values)
+            if b"identity" in values:
+                self._load_identity(msgspec.msgpack.decode(values[b"identity"], type=Identity))
+                self._base = (1, self.identity.members)
+            _verify_metadata(values)  # after the format check: a later format may change it
             if b"term" in values:
                 self._term, self._vote = msgspec.msgpack.decode(
                     values[b"term"], type=tuple[int, str | None]
                 )
-            if b"identity" in values:
-                self._load_identity(msgspec.msgpack.decode(values[b"identity"], type=Identity))
-                self._base = (1, self.identity.members)
             if b"base" in values:
                 self._base = msgspec.msgpack.decode(
                     values[b"base"], type=tuple[int, tuple[str, ...]]
