@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hexhub.schema import PUBLIC
 from hexhub.snippets import commands
 from hexhub.snippets.target import Target
 
@@ -40,9 +39,10 @@ def dependency(target: Target) -> str:
 def dockerfile(target: Target) -> str:
     """Dockerfile steps that fetch with a build secret, and leave no credential in the layer."""
     steps = _fetch_steps(replace(target, read_key='"$(cat /run/secrets/hub_key)"'))
-    steps.append(f"mix hex.organization deauth {target.repository}")
-    if not target.anonymous_read:
-        steps.append(f"mix hex.repo remove {PUBLIC}")
+    if target.anonymous_read:
+        steps.append(f"mix hex.organization deauth {target.repository}")
+    else:  # with Hex 2.4, a copy of the key of `hexpm` survives `mix hex.repo remove hexpm`
+        steps = ['export HEX_HOME="$(mktemp -d)"', *steps, 'rm -r "$HEX_HOME"']
     run = " \\\n    && ".join(steps)
     return f"RUN {commands.INSTALL_HEX}\nRUN --mount=type=secret,id=hub_key \\\n    {run}"
 
