@@ -46,6 +46,8 @@ class Problem:
 
     reason: str
     message: str
+    serves_reads: bool = False
+    """Whether this node can read the cluster's objects despite a mismatch."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,12 +105,14 @@ class StorageSharing:
     def problem(self) -> Problem | None:
         """Why other members could not serve the objects that this node stores, or None."""
         migration = self.migration
-        if migration is not None and (message := self._migration_problem(migration)):
+        if migration is not None and (message := self._early_switch(migration)):
             return Problem(MISMATCH, message)
         groups = self._groups(migration)
         names = [each.name for each in groups.voters]
         if storage_locations.is_outranked(groups.same, groups.different, names):
             return Problem(MISMATCH, self._describe_mismatch(groups.different, migration))
+        if migration is not None and (message := self._second_failure()):
+            return Problem(MISMATCH, message, serves_reads=True)
         if awaited := self._awaited_voters(groups, migration):
             return Problem(
                 NOT_VERIFIED,
@@ -196,13 +200,16 @@ class StorageSharing:
                     awaited.append(member.name)
         return awaited
 
-    def _migration_problem(self, migration: Migration) -> str | None:
+    def _early_switch(self, migration: Migration) -> str | None:
         if migration.state == "copying" and self.pair.kind == migration.target:
             return (
                 f"{self._me} uses {migration.target} storage before the migration has copied all "
                 "objects there. Restore its previous STORAGE_TYPE, and change it only after "
                 f"`hexhub storage migration start --to {migration.target}` has completed."
             )
+        return None
+
+    def _second_failure(self) -> str | None:
         if self.pair.second is None and self.pair.error:
             needs = BUCKET_SETTINGS if self.pair.kind == "local" else "STORAGE_PATH"
             return (

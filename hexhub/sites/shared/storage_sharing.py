@@ -16,7 +16,8 @@ def not_ready_reason(hub: Hub) -> str | None:
 
 def mismatch(hub: Hub) -> str | None:
     """The reason to send no reads to this node, whose storage is not the cluster's; or None."""
-    return MISMATCH if not_ready_reason(hub) == MISMATCH else None
+    problem = hub.files.migration and hub.files.migration.sharing.problem()
+    return MISMATCH if problem and problem.reason == MISMATCH and not problem.serves_reads else None
 
 
 def replicated_disk(hub: Hub) -> PeerStorage | None:

@@ -223,3 +223,14 @@ async def test_a_migration_starts_after_the_copies_of_an_earlier_one_were_delete
     assert await first.hub.storage.writable()
     await cluster.publish(first)
     await copied(first)
+
+
+async def test_a_member_without_its_second_storage_still_serves_reads(cluster, s3_server):
+    (first,) = await cluster.form(await bucket_settings(s3_server, "local"))
+    await cluster.publish(first)
+    await first.begin("s3")
+    await first.restart(s3_bucket="deleted")
+    await first.reports("mismatch")
+    assert not await first.is_ready()
+    assert (await first.health("read")).status == 200
+    await cluster.assert_served_by(first)
