@@ -198,14 +198,11 @@ def test_a_backup_goes_from_a_disk_to_a_bucket_and_back(
         assert node.stop() == 0
 
 
-def test_scheduled_backups_are_made_by_a_running_node_and_the_oldest_go(
+def test_a_running_node_creates_scheduled_backups_and_prunes_the_oldest(
     tmp_path: Path, phrase: Path
 ) -> None:
     folder = tmp_path / "kept"
     folder.mkdir()
-    old = [folder / f"hexhub-2026010{day}T000000Z.tar.gz" for day in (1, 2)]
-    for path in old:
-        path.write_text("of a while ago")
     settings = {
         "HEXHUB_BACKUP_DIR": str(folder),
         "HEXHUB_BACKUP_KEEP": "2",
@@ -213,8 +210,12 @@ def test_scheduled_backups_are_made_by_a_running_node_and_the_oldest_go(
     }
     node = RunningNode(tmp_path, settings)
     try:
-        until(lambda: not old[0].exists(), "a backup in the place of the oldest")
-        (made,) = set(folder.iterdir()) - {old[1]}
+        (oldest,) = until(lambda: list(folder.glob("*.tar.gz")), "the first scheduled backup")
+        until(
+            lambda: node.try_command("backup", "run").code == 0 and not oldest.exists(),
+            "the oldest backup is pruned",
+        )
+        _, made = sorted(folder.glob("*.tar.gz"))
         header, wrapped = read.read_header(made)
         root = read.decrypt_root_secret(header, wrapped, phrase.read_text().strip())
         assert root is not None

@@ -76,7 +76,7 @@ async def test_a_package_and_a_version_are_removed_for_a_reason(node: Node, mara
 
 async def test_a_package_moves(node: Node, mara: Person) -> None:
     moved = await node("package", "move", "hexpm/acorn", "forest")
-    assert moved.out == "hexpm/acorn is now forest/acorn\n"
+    assert moved.out == "hexpm/acorn is now forest/acorn\nOwners: mara\n"
     assert (await node.hub.nobody.get("/packages/acorn")).status == 404
     assert (await mara.get("/repos/forest/packages/acorn")).status == 200
 

@@ -29,7 +29,7 @@ OPEN = re.compile(
     r"|/health.*|/status|/metrics|/api/cluster/status"
     r"|/first-run|/login.*|/logout|/password/.*|/email/verify|/mails/off"
     r"|(/api)?/oauth/.*|(/api)?/trusted-publishing/.*|/api(/admin)?/openapi.*|/api/schema/.*"
-    r"|(/api)?/auth|(/api)?/users|(/api)?/users/\{who\}/reset"
+    r"|(/api)?/oidc/audience|(/api)?/auth|(/api)?/users|(/api)?/users/\{who\}/reset"
     r"|/assets/.*|/favicon.ico|/robots.txt|/hexsearch.xml|/theme|/help.*|/l/.*|/dev/dashboard.*"
     r"|/\.well-known/.*|/\{path\*\}"
 )

@@ -135,5 +135,5 @@ async def test_the_startup_check_needs_only_one_object_and_a_listing(s3_server: 
         await storage.check()
         await storage.close()
     assert [method for method, _ in faults.seen] == ["PUT", "GET", "DELETE", "GET", "HEAD"]
-    (path,) = {path for method, path in faults.seen if method != "HEAD"}
+    (path,) = {path for _, path in faults.seen[:3]}
     assert path.startswith(f"/{bucket.name}/check-")
