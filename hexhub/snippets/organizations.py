@@ -12,6 +12,8 @@ from dataclasses import replace
 from hexhub.snippets import commands
 from hexhub.snippets.target import Target
 
+_RUN_SEPARATOR = " \\\n    && "
+
 
 def replace_hexpm(target: Target) -> list[str]:
     """The commands that make Hex use the hub in place of hex.pm."""
@@ -39,12 +41,14 @@ def dependency(target: Target) -> str:
 def dockerfile(target: Target) -> str:
     """Dockerfile steps that fetch with a build secret, and leave no credential in the layer."""
     steps = _fetch_steps(replace(target, read_key='"$(cat /run/secrets/hub_key)"'))
+    prepare = f"RUN {commands.INSTALL_HEX}\n"
     if target.anonymous_read:
         steps.append(f"mix hex.organization deauth {target.repository}")
     else:  # with Hex 2.4, a copy of the key of `hexpm` survives `mix hex.repo remove hexpm`
         steps = ['export HEX_HOME="$(mktemp -d)"', *steps, 'rm -r "$HEX_HOME"']
-    run = " \\\n    && ".join(steps)
-    return f"RUN {commands.INSTALL_HEX}\nRUN --mount=type=secret,id=hub_key \\\n    {run}"
+        # The image keeps the URLs, or a later step would request private names from hex.pm.
+        prepare += f"RUN {_RUN_SEPARATOR.join(replace_hexpm(target))}\n"
+    return f"{prepare}RUN --mount=type=secret,id=hub_key \\\n    {_RUN_SEPARATOR.join(steps)}"
 
 
 def _fetch_steps(target: Target) -> list[str]:

@@ -22,7 +22,7 @@ import pytest
 import yaml
 
 from hexhub.formats.tarball import read_metadata
-from hexhub.sites.web.common.setup_snippets import OLD_HEX_NOTE, ORGANIZATION_TAB
+from hexhub.sites.web.common.setup_snippets import ORGANIZATION_TAB, old_hex_note
 from tests.deploy.test_gen_config import generated
 from tests.end_to_end import balancers, hex_clients
 from tests.end_to_end.blocking_proxy import blocking_proxy
@@ -153,7 +153,7 @@ class Lab:
             page = self.browser.get(f"/setup?repository={repository}").body.decode()
             for label, block, note in STEP.findall(page):
                 text = html.unescape(re.sub("<[^>]+>", "", block))
-                if OLD_HEX_NOTE in note and self.client.version < (2, 4):
+                if old_hex_note(self.url) in note and self.client.version < (2, 4):
                     text = text.replace(" --no-oauth-exchange", "")
                 self.steps[repository, html.unescape(label)] = text
 

@@ -9,7 +9,6 @@ from hexhub.hub import Hub
 from hexhub.schema import PUBLIC
 from hexhub.snippets import Target
 
-OLD_HEX_NOTE = "With Hex 2.3 or older, omit --no-oauth-exchange."
 TRUSTED_NOTE = (
     "First add the source repository as a trusted publisher of the package or organization."
 )
@@ -19,6 +18,10 @@ SIGN_IN_NOTE = (
     "first run mix hex.user deauth, and mix hex.organization deauth for each organization."
 )
 ORGANIZATION_TAB = "mix (organization:)"
+REPO_ONLY_NOTE = (
+    f"For organization: dependencies, fetch with the commands under {ORGANIZATION_TAB}, "
+    "or Hex requests them from hex.pm."
+)
 MCP_NOTE = "Use an API key with the mcp permission, which can only read packages and documentation."
 
 
@@ -29,6 +32,14 @@ class Step:
     title: str
     text: str
     note: str = ""
+
+
+def old_hex_note(url: str) -> str:
+    """Return the replacement for `--no-oauth-exchange`. The stored key outlives a Hex upgrade."""
+    return (
+        "With Hex 2.3 or older, omit --no-oauth-exchange and first run mix hex.config api_url "
+        f"{url}/api, or a later Hex version sends the key to hex.pm."
+    )
 
 
 def target_of(hub: Hub, repository: str, read_key: str = snippets.KEY_PLACEHOLDER) -> Target:
@@ -63,7 +74,9 @@ def tools(target: Target, gleam_entries: str | None = None) -> dict[str, list[St
         file = snippets.CATALOG[name].file
         text = snippets.render(name, target)
         if "--no-oauth-exchange" in text:
-            note = f"{note} {OLD_HEX_NOTE}".strip()
+            note = f"{note} {old_hex_note(target.url)}".strip()
+        if target.private and "mix deps.get" in text and f"hex.repo add {PUBLIC} " not in text:
+            note = f"{note} {REPO_ONLY_NOTE}".strip()
         return Step(f"{action} in {file}" if file else action, text, note)
 
     def with_key(note: str) -> str:

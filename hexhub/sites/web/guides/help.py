@@ -72,6 +72,6 @@ async def show(call: Call) -> StreamResponse:
         mirror=setup.is_mirror_open(hub),
         repository=repository,
         organization=organization if repository == PUBLIC else repository,
-        without_exchange=setup_snippets.OLD_HEX_NOTE,
+        without_exchange=setup_snippets.old_hex_note(hub.url),
         sections=await reference.sections() if guide == "api" else [],
     )

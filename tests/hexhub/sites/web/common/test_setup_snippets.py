@@ -57,6 +57,20 @@ async def test_a_closed_hub_does_not_offer_a_mirror_that_finds_nothing(tmp_path:
             assert "--auth-key KEY --no-oauth-exchange" in shown
 
 
+def test_fetching_steps_that_do_not_replace_hexpm_warn_about_organization_dependencies():
+    tools = setup_snippets.tools(Target(URL, "acme"))
+    warned = {
+        tab: [setup_snippets.REPO_ONLY_NOTE in step.note for step in tools[tab]]
+        for tab in ("Docker", "GitHub", "GitLab", "Forgejo")
+    }
+    assert warned == {
+        "Docker": [True],
+        "GitHub": [True, True, False],
+        "GitLab": [True, True],
+        "Forgejo": [True],
+    }
+
+
 async def test_an_open_hub_needs_no_key(hub: TestHub) -> None:
     assert "--no-oauth-exchange" not in await page(hub, "/help/start?repository=hexpm")
 

@@ -1,0 +1,84 @@
+"""With ANONYMOUS_READ=false, later commands on a configured machine send nothing to hex.pm."""
+
+import re
+from dataclasses import replace
+
+import pytest
+
+from hexhub.sites.web.common import setup_snippets
+from hexhub.snippets import Target, ci_workflows, organizations
+from tests.end_to_end import hex_clients
+from tests.end_to_end.blocking_proxy import blocking_proxy
+from tests.end_to_end.clean import Machine
+from tests.end_to_end.mix import write_project
+from tests.end_to_end.test_trusted_publishing import JOB
+from tests.support.issuer import issuing_beside
+from tests.support.node import RunningNode
+from tests.support.packages import mix_project, tarball
+
+pytestmark = pytest.mark.release
+
+PUBLIC, PRIVATE = '{:moss, "~> 1.0"}', '{:vault, "~> 1.0", organization: "acme"}'
+
+
+@pytest.fixture(scope="module")
+def hub(tmp_path_factory):
+    node = RunningNode(tmp_path_factory.mktemp("hub"), {"ANONYMOUS_READ": "false"})
+    yield node
+    node.stop()
+
+
+@pytest.fixture(scope="module")
+def target(hub):
+    hub.create_user("mara")
+    hub.create_organization("acme", admin="mara")
+    key = hub.create_key("mara", "api", "repositories")
+    for name, repository in (("moss", None), ("vault", "acme")):
+        hub.must_publish(tarball(name, "1.0.0", mix_project(name, "1.0.0")), key, repository)
+    return Target(hub.url, "acme", hub.fingerprint(), anonymous_read=False, read_key=key)
+
+
+@pytest.fixture
+def machine(tmp_path):
+    """Return a function that creates a machine. Fails if a request could leak anything."""
+    with blocking_proxy(tmp_path) as outside:
+
+        def create(client, *dependencies):
+            project = write_project(tmp_path, "core", "0.1.0", f"[{', '.join(dependencies)}]")
+            variables = hex_clients.require(client).environment | outside.environment
+            return Machine(tmp_path / "home", project, variables)
+
+        yield create
+        assert outside.possible_leaks() == []
+
+
+def test_a_key_stored_by_an_old_hex_works_after_an_upgrade(target, machine):
+    developer = machine("oldest", PUBLIC)
+    step = setup_snippets.tools(replace(target, repository="hexpm"))["mix"][0]
+    (first,) = re.findall(r"first run (.*?), or", step.note)
+    developer.run(f"{first}\n{step.text.replace(' --no-oauth-exchange', '')}")
+
+    developer.environment |= hex_clients.require("current").environment
+    developer.run("mix deps.get")
+
+
+def test_later_docker_steps_request_private_packages_only_from_the_hub(target, machine):
+    image = machine("current", PUBLIC, PRIVATE)
+    text = organizations.dockerfile(target).replace("$(cat /run/secrets/hub_key)", target.read_key)
+    _, _install_hex, *steps = re.split(r"(?m)^RUN (?:--mount=\S+)?", text)
+    for step in (*steps, f"! grep -rE '{target.read_key}|access_token' ~"):
+        image.run(step)
+
+    image.run("mix compile")
+    image.try_run("mix deps.get")
+
+
+def test_a_trusted_job_fetches_organization_dependencies_with_its_key(hub, target, machine):
+    job = machine("current", PUBLIC, PRIVATE)
+    fetch = organizations.fetch(replace(target, read_key='"$HEX_API_KEY"'))
+    with issuing_beside() as issuer:
+        hub.command("issuer", "add", "ci", issuer.url, "--kind", "github")
+        claim = ("--claim", "repository=acme/core")
+        hub.command("publisher", "add", "acme/core", "--issuer", "ci", *claim)
+        job.environment["HUB_TOKEN"] = issuer.sign(hub.url, jti="job", **JOB)
+        job.run(f"{ci_workflows.token_exchange(target)}\nexport HEX_API_KEY\n{fetch}")
