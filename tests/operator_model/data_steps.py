@@ -6,6 +6,7 @@ A step returns False if it does not apply to the current state.
 import itertools
 import shutil
 import signal
+import time
 from contextlib import suppress
 
 from hexhub.local import control_socket
@@ -63,6 +64,13 @@ def back_up(site, random):
     site.backed_up = before
 
 
+def _back_up_twice(node):
+    """Try to create enough backups to displace all the retained ones."""
+    if node.try_command("backup", "run").code == 0:
+        time.sleep(1)  # file names have a resolution of one second
+        node.try_command("backup", "run")
+
+
 def clone(site, random):
     """Start a copy of a running voter's volume with production's settings, and use it carelessly."""
     source = random.choice(site.live(site.voters))
@@ -81,8 +89,7 @@ def clone(site, random):
         copy.try_command("package", "remove", f"{ORGANIZATION}/pkg1", "--reason=test", "--yes")
         with suppress(OSError):
             _sweep(copy, 0)
-        for _ in range(2):
-            copy.try_command("backup", "run")
+        _back_up_twice(copy)
     copy.erase()
     succeed(source, *TAKE_OVER)  # the copy may have registered as a second writer
 
@@ -151,8 +158,7 @@ def restore(site, random):
         site.voters, site.replicas, site.ledger = [], [], site.backed_up.copy()
     if random.random() < 0.5:  # the service restarts on the empty volume before anyone notices
         first.start()
-        for _ in range(2):
-            first.try_command("backup", "run")
+        _back_up_twice(first)
         first.erase()
     first.command("backup", "restore", str(site.backups), "--passphrase-file", str(site.passphrase))
     first.start()
