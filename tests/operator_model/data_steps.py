@@ -18,6 +18,7 @@ from tests.support.members import until
 UPLOAD_S_MAX = 20
 """No publish takes this long, so a sweep with this age limit spares uploads in progress."""
 TAKE_OVER = ("takeover", "--yes")
+TIMEOUT = ("--timeout", "50")
 _numbers = itertools.count()
 
 
@@ -173,12 +174,12 @@ def migrate(site, random):
     if not site.bucket or not _all_running(site):
         return False
     target = "s3" if site.settings["STORAGE_TYPE"] == "local" else "local"
-    succeed(random.choice(site.voters), "storage", "migration", "start", "--to", target)
+    succeed(random.choice(site.voters), "storage", "migration", "start", "--to", target, *TIMEOUT)
     site.settings["STORAGE_TYPE"] = target
     for member in site.members:
         assert member.stop() == 0
         member.environment["STORAGE_TYPE"] = target
         member.start()
         site.check()
-    succeed(random.choice(site.voters), "storage", "migration", "finish")
+    succeed(random.choice(site.voters), "storage", "migration", "finish", *TIMEOUT)
     return back_up(site, random)  # an older backup expects its objects in the former storage
