@@ -106,7 +106,9 @@ class TaskRunner:
         status = self._status(task)
         status.running_since = time.time()
         try:
-            await task.step()
+            # Before Python 3.13, a failed TaskGroup leaves its parent task marked as canceled. In
+            # this task, that would look like a shutdown, and end the schedule without a message.
+            await asyncio.ensure_future(task.step())
         except (Exception, asyncio.CancelledError) as error:
             # A step also receives CancelledError when a future that it awaits is canceled.
             _raise_if_canceled()

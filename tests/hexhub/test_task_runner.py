@@ -40,6 +40,18 @@ async def test_a_failure_is_logged_counted_and_retried(error):
     assert [line["error"] for line in logs if "error" in line] == [describe(error)] * 2
 
 
+async def test_a_failure_inside_a_task_group_is_retried():
+    runner, worker = TaskRunner(), Step(OSError("bucket"))
+
+    async def step():
+        async with asyncio.TaskGroup() as group:
+            group.create_task(worker())
+
+    async with runner.running([Task("job", step, None, retry_s=0.001)]):
+        await until(lambda: worker.calls == 2)
+    assert runner.statuses["job"].failures == 1
+
+
 def test_backoff_doubles_up_to_a_limit():
     def delays(interval_s):
         return [Task("job", Step(), interval_s).retry_delay_s(n) for n in (1, 2, 3, 5000)]
