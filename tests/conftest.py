@@ -17,7 +17,14 @@ from tests.end_to_end.mix import require_mix
 
 FIRST = tuple(
     enumerate(
-        ("tests/end_to_end/browser/", "tests/end_to_end/", "tests/cluster/", "tests/upgrade/", "")
+        (
+            "tests/end_to_end/browser/",
+            "tests/end_to_end/",
+            "tests/operator_model/",
+            "tests/cluster/",
+            "tests/upgrade/",
+            "",
+        )
     )
 )
 SHORT = "not long and not release"
