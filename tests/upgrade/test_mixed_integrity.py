@@ -61,7 +61,14 @@ def test_check_roll_back_upgrade_and_rebuild(tmp_path):
         until(lambda: check(one)[0] == 0, "equal rows after the rebuild")
 
         zero_pages(tables(three), b"mara.marker")
-        until(lambda: check(one)[0] == 0 and "rebuilt at" in doctor(three), "repair")
-        assert three.runs
+
+        def is_repaired():
+            # Applying an entry to the damaged page exits the process, which a supervisor restarts.
+            if not three.runs:
+                assert "is damaged" in three.log_text() or "MDB_" in three.log_text()
+                three.start()
+            return check(one)[0] == 0 and "rebuilt at" in doctor(three)
+
+        until(is_repaired, "the tables are rebuilt")
     finally:
         members.stop()
