@@ -151,7 +151,7 @@ def test_every_set_up_that_the_docs_show_is_a_good_one(node: RunningNode, tmp_pa
     """By the real mix, with the lines of docs/clients.md and the README."""
     lines = (ROOT / "docs" / "clients.md").read_text() + (ROOT / "README.md").read_text()
     shown = re.findall(
-        r"(?:curl [^\n`]*\n)?mix hex\.repo (?:add|set)\b[^\n`…]*(?:KEY|pem)\b", lines
+        r"(?m)^(?:curl [^\n`]*\n)?mix hex\.repo (?:add|set)\b[^\n`…]*(?:KEY|pem)\b", lines
     )
     assert len(shown) == 3, shown
     node.create_user("nora")
