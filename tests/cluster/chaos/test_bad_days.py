@@ -109,7 +109,7 @@ def tear_snapshot(data: Path) -> None:
 
 
 @pytest.mark.parametrize("tear", [tear_journal, tear_snapshot])
-async def test_a_member_with_a_torn_disk_does_not_start_and_is_replaced(
+async def test_a_member_with_a_torn_disk_is_rebuilt_or_replaced(
     tmp_path: Path, tear: Callable[[Path], None]
 ) -> None:
     async with fleet(tmp_path, 3, snapshot_entries=100) as members:
@@ -123,16 +123,17 @@ async def test_a_member_with_a_torn_disk_does_not_start_and_is_replaced(
         members.kill(torn)
         tear(tmp_path / torn)
         members.start(torn)
-        assert await members.ended(torn) != 0
-        said = (tmp_path / f"{torn}.log").read_text()
-        assert "Damaged" in said
-        assert "rejoin it with an empty data directory" in said
-        await clients.go_on()
-        await asked(members, "remove", torn)
-        members.start(torn)
-        assert await members.ended(torn) != 0, "it starts wrongly after all"
-        members.start(torn)
-        members.wipe(torn)
+        if tear is tear_journal:  # with its journal, a member copies the leader's tables instead
+            assert await members.ended(torn) != 0
+            said = (tmp_path / f"{torn}.log").read_text()
+            assert "Damaged" in said
+            assert "rejoin it with an empty data directory" in said
+            await clients.go_on()
+            await asked(members, "remove", torn)
+            members.start(torn)
+            assert await members.ended(torn) != 0, "it starts wrongly after all"
+            members.start(torn)
+            members.wipe(torn)
         await members.formed()
         await clients.go_on()
         await clients.stop()
