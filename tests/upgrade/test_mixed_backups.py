@@ -98,7 +98,7 @@ def assert_signed(node, pem):
         assert envelope.unseal(node.request("GET", path).body, key, size_max=1 << 20)
 
 
-@pytest.mark.parametrize("release", ["second", "previous"])
+@pytest.mark.parametrize("release", ["second", "third"])
 def test_backups_and_key_rotation_from_an_upgrade_to_a_restore(tmp_path, release):
     root, stalling = releases.check_out(releases.ALL[release], tmp_path / "old"), package("stalls")
     with ExitStack() as stack:
