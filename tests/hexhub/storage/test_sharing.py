@@ -15,6 +15,7 @@ from tests.hexhub.storage.test_s3 import settings
 
 
 async def assert_out_of_service(cluster, member, setting):
+    await until(lambda: member.hub.node.status().quorum)  # "no quorum" is reported first
     for check in ("ready", "read"):
         response = await member.health(check)
         assert (response.status, response.value["status"]) == (503, "storage mismatch")
@@ -95,6 +96,7 @@ async def test_a_copied_bucket_is_refused_until_all_members_have_moved(cluster, 
 
     await first.stop()
     await until(lambda: not all(each.reachable for each in second.hub.node.members()))
+    await until(lambda: second.hub.node.status().leader in (second.name, third.name))
     await assert_out_of_service(cluster, second, "S3_BUCKET_PATH")
 
     await first.start(s3_bucket_path="copy")
