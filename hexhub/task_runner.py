@@ -14,6 +14,7 @@ from contextlib import (
     suppress,
 )
 from dataclasses import KW_ONLY, dataclass
+from typing import TypeVar
 
 import structlog
 
@@ -26,6 +27,8 @@ LEADER_POLL_S = 5.0
 ERROR_LENGTH_MAX = 300
 
 _URL = re.compile(r"(://)(?:[^/\s'\"]*@)?([^/?\s'\"]*)[^\s'\"]*")
+
+T = TypeVar("T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,6 +207,25 @@ def _log_failure(event: str, error: BaseException, **fields: str) -> None:
         log.warning(event, error=describe(error), **fields)
     else:
         log.error(event, error=describe(error), exc_info=error, **fields)
+
+
+async def for_each(
+    items: Iterable[T], work: Callable[[T], Awaitable[object]], concurrency: int = 8
+) -> None:
+    """Process a few items at a time. The first exception cancels the rest and is raised."""
+    remaining = iter(items)
+
+    async def worker() -> None:
+        for item in remaining:
+            await work(item)
+            await asyncio.sleep(0)  # `work` may return without suspending
+
+    try:
+        async with asyncio.TaskGroup() as group:
+            for _ in range(concurrency):
+                group.create_task(worker())
+    except ExceptionGroup as errors:
+        raise errors.exceptions[0] from None
 
 
 async def _pause(task: Task, seconds: float) -> None:

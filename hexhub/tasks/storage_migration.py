@@ -7,7 +7,7 @@ then completes the destination in the background, so any step can be interrupted
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Awaitable, Callable, Collection, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -25,7 +25,7 @@ from hexhub.storage.comparison import Progress, Report
 from hexhub.storage.damage import Damaged
 from hexhub.storage.member import MemberBucket, MemberDisk
 from hexhub.storage.pair import StoragePair
-from hexhub.task_runner import Task, describe
+from hexhub.task_runner import Task, describe, for_each
 from hexhub.tasks.storage_sharing import BUCKET_SETTINGS, StorageSharing
 
 INTERVAL_S = 2.0
@@ -249,7 +249,7 @@ class StorageMigration:
             pending.discard(checksum)
             progress.pending = len(pending)
 
-        await _run_each(list(pending), upload)
+        await for_each(list(pending), upload, CONCURRENCY)
         missing = await self._missing_on_voters(disk, pending)
         if any(pending - each for each in missing.values()):
             raise Unavailable("some objects could not be fetched from the voters that store them")
@@ -335,7 +335,7 @@ class StorageMigration:
 
         # The backfill starts at the other end.
         if wanted := list(reversed(disk.wanted)):
-            await _run_each(wanted, fetch)
+            await for_each(wanted, fetch, CONCURRENCY)
             self._pair.error = error
 
     async def _fetch(self, disk: MemberDisk, bucket: MemberBucket, checksum: bytes) -> None:
@@ -352,19 +352,3 @@ async def _has_any(bucket: MemberBucket, checksums: set[bytes]) -> bool:
             await bucket.verify(checksum)
             return True
     return False
-
-
-async def _run_each(checksums: Collection[bytes], work: Callable[[bytes], Awaitable[None]]) -> None:
-    """Process a few objects at a time, and stop at the first error."""
-    queue = iter(checksums)
-
-    async def worker() -> None:
-        for checksum in queue:
-            await work(checksum)
-
-    try:
-        async with asyncio.TaskGroup() as group:
-            for _ in range(CONCURRENCY):
-                group.create_task(worker())
-    except ExceptionGroup as errors:
-        raise errors.exceptions[0] from None

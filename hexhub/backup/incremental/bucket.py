@@ -13,11 +13,11 @@ import msgspec
 
 from hexhub.backup import SMALL_MAX, Header, InvalidBackup, catalog
 from hexhub.backup.incremental import manifest
-from hexhub.backup.incremental.checksums import for_each
 from hexhub.errors import NotFound, Unavailable
 from hexhub.storage import s3_client
 from hexhub.storage.damage import Damaged
 from hexhub.storage.s3 import Bucket, S3Blob, S3Storage
+from hexhub.task_runner import for_each
 
 T = TypeVar("T")
 MANIFESTS, INTENTS, TOMBSTONES = "manifests/", "intents/", "tombstones/"

@@ -1,15 +1,10 @@
-"""A compact set of checksums, and bounded concurrent work on its members."""
+"""A compact set of checksums."""
 
 from __future__ import annotations
 
-import asyncio
-from collections.abc import Awaitable, Callable, Iterable, Iterator
-from typing import TypeVar
+from collections.abc import Iterable, Iterator
 
 from hexhub.backup.incremental.manifest import CHECKSUM_SIZE, split_checksums
-
-T = TypeVar("T")
-CONCURRENCY = 8
 
 
 class ChecksumSet:
@@ -40,20 +35,3 @@ class ChecksumSet:
     def discard(self, checksum: bytes) -> None:
         if checksum in self:
             self._groups[checksum[:2]] = self._groups[checksum[:2]].replace(checksum, b"")
-
-
-async def for_each(items: Iterable[T], work: Callable[[T], Awaitable[object]]) -> None:
-    """Process a few items at a time. The first exception cancels the rest and is raised."""
-    remaining = iter(items)
-
-    async def worker() -> None:
-        for item in remaining:
-            await work(item)
-            await asyncio.sleep(0)  # `work` may return without suspending
-
-    try:
-        async with asyncio.TaskGroup() as group:
-            for _ in range(CONCURRENCY):
-                group.create_task(worker())
-    except ExceptionGroup as errors:
-        raise errors.exceptions[0] from None

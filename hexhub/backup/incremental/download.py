@@ -11,7 +11,7 @@ from cluster import Damaged as DamagedTables
 from cluster.export import write_snapshot
 from hexhub.backup import TABLES, Header, InvalidBackup, Progress, table_check
 from hexhub.backup.incremental.bucket import BackupBucket
-from hexhub.backup.incremental.checksums import ChecksumSet, for_each
+from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.manifest import Manifest, split_checksums
 from hexhub.backup.read import Summary
 from hexhub.derived import time_slices
@@ -19,6 +19,7 @@ from hexhub.errors import NotFound
 from hexhub.storage import Storage
 from hexhub.storage.damage import Damaged
 from hexhub.storage.spool import Spool
+from hexhub.task_runner import for_each
 
 
 class BucketBackup:

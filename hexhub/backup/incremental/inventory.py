@@ -14,9 +14,10 @@ import secrets
 from contextlib import aclosing
 
 from hexhub.backup.incremental.bucket import BackupBucket, BlobKey
-from hexhub.backup.incremental.checksums import ChecksumSet, for_each
+from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.exclusion import Lease
 from hexhub.storage import Spooled
+from hexhub.task_runner import for_each
 
 
 class Inventory:

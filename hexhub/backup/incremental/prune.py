@@ -13,12 +13,13 @@ from typing import TypeVar
 from hexhub.backup import InvalidBackup, catalog
 from hexhub.backup.catalog import Entry
 from hexhub.backup.incremental.bucket import INTENTS, BackupBucket
-from hexhub.backup.incremental.checksums import ChecksumSet, for_each
+from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.exclusion import Lease
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.backup.incremental.manifest import Manifest, split_checksums
 from hexhub.derived import time_slices
 from hexhub.storage.s3 import DELETE_BATCH_SIZE
+from hexhub.task_runner import for_each
 
 T = TypeVar("T")
 RETAIN_ALL = timedelta(hours=24)

@@ -18,7 +18,7 @@ from cluster.export import Chunk, Exporter
 from hexhub.backup import Progress, catalog, write
 from hexhub.backup.incremental import manifest
 from hexhub.backup.incremental.bucket import BackupBucket
-from hexhub.backup.incremental.checksums import ChecksumSet, for_each
+from hexhub.backup.incremental.checksums import ChecksumSet
 from hexhub.backup.incremental.exclusion import Lease
 from hexhub.backup.incremental.inventory import Inventory
 from hexhub.domain.core import mail_queue, objects
@@ -29,6 +29,7 @@ from hexhub.storage.damage import Damaged
 from hexhub.storage.hybrid import HybridStorage
 from hexhub.storage.replica_cache import bulk_reads
 from hexhub.storage.spool import Spool
+from hexhub.task_runner import for_each
 
 CHUNKS_PER_PAGE = 8
 IN_MEMORY = 256 << 10
