@@ -88,13 +88,13 @@ class CacheIndex:
             return view.get(CachedFile, path)
 
     def all(self) -> Iterator[CachedFile]:
-        """Every row, by path."""
+        """Every row, by path, including files that were served and are still being stored."""
         with self._store.view() as view:
             return iter(list(self.scan(view)))
 
     def scan(self, view: View, after: str = "") -> Iterator[CachedFile]:
         """Lazily yield the rows whose path follows `after`, including unwritten changes."""
-        waiting = dict(self._waiting)
+        waiting = self._waiting | {path: row for path, (row, _) in self._arriving.items()}
         stored = view.scan(CachedFile, after=(after,) if after else None)
         return heapq.merge(
             (row for row in stored if row.path not in waiting),
@@ -129,11 +129,6 @@ class CacheIndex:
         """Wait until the bytes of a path are in storage, if they are being written."""
         if path in self._arriving:
             await self._arriving[path][1].wait()
-
-    async def wait_for_pending_stores(self) -> None:
-        """Wait for the files that were served but are not stored yet, which `scan` omits."""
-        for path in list(self._arriving):
-            await self.wait_until_stored(path)
 
     def _release_waiters(self, path: str) -> None:
         self.on_change(path)

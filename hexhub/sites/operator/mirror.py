@@ -150,7 +150,6 @@ async def list_cached(call: Call) -> StreamResponse:
     """Every cached file, or those of one package."""
     mirror = require_mirror(call)
     name = call.query.get("package")
-    await mirror.copies.wait_for_pending_stores()
     with call.hub.store.view() as view:
         rows = mirror.copies.scan(view, call.query.get("after", ""))
         rows = (row for row in rows if name is None or _belongs_to_package(row, name))
@@ -167,7 +166,9 @@ def _belongs_to_package(row: CachedFile, name: str) -> bool:
 @Spec(query={"path": str}, produces="application/octet-stream")
 async def read(call: Call) -> StreamResponse:
     """The bytes of a cached file."""
-    row = _find_cached(call, str(call.query.get("path")))
+    path = str(call.query.get("path"))
+    await require_mirror(call).copies.wait_until_stored(path)
+    row = _find_cached(call, path)
     try:
         await _verify_signature(require_mirror(call), row)
     except BadUpstreamResponse:
@@ -262,7 +263,6 @@ async def evict(call: Call) -> StreamResponse:
     if isinstance(path, str):
         rows = [_find_cached(call, path)]
     elif isinstance(package, str):
-        await mirror.copies.wait_for_pending_stores()
         rows = [row for row in mirror.copies.all() if _belongs_to_package(row, package)]
         if not rows:
             raise NotFound(f"{package} has no cached files")

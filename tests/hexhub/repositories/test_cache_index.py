@@ -35,3 +35,14 @@ async def test_a_file_that_comes_while_uses_are_written_is_written_too(hub: Test
         there = [row.path for row in view.scan(CachedFile)]
     assert there == ["tarballs/early-1.0.0.tar", "tarballs/late-1.0.0.tar"]
     await index.close()
+
+
+async def test_a_file_that_is_still_being_stored_is_listed_and_can_be_evicted(hub: TestHub) -> None:
+    index = CacheIndex(hub.hub.store)
+    row = file(hub, "tarballs/served-1.0.0.tar")
+    index.begin_store(row)
+    assert list(index.all()) == [row]
+    index.drop(row.path)
+    assert not index.is_storing(row)
+    assert list(index.all()) == []
+    await index.close()
