@@ -25,6 +25,8 @@ from hexhub.limits.failed_attempts import FailedAttempts
 from hexhub.limits.rate_limits import Limits
 from hexhub.limits.retry_after import RetryAfter
 from hexhub.mail import Sender
+from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.settings_override import SettingsOverride
 from hexhub.oidc.openid import Issuers
 from hexhub.oidc.sso import Provider
 from hexhub.passwords import Passwords
@@ -34,9 +36,7 @@ from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.image_proxy import ImageProxy
 from hexhub.repositories.lock_check import LockCheck
 from hexhub.repositories.merged import MergedRepository
-from hexhub.repositories.mirror import Mirror
 from hexhub.repositories.registry_key import RegistryKey
-from hexhub.repositories.settings_override import SettingsOverride
 from hexhub.sandbox.inspection import TarballInspector
 from hexhub.sandbox.rendering import Renderer
 from hexhub.sandbox.secret_scan import SecretScanner

@@ -213,7 +213,7 @@ def check_upstream(config: Config) -> Iterator[Finding]:
         yield Finding("upstream", "ok", "not checked: OFFLINE=true")
         return
     if config.upstream_key_unknown:
-        from hexhub.repositories.upstream import KEY_COMMAND, KEY_UNKNOWN
+        from hexhub.mirror.upstream import KEY_COMMAND, KEY_UNKNOWN
 
         yield Finding("upstream", "bad", f"{config.upstream_url}: {KEY_UNKNOWN}", KEY_COMMAND)
     host = urlsplit(config.upstream_repo_url).hostname

@@ -46,7 +46,7 @@ def config_check(options: Options, as_json: bool) -> None:
     check_extra(options.config.storage_type, options.config.backup_dir)
     settings = options.config
     if settings.upstream_enabled and not settings.offline and settings.upstream_key_unknown:
-        from hexhub.repositories.upstream import KEY_COMMAND, KEY_UNKNOWN
+        from hexhub.mirror.upstream import KEY_COMMAND, KEY_UNKNOWN
 
         click.echo(f"warning: UPSTREAM_URL: {KEY_UNKNOWN}. Run `{KEY_COMMAND}`.", err=True)
     show({"good": True}, as_json, "the settings are valid")

@@ -13,7 +13,7 @@ from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
     from hexhub.metrics.request_stats import RequestStats
-    from hexhub.repositories.mirror import Mirror
+    from hexhub.mirror.mirror import Mirror
 
 EVERY_S = 30.0
 SPAN_S = 3600.0

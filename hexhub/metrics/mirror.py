@@ -8,7 +8,7 @@ from prometheus_client import Metric
 from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily
 from prometheus_client.registry import Collector
 
-from hexhub.repositories.mirror import Mirror
+from hexhub.mirror.mirror import Mirror
 
 STATES = ("closed", "half-open", "open")
 

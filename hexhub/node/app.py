@@ -16,6 +16,7 @@ from hexhub import __version__
 from hexhub.backup import copied_tables
 from hexhub.backup.restore import is_interrupted
 from hexhub.config import Config
+from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.invalidation import Memo, TopicCounters
 from hexhub.domain.accounts import first_run_tokens, users
 from hexhub.domain.auth import revocations
@@ -49,6 +50,9 @@ from hexhub.limits.rate_limits import Limits
 from hexhub.limits.retry_after import RetryAfter
 from hexhub.mail import Sender
 from hexhub.metrics.page import Metrics
+from hexhub.mirror.fetch_coordinator import FetchCoordinator
+from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.settings_override import SettingsOverride
 from hexhub.node import branding, earlier_departure, keyring, storage_ownership, storage_sharing
 from hexhub.node.components import (
     backup_schedule,
@@ -62,15 +66,11 @@ from hexhub.node.components import (
 from hexhub.node.peer_discovery import PeerDiscovery, advertised_address, bind_address
 from hexhub.node.reloading import SettingsReloader, access_settings_of
 from hexhub.passwords import Passwords
-from hexhub.repositories.active_rules import ActiveRules
-from hexhub.repositories.fetch_coordinator import FetchCoordinator
 from hexhub.repositories.filtered import FilteredRepositories
 from hexhub.repositories.git_remotes import GitRemotes
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.merged import MergedRepository
-from hexhub.repositories.mirror import Mirror
 from hexhub.repositories.registry_key import RegistryKey
-from hexhub.repositories.settings_override import SettingsOverride
 from hexhub.sandbox.inspection import TarballInspector
 from hexhub.sandbox.rendering import Renderer
 from hexhub.sandbox.secret_scan import SecretScanner

@@ -18,18 +18,18 @@ from hexhub.backup.incremental.schedule import BucketSchedule
 from hexhub.backup.schedule import Schedule
 from hexhub.config import Config
 from hexhub.derived import table_scans
+from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.core import objects
 from hexhub.domain.operations import storage_locations, storage_migration
 from hexhub.errors import CannotStart, Unavailable
 from hexhub.formats.s3_url import S3Url
+from hexhub.mirror import verification
+from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream, UpstreamSettings
 from hexhub.oidc.openid import Issuers
 from hexhub.oidc.sso import Provider, ProviderSettings
 from hexhub.outbound import Client
-from hexhub.repositories import verification
-from hexhub.repositories.active_rules import ActiveRules
 from hexhub.repositories.image_proxy import ImageProxy
-from hexhub.repositories.mirror import Mirror
-from hexhub.repositories.upstream import KEY_COMMAND, KEY_UNKNOWN, Upstream, UpstreamSettings
 from hexhub.storage import Storage, replica_cache
 from hexhub.storage.backends import adapt
 from hexhub.storage.backfill import Backfill

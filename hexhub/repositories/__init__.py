@@ -1,4 +1,4 @@
-"""Registry sources: hosted packages, the upstream mirror, and the merged repository."""
+"""Registry sources: hosted packages, and the repository that merges them with the mirror."""
 
 from __future__ import annotations
 

@@ -8,11 +8,11 @@ from __future__ import annotations
 from datetime import datetime
 from typing import TYPE_CHECKING
 
+from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.catalog import registry
 from hexhub.errors import NotFound
 from hexhub.formats import registry as wire
 from hexhub.repositories import SignedResource, signing
-from hexhub.repositories.active_rules import ActiveRules
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.signing import Signed, SignedMemo

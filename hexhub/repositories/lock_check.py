@@ -14,6 +14,7 @@ from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from hexhub.derived import time_slices
+from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.catalog import advisories, registry
 from hexhub.domain.projects import accepted_advisories, lock_findings
 from hexhub.domain.projects.lock_findings import (
@@ -28,12 +29,11 @@ from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.lockfile import LockedRelease
 from hexhub.formats.registry_values import RegistryPackage, RegistryRelease
-from hexhub.repositories.active_rules import ActiveRules
 from hexhub.schema import PUBLIC, AcceptedAdvisory, Package, Removed
 
 if TYPE_CHECKING:
     from cluster import Store, View
-    from hexhub.repositories.mirror import Mirror
+    from hexhub.mirror.mirror import Mirror
 
 CONCURRENCY = 16
 UPSTREAM_DEADLINE_S = 40.0

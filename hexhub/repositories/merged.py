@@ -13,10 +13,10 @@ from typing import TYPE_CHECKING
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
+from hexhub.mirror.file_cache import CacheResult
+from hexhub.mirror.mirror import Mirror
 from hexhub.repositories import SignedResource, signing
-from hexhub.repositories.file_cache import CacheResult
 from hexhub.repositories.hosted import HostedRegistry
-from hexhub.repositories.mirror import Mirror
 from hexhub.repositories.registry_key import RegistryKey
 from hexhub.repositories.signing import Signed, SignedMemo
 from hexhub.schema import PUBLIC

@@ -13,11 +13,11 @@ from cachetools import LRUCache
 
 from hexhub.errors import HubError
 from hexhub.formats.version import is_stable
-from hexhub.repositories.upstream_licenses import licenses_in_tarball
+from hexhub.mirror.upstream_licenses import licenses_in_tarball
 
 if TYPE_CHECKING:
     from hexhub.formats.registry_values import RegistryPackage
-    from hexhub.repositories.mirror import Mirror
+    from hexhub.mirror.mirror import Mirror
     from hexhub.storage import Storage
 
 CACHED_MAX = 20_000

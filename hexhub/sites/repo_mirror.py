@@ -16,9 +16,10 @@ from hexhub.http.call import Call
 from hexhub.http.conditional import is_fresh
 from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.terms import CacheTerms
-from hexhub.repositories import SignedResource, builds
-from hexhub.repositories.file_cache import CacheResult
-from hexhub.repositories.mirror import Mirror
+from hexhub.mirror import builds
+from hexhub.mirror.file_cache import CacheResult
+from hexhub.mirror.mirror import Mirror
+from hexhub.repositories import SignedResource
 from hexhub.schema import PUBLIC
 from hexhub.storage.local import LocalStorage
 from hexhub.storage.peers import PeerStorage

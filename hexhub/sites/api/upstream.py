@@ -19,7 +19,7 @@ from hexhub.formats import resource_path
 from hexhub.http import not_found_messages, responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Handler, Routes
-from hexhub.repositories.mirror import Mirror
+from hexhub.mirror.mirror import Mirror
 from hexhub.schema import PUBLIC
 from hexhub.sites.api import access
 from hexhub.sites.api.pipeline import api, repository

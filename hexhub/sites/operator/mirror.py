@@ -22,8 +22,8 @@ from hexhub.formats.version import Version
 from hexhub.http import blobs, bodies, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.repositories.mirror import Mirror
-from hexhub.repositories.upstream import Fetched
+from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.upstream import Fetched
 from hexhub.schema import PUBLIC, CachedFile, Package
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import (

@@ -12,7 +12,7 @@ from hexhub.http import blobs
 from hexhub.http.call import Call
 from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.terms import CacheTerms
-from hexhub.repositories.mirror import Mirror
+from hexhub.mirror.mirror import Mirror
 from hexhub.schema import PUBLIC, Package, Release
 from hexhub.sites import repo_mirror
 from hexhub.sites.repo_mirror import OCTETS, REVALIDATE

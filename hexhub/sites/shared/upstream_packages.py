@@ -11,8 +11,8 @@ from hexhub.errors import HubError, NotFound
 from hexhub.formats import registry as wire, resource_path
 from hexhub.formats.version import Version
 from hexhub.http.call import Call
-from hexhub.repositories import upstream_rows
-from hexhub.repositories.mirror import Mirror
+from hexhub.mirror import upstream_rows
+from hexhub.mirror.mirror import Mirror
 from hexhub.schema import PUBLIC, Package, PackageMeta, Release
 from hexhub.storage import open_referenced
 

@@ -118,7 +118,7 @@ async def test_a_downstream_hub_needs_the_new_key_and_keeps_its_cache(tmp_path, 
 @pytest.mark.socket_only("uses three hubs")
 async def test_an_offline_hub_accepts_a_new_bundle_with_the_new_key(tmp_path, new, monkeypatch):
     # The export begins while the downloads are still being stored.
-    monkeypatch.setattr("hexhub.repositories.file_cache.STORE_DELAY_S", 0.5)
+    monkeypatch.setattr("hexhub.mirror.file_cache.STORE_DELAY_S", 0.5)
     pem, bundle = tmp_path / "upstream.pem", str(tmp_path / "bundle.tar")
     async with hubs.running(tmp_path / "upstream") as upstream:
         await (await upstream.user("author")).publish(package("oak"))

@@ -8,8 +8,8 @@ from datetime import timedelta
 import pytest
 
 from hexhub.errors import Unavailable
-from hexhub.repositories.fetch_coordinator import ValidatedFile
-from hexhub.repositories.upstream import Fetched
+from hexhub.mirror.fetch_coordinator import ValidatedFile
+from hexhub.mirror.upstream import Fetched
 from hexhub.storage import s3, s3_client
 from hexhub.tasks import storage_integrity
 from tests.hexhub.cli.commands import operated

@@ -15,7 +15,7 @@ from hexhub.formats.version import Version
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.hub import Hub
-from hexhub.repositories.mirror import Mirror
+from hexhub.mirror.mirror import Mirror
 from hexhub.schema import AllowedName, CachedFile, Package
 from hexhub.sites.web.admin import jobs, pipeline
 from hexhub.sites.web.common import pages

@@ -228,7 +228,7 @@ async def test_deletion_between_pages_skips_no_other_item(hub, root, path, remov
 
 async def test_eviction_between_pages_skips_no_other_file(pair, monkeypatch):
     # The list must also include files that were served but are still being stored.
-    monkeypatch.setattr("hexhub.repositories.file_cache.STORE_DELAY_S", 0.3)
+    monkeypatch.setattr("hexhub.mirror.file_cache.STORE_DELAY_S", 0.3)
     root = await pair.hub.user("root", admin=True, permissions=("admin",))
     for name in ("aaa", "bbb", "ccc"):
         await pair.publish(name, "1.0.0")

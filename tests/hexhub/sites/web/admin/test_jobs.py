@@ -16,7 +16,7 @@ import pytest_asyncio
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import jobs
 from hexhub.errors import StateConflict, StorageFull
-from hexhub.repositories import verification
+from hexhub.mirror import verification
 from hexhub.schema import AuditRecord, CachedFile, Job
 from hexhub.tasks.jobs import Progress
 from tests.hexhub import hubs, mirrors

@@ -14,7 +14,7 @@ import pytest
 
 from cluster import Member
 from hexhub.errors import HubError, NotFound, Unreachable
-from hexhub.repositories.fetch_coordinator import FetchCoordinator, ValidatedFile
+from hexhub.mirror.fetch_coordinator import FetchCoordinator, ValidatedFile
 from hexhub.schema import CachedFile
 
 NAMES = ("a", "b", "c")

@@ -12,7 +12,7 @@ from hexhub.schema import Setting
 
 if TYPE_CHECKING:
     from cluster import Store
-    from hexhub.repositories.mirror import Mirror
+    from hexhub.mirror.mirror import Mirror
 
 
 class SettingsOverride:

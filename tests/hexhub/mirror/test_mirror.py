@@ -126,7 +126,7 @@ async def test_a_disk_that_lags_behind_is_waited_for_before_memory_fills(
         await keep(spooled)
 
     monkeypatch.setattr(storage, "keep", slowly)
-    monkeypatch.setattr("hexhub.repositories.file_cache.PENDING_STORES_MAX", 2)
+    monkeypatch.setattr("hexhub.mirror.file_cache.PENDING_STORES_MAX", 2)
     body = await pair.publish("pine", "1.0.0")
     await pair.publish("oak", "1.0.0")
     assert (await pair.get("/packages/pine")).status == 200
@@ -267,7 +267,7 @@ async def test_a_release_that_is_replaced_while_it_is_written_does_not_come_back
     pair: Pair, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await pair.publish("pine", "1.0.0")
-    monkeypatch.setattr("hexhub.repositories.file_cache.STORE_DELAY_S", 0.5)
+    monkeypatch.setattr("hexhub.mirror.file_cache.STORE_DELAY_S", 0.5)
     await pair.get(TARBALL)
     body = await pair.publish("pine", "1.0.0", {"other": b"content"})
     pair.hub.clock.ahead = timedelta(minutes=5)

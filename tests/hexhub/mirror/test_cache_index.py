@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from hexhub.domain.operations import cached_files
-from hexhub.repositories.cache_index import CacheIndex
+from hexhub.mirror.cache_index import CacheIndex
 from hexhub.schema import CachedFile
 from tests.hexhub.hubs import TestHub
 

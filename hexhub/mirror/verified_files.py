@@ -18,11 +18,11 @@ from hexhub.errors import BadUpstreamResponse, HubError
 from hexhub.formats import registry as wire, registry_chunks
 from hexhub.formats.docs_archive import ARCHIVE_SIZE_MAX
 from hexhub.formats.tarball import TARBALL_SIZE_MAX
-from hexhub.repositories import verification
-from hexhub.repositories.cache_index import CacheIndex
-from hexhub.repositories.file_cache import CachePolicy, FileCache
-from hexhub.repositories.upstream import Fetched
-from hexhub.repositories.upstream_removals import UpstreamRemovals
+from hexhub.mirror import verification
+from hexhub.mirror.cache_index import CacheIndex
+from hexhub.mirror.file_cache import CachePolicy, FileCache
+from hexhub.mirror.upstream import Fetched
+from hexhub.mirror.upstream_removals import UpstreamRemovals
 from hexhub.schema import CachedFile
 from hexhub.storage import open_referenced
 

@@ -18,19 +18,19 @@ import structlog
 from cachetools import LRUCache
 
 from cluster import Change, Record
+from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.operations import cached_files
 from hexhub.domain.rules import upstream_names
 from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats import registry as wire, resource_path
-from hexhub.repositories import builds, installs
-from hexhub.repositories.active_rules import ActiveRules
-from hexhub.repositories.cache_index import CacheIndex
-from hexhub.repositories.fetch_coordinator import ValidatedFile
-from hexhub.repositories.file_cache import CachePolicy, CacheResult, FileCache
-from hexhub.repositories.upstream import Fetched, Upstream
-from hexhub.repositories.upstream_licenses import UpstreamLicenses
-from hexhub.repositories.verified_files import DOCUMENT_SIZE_MAX, VerifiedFiles, checksum_of
+from hexhub.mirror import builds, installs
+from hexhub.mirror.cache_index import CacheIndex
+from hexhub.mirror.fetch_coordinator import ValidatedFile
+from hexhub.mirror.file_cache import CachePolicy, CacheResult, FileCache
+from hexhub.mirror.upstream import Fetched, Upstream
+from hexhub.mirror.upstream_licenses import UpstreamLicenses
+from hexhub.mirror.verified_files import DOCUMENT_SIZE_MAX, VerifiedFiles, checksum_of
 from hexhub.schema import PUBLIC, AllowedName, CachedFile, Organization, Package, ReservedName
 from hexhub.task_runner import Task
 

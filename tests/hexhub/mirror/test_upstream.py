@@ -18,7 +18,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from hexhub.errors import BadUpstreamResponse, NotFound, Unreachable
 from hexhub.hub import utc_now
-from hexhub.repositories.upstream import Fetched, Upstream, UpstreamSettings
+from hexhub.mirror.upstream import Fetched, Upstream, UpstreamSettings
 from hexhub.storage.spool import Spool
 
 Answer = Callable[[BaseRequest], Awaitable[StreamResponse]]
@@ -220,7 +220,7 @@ async def test_failures_are_tried_again_after_times_that_double_and_differ(
         for number in range(8):
             pauses.append([])
             async with asking(url, tmp_path / str(number), retry_attempts=4) as upstream:
-                monkeypatch.setattr("hexhub.repositories.upstream.asyncio.sleep", sleep)
+                monkeypatch.setattr("hexhub.mirror.upstream.asyncio.sleep", sleep)
                 with pytest.raises(Unreachable):
                     await upstream.fetch("repo", "x", _bytes, size_max=10)
                 monkeypatch.undo()

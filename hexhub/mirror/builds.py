@@ -12,9 +12,9 @@ from datetime import timedelta
 from functools import lru_cache
 
 from hexhub.errors import BadUpstreamResponse, NotFound
-from hexhub.repositories.file_cache import CachePolicy, CacheResult
-from hexhub.repositories.upstream import Fetched
-from hexhub.repositories.verified_files import VerifiedFiles
+from hexhub.mirror.file_cache import CachePolicy, CacheResult
+from hexhub.mirror.upstream import Fetched
+from hexhub.mirror.verified_files import VerifiedFiles
 from hexhub.schema import CachedFile
 
 LIST = "builds.txt"

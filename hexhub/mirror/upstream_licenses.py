@@ -21,10 +21,10 @@ from hexhub.formats.version import is_stable
 from hexhub.schema import PUBLIC, CachedFile
 
 if TYPE_CHECKING:
-    from hexhub.repositories.active_rules import ActiveRules
-    from hexhub.repositories.file_cache import CacheResult
-    from hexhub.repositories.upstream import Upstream
-    from hexhub.repositories.verified_files import VerifiedFiles
+    from hexhub.derived.active_rules import ActiveRules
+    from hexhub.mirror.file_cache import CacheResult
+    from hexhub.mirror.upstream import Upstream
+    from hexhub.mirror.verified_files import VerifiedFiles
 
 REMEMBERED_MAX = 20_000
 

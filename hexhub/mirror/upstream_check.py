@@ -13,13 +13,13 @@ import msgspec
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound
 from hexhub.formats import registry_chunks, signing_key
-from hexhub.repositories import verification
-from hexhub.repositories.upstream import Fetched, Site
-from hexhub.repositories.verified_files import DOCUMENT_SIZE_MAX
+from hexhub.mirror import verification
+from hexhub.mirror.upstream import Fetched, Site
+from hexhub.mirror.verified_files import DOCUMENT_SIZE_MAX
 
 if TYPE_CHECKING:
     from cluster import Store
-    from hexhub.repositories.mirror import Mirror
+    from hexhub.mirror.mirror import Mirror
 
 TRIAL_S = 12.0
 

@@ -13,9 +13,9 @@ import re
 from datetime import timedelta
 
 from hexhub.errors import BadUpstreamResponse, NotFound, Unavailable
-from hexhub.repositories.file_cache import CachePolicy, CacheResult
-from hexhub.repositories.upstream import Fetched, Site
-from hexhub.repositories.verified_files import VerifiedFiles
+from hexhub.mirror.file_cache import CachePolicy, CacheResult
+from hexhub.mirror.upstream import Fetched, Site
+from hexhub.mirror.verified_files import VerifiedFiles
 from hexhub.schema import CachedFile
 
 OLD_LISTS = ("hex-1.x.csv", "rebar3-1.x.csv")

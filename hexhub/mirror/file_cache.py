@@ -18,9 +18,9 @@ import structlog
 from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable, Unreachable
-from hexhub.repositories.cache_index import CacheIndex
-from hexhub.repositories.fetch_coordinator import FetchCoordinator, ValidatedFile
-from hexhub.repositories.upstream import Fetched, Site, Upstream
+from hexhub.mirror.cache_index import CacheIndex
+from hexhub.mirror.fetch_coordinator import FetchCoordinator, ValidatedFile
+from hexhub.mirror.upstream import Fetched, Site, Upstream
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage, open_referenced
 from hexhub.storage.damage import Damaged

@@ -19,8 +19,8 @@ from hexhub.formats import registry as wire
 from hexhub.schema import PUBLIC, CachedFile
 
 if TYPE_CHECKING:
-    from hexhub.repositories.cache_index import CacheIndex
-    from hexhub.repositories.file_cache import FileCache
+    from hexhub.mirror.cache_index import CacheIndex
+    from hexhub.mirror.file_cache import FileCache
 
 LIST_MAX_AGE = timedelta(seconds=5)
 """Lists validated within this time are not fetched again."""

@@ -37,8 +37,8 @@ from yarl import URL
 
 from hexhub import trust_store
 from hexhub.errors import BadUpstreamResponse, NotFound, TooLarge, Unreachable
+from hexhub.mirror.circuit import Circuit
 from hexhub.outbound import proxy_for
-from hexhub.repositories.circuit import Circuit
 from hexhub.storage import Spooled
 from hexhub.storage.spool import Spool
 from hexhub.telemetry import tracing

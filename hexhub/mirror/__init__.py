@@ -1,0 +1,1 @@
+"""The caching mirror of the upstream repository."""
