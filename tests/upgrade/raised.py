@@ -13,7 +13,7 @@ NUMBERS = {
     "cluster/journal.py": r"^FORMAT = (\d+)$",
     "cluster/log_entries.py": r"^VERSION = (\d+)$",
     "cluster/handshake.py": r"^PROTOCOL: Final = (\d+)$",
-    "hexhub/schema.py": r"^schema = Schema\(number=(\d+)\)$",
+    "hexhub/schema/base.py": r"^schema = Schema\(number=(\d+)\)$",
     "hexhub/backup/__init__.py": r"^FORMAT = (\d+)$",
     "hexhub/cli/bundle.py": r"^FORMAT = (\d+)$",
     "hexhub/formats/sealed.py": r"^SINCE = \{(.*)\}$",

@@ -1,0 +1,50 @@
+"""Tables for security advisories."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from cluster import Record
+from hexhub.schema.base import Value, schema
+
+
+class AdvisoryRange(Value, kw_only=True):
+    """Versions from `introduced` (None: all) to `fixed` (exclusive) or `last` (inclusive)."""
+
+    introduced: str | None = None
+    fixed: str | None = None
+    last: str | None = None
+
+
+class AffectedPackage(Value, kw_only=True):
+    repository: str
+    package: str
+    ranges: tuple[AdvisoryRange, ...] = ()
+    versions: tuple[str, ...] = ()
+
+
+class Reference(Value, kw_only=True):
+    type: str
+    url: str
+
+
+@schema.table("advisories", key=("id",), indexes={"package": ("packages",)})
+class Advisory(Record, kw_only=True):
+    """A security advisory imported from an OSV export."""
+
+    id: str
+    summary: str
+    aliases: tuple[str, ...] = ()
+    published_at: datetime
+    modified_at: datetime
+    withdrawn_at: datetime | None = None
+    cvss_vector: str | None = None
+    cvss_score: float | None = None
+    cvss_rating: str | None = None
+    references: tuple[Reference, ...] = ()
+    affected: tuple[AffectedPackage, ...] = ()
+
+    @property
+    def packages(self) -> tuple[str, ...]:
+        """Index values: `repository/package` of each affected package."""
+        return tuple(f"{one.repository}/{one.package}" for one in self.affected)

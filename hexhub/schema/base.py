@@ -1,0 +1,19 @@
+"""The schema that every table joins, and the base class of nested values."""
+
+from __future__ import annotations
+
+from typing import dataclass_transform
+
+import msgspec
+
+from cluster import Schema
+
+schema = Schema(number=4)
+
+PUBLIC = "hexpm"
+"""The name of the public repository. Every other repository is an organization's."""
+
+
+@dataclass_transform(frozen_default=True, field_specifiers=(msgspec.field,))
+class Value(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """Base class of values that are nested in a record."""

@@ -1,0 +1,129 @@
+"""Tables for packages, releases, owners and removals."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Any
+
+import msgspec
+
+from cluster import Record
+from hexhub.schema.base import Value, schema
+from hexhub.schema.credentials import Provenance
+
+
+class PackageMeta(Value, kw_only=True):
+    description: str | None = None
+    licenses: tuple[str, ...] = ()
+    links: dict[str, str] = msgspec.field(default_factory=dict)
+    maintainers: tuple[str, ...] = ()
+    extra: dict[str, Any] = msgspec.field(default_factory=dict)
+
+
+@schema.table(
+    "packages",
+    key=("repository", "name"),
+    indexes={"name": ("name",), "clash": ("clashing",)},
+)
+class Package(Record, kw_only=True):
+    """A package in a repository.
+
+    `clash` records whether the upstream has the same name: `none`, `unchecked` or `exists`.
+    """
+
+    repository: str
+    name: str
+    clash: str = "none"
+    meta: PackageMeta = msgspec.field(default_factory=PackageMeta)
+    trusted_only: bool = False
+    """Whether only trusted publishers may release it."""
+    created_at: datetime
+    updated_at: datetime
+
+    @property
+    def clashing(self) -> str | None:
+        """Sparse index value: None for a package without a name clash."""
+        return None if self.clash == "none" else self.clash
+
+
+class Requirement(Value, kw_only=True):
+    """A dependency of a release, and the versions it accepts."""
+
+    repository: str
+    package: str
+    app: str
+    requirement: str
+    optional: bool = False
+
+
+class Retirement(Value, kw_only=True):
+    """Why a release should no longer be used. It can still be fetched."""
+
+    reason: str
+    message: str | None = None
+
+
+@schema.table(
+    "releases", key=("repository", "package", "version"), indexes={"requires": ("required",)}
+)
+class Release(Record, kw_only=True):
+    """One published version of a package. `outer_checksum` names its tarball in storage."""
+
+    repository: str
+    package: str
+    version: str
+    inner_checksum: bytes
+    outer_checksum: bytes
+    size: int
+    app: str
+    build_tools: tuple[str, ...]
+    elixir: str | None = None
+    requirements: tuple[Requirement, ...] = ()
+    retirement: Retirement | None = None
+    docs_checksum: bytes | None = None
+    publisher: str | None = None
+    provenance: Provenance | None = None
+    """None for imported releases, and for those that predate provenance."""
+    brought_back: bool = False
+    """Whether the release was restored, which exempts it from retention policies."""
+    created_at: datetime
+    updated_at: datetime
+
+    @property
+    def has_docs(self) -> bool:
+        return self.docs_checksum is not None
+
+    @property
+    def required(self) -> tuple[str, ...]:
+        """`repository/package` of each requirement, for the index of dependents."""
+        return tuple(f"{r.repository}/{r.package}" for r in self.requirements)
+
+
+@schema.table(
+    "owners",
+    key=("repository", "package", "username"),
+    indexes={"user": ("username", "repository", "package")},
+)
+class Owner(Record, kw_only=True):
+    """An owner of a package. `username` may be an organization's name.
+
+    `level` is `full` or `maintainer`.
+    """
+
+    repository: str
+    package: str
+    username: str
+    level: str = "full"
+
+
+@schema.table("removed", key=("repository", "package", "version"))
+class Removed(Record, kw_only=True):
+    """A removed release, which cannot be published again. `version` is empty for a package."""
+
+    repository: str
+    package: str
+    version: str = ""
+    reason: str = ""
+    objects: tuple[bytes, ...] = ()
+    """Checksums of the objects that every node must delete."""
+    removed_at: datetime

@@ -1,0 +1,80 @@
+"""Tables for trusted publishing."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+import msgspec
+
+from cluster import Record
+from hexhub.schema.base import schema
+
+
+@schema.table("issuers", key=("name",))
+class Issuer(Record, kw_only=True):
+    """The OIDC issuer of a CI system.
+
+    `kind` selects the claim format. An empty `url` marks a built-in issuer as removed.
+    """
+
+    name: str
+    url: str
+    kind: str
+    created_at: datetime
+
+
+@schema.table(
+    "publishers", key=("repository", "package", "id"), indexes={"job": ("issuer", "about")}
+)
+class Publisher(Record, kw_only=True):
+    """A trusted publisher: the claims that a CI job's token must have to publish a package.
+
+    `pinned` holds the source repository's IDs, recorded at first use. `acts_for` owns the keys
+    issued to jobs, and is empty until a public package exists. `fetches` lists the organizations
+    that jobs may fetch from.
+    """
+
+    repository: str
+    package: str
+    id: str
+    issuer: str
+    kind: str
+    claims: dict[str, str]
+    workflow: str | None = None
+    environment: str | None = None
+    fetches: tuple[str, ...] = ()
+    pinned: dict[str, str] = msgspec.field(default_factory=dict)
+    acts_for: str
+    created_by: str = ""
+    privileged: bool = False
+    """Added with operator authority, as when a hub administrator applies the configuration."""
+    created_at: datetime
+
+    @property
+    def about(self) -> str:
+        """The source repository, to look up a job's publishers. Empty for a generic issuer."""
+        name = {"gitlab": "project_path", "generic": ""}.get(self.kind, "repository")
+        return self.claims.get(name, "").casefold()
+
+
+@schema.table("ci_logins", key=("issuer", "login"))
+class CiLogin(Record, kw_only=True):
+    """An administrator's mapping of a case-folded CI login to an account.
+
+    `issuer` is the hash of the issuer's URL. `pinned_id` is the CI system's user ID at first use.
+    """
+
+    issuer: str
+    login: str
+    username: str
+    pinned_id: str | None = None
+    created_by: str
+    created_at: datetime
+
+
+@schema.table("spent_tokens", key=("id",))
+class SpentToken(Record, kw_only=True):
+    """A CI token that was already exchanged, stored until it expires to prevent replay."""
+
+    id: str
+    expires_at: datetime
