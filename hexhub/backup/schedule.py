@@ -20,7 +20,7 @@ from hexhub.backup.read import Summary
 from hexhub.backup.write import Source
 from hexhub.domain.operations import backups
 from hexhub.domain.operations.backups import BackupRunning, Outcome
-from hexhub.errors import HubError, NotFound, StateConflict
+from hexhub.errors import HubError, NotFound
 from hexhub.storage.fence import Destination
 from hexhub.storage.ownership import Status
 from hexhub.task_runner import Task, describe
@@ -138,10 +138,7 @@ class Schedule(ABC):
             self.written_bytes += size
             progress(size)
 
-        if source.node.former_member:  # backups of its empty hub would displace the cluster's
-            raise StateConflict("this node is no longer a cluster member: back up a member")
-        if source.node.suspended:
-            raise StateConflict("this node is suspended and its data is stale: back up a member")
+        source.require_member()  # a refusal is not a failed backup
         async with self._turn:
             try:
                 outcome = await self._create(source, count, rescan)

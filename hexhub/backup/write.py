@@ -33,7 +33,7 @@ from hexhub.backup import (
 )
 from hexhub.derived import table_scans
 from hexhub.domain.core import encryption, objects, settings
-from hexhub.errors import HubError
+from hexhub.errors import HubError, StateConflict
 from hexhub.formats import signing_key
 from hexhub.schema import Release, schema
 from hexhub.storage import Storage, ledger
@@ -56,6 +56,19 @@ class Source:
     fingerprint: str
     now: Callable[[], datetime]
 
+    def require_member(self) -> None:
+        """Raise StateConflict unless this node's tables are the cluster's."""
+        if self.node.former_member:  # backups of its empty hub would displace the cluster's
+            problem = "is no longer a cluster member"
+        elif self.node.suspended:
+            problem = "is suspended and its data is stale"
+        else:
+            return
+        raise StateConflict(
+            f"this node {problem}: back up a member. If this node has the only remaining data, "
+            "stop it and run `hexhub cluster recover` first"
+        )
+
 
 async def stream(
     source: Source,
@@ -69,6 +82,7 @@ async def stream(
     Raises ClusterError when no snapshot could be taken. An object that cannot be read is listed in
     the manifest as missing and reported to `on_missing`, and the backup continues.
     """
+    source.require_member()  # before the snapshot, which a suspended node may be unable to take
     writer = _Writer()
     with ExitStack() as opened:
         wanted = set() if tables_only else await _referenced_objects(source)
@@ -139,7 +153,8 @@ def _encrypted_keys(view: View) -> dict[str, bytes]:
 def build_header(
     source: Source, status: Status, view: View, passphrase: str | None, *, tables_only: bool
 ) -> Header:
-    """Describe a backup of the tables in `view`. Raises StaleRootSecret."""
+    """Describe a backup of the tables in `view`. Raises StateConflict and StaleRootSecret."""
+    source.require_member()
     if passphrase is not None:  # A stale root secret would not open the backup's own tables.
         encryption.require_current(view, source.root)
     keys, fingerprint = _encrypted_keys(view), source.fingerprint

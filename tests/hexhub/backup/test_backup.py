@@ -21,7 +21,7 @@ from hexhub.backup import InvalidBackup, read, reencryption, restore, secret, wr
 from hexhub.backup.directory import DirectorySchedule
 from hexhub.cli.backup import verify
 from hexhub.domain.operations import backups
-from hexhub.errors import CannotStart, HubError
+from hexhub.errors import CannotStart, HubError, StateConflict
 from hexhub.node import app, components
 from tests.hexhub import hubs
 from tests.hexhub.hubs import TestHub
@@ -397,3 +397,16 @@ async def test_restoring_only_tables_warns_if_the_storage_lacks_their_objects(
     output = await asyncio.to_thread(node.run, command, cwd=node.ROOT, environment=environment)
     assert output.code == 0, output
     assert ("missing from the configured storage" in output.stderr) == (storage == "new")
+
+
+@pytest.mark.parametrize(
+    ("state", "value", "message"),
+    [("suspended", "it is a copy", "data is stale"), ("former_member", True, "no longer a")],
+)
+async def test_a_node_without_current_tables_refuses_a_backup(
+    hub, tmp_path, monkeypatch, state, value, message
+):
+    with monkeypatch.context() as patch, pytest.raises(StateConflict, match=message):
+        patch.setattr(hub.hub.node, state, value)
+        await backup(hub, tmp_path / "stale.tar.gz")
+    assert not list(tmp_path.glob("stale*"))
