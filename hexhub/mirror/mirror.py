@@ -149,9 +149,7 @@ class Mirror:
 
     async def entries(self, path: str) -> tuple[CacheResult, dict[str, bytes]]:
         """`names` or `versions` and its encoded entries by package."""
-        return await self.mirrored.read(
-            lambda: self.listing(path), lambda copy: self.verified.read_list(copy.row)
-        )
+        return await self.verified.entries(path)
 
     async def package(
         self, name: str, *, newer_than: datetime | None = None

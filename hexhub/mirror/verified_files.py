@@ -20,7 +20,8 @@ from hexhub.formats.docs_archive import ARCHIVE_SIZE_MAX
 from hexhub.formats.tarball import TARBALL_SIZE_MAX
 from hexhub.mirror import verification
 from hexhub.mirror.cache_index import CacheIndex
-from hexhub.mirror.file_cache import CachePolicy, FileCache
+from hexhub.mirror.file_cache import CachePolicy, CacheResult, FileCache
+from hexhub.mirror.signed_lists import SignedLists
 from hexhub.mirror.upstream import Fetched
 from hexhub.mirror.upstream_removals import UpstreamRemovals
 from hexhub.schema import CachedFile
@@ -199,6 +200,33 @@ class VerifiedFiles:
 
     def _remember(self, checksum: bytes, package: wire.RegistryPackage) -> None:
         self._decoded[checksum] = package
+
+    async def lists(self, newer_than: datetime | None = None) -> SignedLists:
+        """Return both lists, fetched or revalidated as needed. Raises the errors of `FileCache.get`."""
+        names, named = await self.entries("names", newer_than)
+        versions, listed = await self.entries("versions", newer_than)
+        as_of = min(self.cache.checked_at(names.row), self.cache.checked_at(versions.row))
+        return SignedLists(named, listed, as_of, names.failed or versions.failed)
+
+    async def cached_lists(self) -> SignedLists | None:
+        """Return both lists without an upstream request; None if one is not cached or readable."""
+        names, versions = self.index.get("names"), self.index.get("versions")
+        if names is None or versions is None:
+            return None
+        as_of = min(self.cache.checked_at(names), self.cache.checked_at(versions))
+        try:
+            return SignedLists(await self.read_list(names), await self.read_list(versions), as_of)
+        except HubError:
+            return None
+
+    async def entries(
+        self, path: str, newer_than: datetime | None = None
+    ) -> tuple[CacheResult, dict[str, bytes]]:
+        """Return `names` or `versions` and its encoded entries by package."""
+        return await self.cache.read(
+            lambda: self.cache.get(path, self.listing, newer_than=newer_than),
+            lambda copy: self.read_list(copy.row),
+        )
 
     async def _fetch_list(self, path: str, newer_than: datetime) -> dict[str, bytes]:
         copy = await self.cache.get(path, self.listing, newer_than=newer_than)
