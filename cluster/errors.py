@@ -31,7 +31,7 @@ class OutcomeUnknown(ClusterError):
 
 
 class TooLarge(ClusterError):
-    """A transaction that is too large for one log entry."""
+    """A transaction that is too large for one log entry. It was not applied, and a retry fails too."""
 
 
 class DiskFull(ClusterError):

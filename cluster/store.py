@@ -12,9 +12,10 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass
+from functools import partial
 from typing import Any, Concatenate, Final, ParamSpec, Protocol, TypeVar
 
-from cluster import log_entries
+from cluster import log_entries, transaction_size
 from cluster.disk import RowReader, State
 from cluster.errors import (
     ClusterError,
@@ -47,7 +48,7 @@ VISIBILITY_SECONDS: Final = 1.0
 
 BATCH_ITEMS_MAX: Final = 512
 BATCH_BYTES_MAX: Final = 512 * 1024
-PROPOSAL_BYTES_MAX: Final = 1024 * 1024
+PROPOSAL_BYTES_MAX: Final = transaction_size.LIMIT
 IN_FLIGHT_MAX: Final = 2
 QUEUE_ITEMS_MAX: Final = 4096
 QUEUE_BYTES_MAX: Final = 64 * 1024 * 1024
@@ -164,6 +165,9 @@ class Store:
         self._pending_changes: deque[Change] = deque()
         self.around: Callable[[str], AbstractContextManager[object]] = nullcontext
         """Context manager entered around each transaction, with the name of its function."""
+        self.on_proposal: Callable[[str, int], None] = lambda name, size: None
+        """Called with the name and encoded size of each transaction that writes, before it is
+        proposed or rejected as too large."""
         self.on_revoked: Callable[[int], None] = lambda index: None
         """Called by each `revoke` before it returns, in its task, with the index of its entry."""
         self.revocation_rules: Mapping[type[Record], Callable[[Any, Any], bool]] = {}
@@ -280,43 +284,45 @@ class Store:
         **kwargs: P.kwargs,
     ) -> tuple[T, bool]:
         """Commit `work`. Returns its result, and whether it is a revocation."""
-        with self.around(f"{work.__module__.rpartition('.')[2]}.{_name(work)}"):
+        name = _name(work)
+        with self.around(name):
             result, commit = self._run(work, *args, **kwargs)
             if await effect():
                 result, commit = self._run(work, *args, **kwargs)
             deadline = self._loop.time() + DEADLINE_SECONDS
-            if await self._try_commit(commit, deadline):
+            if await self._try_commit(name, commit, deadline):
                 return result
             try:  # retries run one at a time, so that one of them commits in each round
                 await asyncio.wait_for(self._retry_lock.acquire(), deadline - self._loop.time())
             except TimeoutError:
-                raise Conflict(f"{_name(work)} timed out waiting to retry a conflict") from None
+                raise Conflict(f"{name} timed out waiting to retry a conflict") from None
             try:
                 for conflicts in range(RUNS_MAX - 1):
                     await self._back_off(conflicts)
                     result, commit = self._run(work, *args, **kwargs)
-                    if await self._try_commit(commit, deadline):
+                    if await self._try_commit(name, commit, deadline):
                         return result
             finally:
                 self._retry_lock.release()
-            raise Conflict(f"{_name(work)} conflicted {RUNS_MAX} times in a row")
+            raise Conflict(f"{name} conflicted {RUNS_MAX} times in a row")
 
     async def transact_in_thread(
         self, work: Callable[Concatenate[Transaction, P], T], /, *args: P.args, **kwargs: P.kwargs
     ) -> T:
         """Like `transact`, but run slow `work` on a thread to keep the event loop responsive."""
         deadline = self._loop.time() + LONG_DEADLINE_SECONDS
-        with self.around(f"{work.__module__.rpartition('.')[2]}.{_name(work)}"):
+        name = _name(work)
+        with self.around(name):
             for conflicts in range(RUNS_MAX):
                 (result, revocation), commit = await asyncio.to_thread(
                     self._run, work, *args, **kwargs
                 )
-                if await self._try_commit(commit, deadline):
+                if await self._try_commit(name, commit, deadline):
                     if revocation:
                         await self.wait_for_revocation()
                     return result
                 await self._back_off(conflicts)
-        raise Conflict(f"{_name(work)} conflicted {RUNS_MAX} times in a row")
+        raise Conflict(f"{name} conflicted {RUNS_MAX} times in a row")
 
     async def _back_off(self, conflicts: int) -> None:
         """Back off with jitter, so that conflicting writers on other members can commit."""
@@ -448,11 +454,23 @@ class Store:
             revocation = transaction.is_revocation(self.revocation_rules)
             return (result, revocation), transaction.commit()
 
-    async def _try_commit(self, commit: log_entries.Commit | None, deadline: float) -> bool:
+    async def _try_commit(
+        self, name: str, commit: log_entries.Commit | None, deadline: float
+    ) -> bool:
         """Propose a commit and wait until it is visible. Returns False after a conflict."""
         if commit is None:
             return True
-        outcome, index = await self._replicate(commit, deadline)
+        id, item = self._encode(commit)
+        self.on_proposal(name, len(item))
+        if len(item) > PROPOSAL_BYTES_MAX:
+            error = TooLarge(
+                f"the transaction {name} has {len(item):,} bytes, mostly for the table "
+                f"{transaction_size.largest_table(commit)}, and the limit is {PROPOSAL_BYTES_MAX:,}"
+            )
+            # Logged here, because many callers treat every ClusterError as a passing outage.
+            log.error("transaction too large: %s", error)
+            raise error
+        outcome, index = await self._replicate(id, item, deadline)
         if outcome is Outcome.COMMITTED:
             await self._wait_until_visible(index)
         return outcome is Outcome.COMMITTED
@@ -489,15 +507,19 @@ class Store:
 
     async def propose(self, word: log_entries.Command, deadline: float) -> Outcome:
         """Replicate a command and return its outcome. Retries never apply it twice."""
-        return (await self._replicate(word, deadline))[0]
+        id, item = self._encode(word)
+        if len(item) > PROPOSAL_BYTES_MAX:
+            raise TooLarge(f"a command of {len(item)} bytes, more than {PROPOSAL_BYTES_MAX}")
+        return (await self._replicate(id, item, deadline))[0]
 
-    async def _replicate(self, word: log_entries.Command, deadline: float) -> tuple[Outcome, int]:
-        """Like `propose`, but also return the index of the entry."""
+    def _encode(self, word: log_entries.Command) -> tuple[bytes, bytes]:
+        """Return a new proposal ID and the encoded proposal."""
         self._counter += 1
         id = self._origin + self._counter.to_bytes(8, "big")
-        item = log_entries.encode(log_entries.Proposal(id, word))
-        if len(item) > PROPOSAL_BYTES_MAX:
-            raise TooLarge(f"a transaction of {len(item)} bytes, more than {PROPOSAL_BYTES_MAX}")
+        return id, log_entries.encode(log_entries.Proposal(id, word))
+
+    async def _replicate(self, id: bytes, item: bytes, deadline: float) -> tuple[Outcome, int]:
+        """Like `propose`, but also return the index of the entry."""
         certain = True
         while (left := deadline - self._loop.time()) > 0:
             try:
@@ -646,7 +668,11 @@ async def _no_effect() -> None:
 
 
 def _name(work: Callable[..., object]) -> str:
-    return getattr(work, "__qualname__", repr(work))
+    """The function's name as `module.function`. Never a repr, which can contain arguments."""
+    while isinstance(work, partial):
+        work = work.func
+    name = getattr(work, "__qualname__", type(work).__name__)
+    return f"{work.__module__.rpartition('.')[2]}.{name}"
 
 
 def _release_waiter(future: asyncio.Future[None]) -> None:

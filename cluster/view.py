@@ -5,9 +5,9 @@ from __future__ import annotations
 from bisect import bisect_left, insort
 from collections.abc import Callable, Iterator, Mapping
 from types import TracebackType
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
 
-from cluster import log_entries, state_machine
+from cluster import log_entries, state_machine, transaction_size
 from cluster.errors import KeyInvalid
 from cluster.status import Member
 from cluster.table import KEY_BYTES_MAX, R, Record, Schema, Table, after as key_after, pack
@@ -201,14 +201,18 @@ class _Put:
         self.value = value
         self.index_keys = index_keys
 
+    def size(self, key: bytes) -> int:
+        return transaction_size.of_write(key, self.value, self.index_keys)
+
 
 class _WriteSet:
     """A transaction's writes, kept sorted because each scan may have to merge thousands."""
 
-    __slots__ = ("_first", "_index_rows", "_keys", "by_key")
+    __slots__ = ("_first", "_index_rows", "_keys", "by_key", "size")
 
     def __init__(self) -> None:
         self.by_key: dict[bytes, _Put] = {}
+        self.size = 0
         self._first: dict[bytes, int] = {}
         self._keys: list[bytes] = []
         self._index_rows: list[tuple[bytes, bytes]] = []
@@ -219,11 +223,13 @@ class _WriteSet:
             self._first[key] = len(self._first)
             insort(self._keys, key)
         else:
+            self.size -= old.size(key)
             for index_key in old.index_keys:
                 del self._index_rows[bisect_left(self._index_rows, (index_key, key))]
         for index_key in put.index_keys:
             insort(self._index_rows, (index_key, key))
         self.by_key[key] = put
+        self.size += put.size(key)
 
     def within(self, start: bytes, stop: bytes) -> dict[bytes, _Put]:
         """The writes with start <= key < stop, in key order."""
@@ -248,7 +254,19 @@ class Transaction(View):
     A scan sees the writes made before it began.
     """
 
-    __slots__ = ("_points", "_ranges", "_revocation", "_seen", "_writes")
+    SIZE_MAX: Final = transaction_size.LIMIT
+    """A transaction that writes, and is larger than this many bytes, raises TooLarge."""
+
+    __slots__ = (
+        "_ended_scans",
+        "_open_scans",
+        "_points",
+        "_ranges",
+        "_read_size",
+        "_revocation",
+        "_seen",
+        "_writes",
+    )
 
     def __init__(
         self,
@@ -260,12 +278,24 @@ class Transaction(View):
         self._points: dict[bytes, int] = {}
         self._seen: dict[bytes, Any] = {}
         self._ranges: list[_ScannedRange] = []
+        self._open_scans: set[_ScannedRange] = set()
+        self._ended_scans: set[tuple[bytes, bytes]] = set()
+        self._read_size = transaction_size.EMPTY
         self._writes = _WriteSet()
         self._revocation = False
 
     def __enter__(self) -> Transaction:
         super().__enter__()
         return self
+
+    @property
+    def size(self) -> int:
+        """A close upper bound for the bytes of the reads and writes so far, in constant time.
+
+        A `get` adds its key, and a scan only its two bounds, however many rows it returns.
+        """
+        scans = sum(transaction_size.of_range(one.start, one.stop) for one in self._open_scans)
+        return self._read_size + scans + self._writes.size
 
     def put(self, record: Record) -> None:
         """Write this record, replacing the row with its key. Raises KeyInvalid."""
@@ -330,6 +360,7 @@ class Transaction(View):
         if key not in self._seen:
             row = self._rows.get(key)
             self._points[key] = state_machine.changed_at(row)
+            self._read_size += transaction_size.of_point(key)
             self._seen[key] = None if row is None else table.decode(state_machine.record_of(row))
         found: R | None = self._seen[key]
         return found
@@ -370,10 +401,17 @@ class Transaction(View):
     def _watch(self, start: bytes, stop: bytes, reverse: bool) -> Iterator[tuple[bytes, bytes]]:
         watched = _ScannedRange(start, stop, reverse)
         self._ranges.append(watched)
-        for key, row in self._rows.scan(start, stop, reverse=reverse):
-            watched.saw(key, row, reverse)
-            yield key, row
-        watched.start, watched.stop = start, stop
+        self._open_scans.add(watched)
+        try:
+            for key, row in self._rows.scan(start, stop, reverse=reverse):
+                watched.saw(key, row, reverse)
+                yield key, row
+            watched.start, watched.stop = start, stop
+        finally:
+            self._open_scans.remove(watched)
+            if (bounds := (watched.start, watched.stop)) not in self._ended_scans:
+                self._ended_scans.add(bounds)
+                self._read_size += transaction_size.of_range(*bounds)
 
 
 def _merge(

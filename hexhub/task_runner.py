@@ -18,7 +18,7 @@ from typing import TypeVar
 
 import structlog
 
-from cluster import ClusterError, NoLeader
+from cluster import ClusterError, NoLeader, TooLarge
 from hexhub.errors import HubError
 
 RETRY_S = 5.0
@@ -203,7 +203,7 @@ def _record_failure(status: TaskStatus, error: BaseException) -> None:
 def _log_failure(event: str, error: BaseException, **fields: str) -> None:
     """An outage is a warning. Any other exception is a bug, and is logged with its traceback."""
     log = structlog.get_logger()
-    if isinstance(error, HubError | ClusterError | OSError):
+    if isinstance(error, HubError | ClusterError | OSError) and not isinstance(error, TooLarge):
         log.warning(event, error=describe(error), **fields)
     else:
         log.error(event, error=describe(error), exc_info=error, **fields)

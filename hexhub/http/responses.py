@@ -22,6 +22,7 @@ from cluster import (
     NoQuorum,
     OutcomeUnknown,
     Overloaded,
+    TooLarge,
 )
 from hexhub import errors
 from hexhub.derived import time_slices
@@ -66,11 +67,21 @@ _STATUSES: tuple[tuple[type[Exception], int, str | None], ...] = (
 
 def status_of(error: Exception) -> tuple[int, str | None]:
     """Status and message of an error; 500 for an unexpected one."""
+    if isinstance(error, TooLarge):
+        return 413, describe_too_large(error)
     for kind, status, default in _STATUSES:
         if isinstance(error, kind):
             message = None if isinstance(error, (errors.Invalid, ClusterError)) else str(error)
             return status, message or default
     return 500, "Internal server error"
+
+
+def describe_too_large(error: TooLarge) -> str:
+    """The message for a transaction above the size limit, which is not an outage."""
+    return (
+        f"this change is too large for the database: {error}. Retrying will not help. "
+        "Change fewer items at a time, or report this message to an administrator"
+    )
 
 
 def _with_client_message(call: Call, message: str | None) -> str | None:
@@ -88,7 +99,9 @@ def error_headers(call: Call, error: Exception) -> dict[str, str]:
         headers["WWW-Authenticate"] = error.challenge
     if isinstance(error, errors.Unreachable):
         headers["Retry-After"] = str(error.retry_after_s)
-    elif isinstance(error, errors.Unavailable | ClusterError) and not isinstance(error, KeyInvalid):
+    elif isinstance(error, errors.Unavailable | ClusterError) and not isinstance(
+        error, KeyInvalid | TooLarge
+    ):
         short = error.retry_after_s if isinstance(error, errors.Unavailable) else RETRY_AFTER_S
         kind = type(error).__name__
         headers["Retry-After"] = str(call.hub.retry_after.seconds(kind, short, call.now))

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import structlog
 
-from cluster import ClusterError
+from cluster import ClusterError, TooLarge
 from hexhub.config import hub_config_files
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.hub_config import applied_files
@@ -111,6 +111,9 @@ async def apply_if_needed(
         changes, _ = await apply(hub, BY_FILE, files, now, prune=of.prune, first=note)
     except MemberTooOld as error:
         _set_state(hub, f"waiting for the upgrade: {error}", "note")
+        return None
+    except TooLarge as error:
+        _set_state(hub, f"refused: {error}", "bad")
         return None
     except (StateConflict, ClusterError):
         return None  # The next poll retries.

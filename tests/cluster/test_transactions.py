@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import random
 import threading
+from functools import partial
+from itertools import islice
 
 import pytest
 
@@ -255,6 +258,50 @@ async def test_a_transaction_larger_than_an_entry_is_refused(node: Node) -> None
         await node.store.transact(put, Note(shelf="a", title="t", text="x" * 1_100_000))
     with node.store.view() as view:
         assert view.count(Note) == 1
+
+
+async def test_an_oversized_transaction_is_reported_with_its_cause(node: Node, caplog) -> None:
+    def read_everything(secret: str, tx: Transaction) -> None:
+        for number in range(10_000):
+            tx.get(Book, f"{number:0100}")
+        tx.put(Note(shelf="a", title="t"))
+
+    with pytest.raises(TooLarge, match=r"read_everything has 1,\d+,\d+ bytes, .* table books,"):
+        await node.store.transact(partial(read_everything, "hunter2"))
+    (record,) = (each for each in caplog.records if each.levelname == "ERROR")
+    assert record.getMessage().startswith("transaction too large: ")
+    assert "hunter2" not in caplog.text
+
+
+@pytest.mark.parametrize("seed", range(5))
+async def test_size_is_a_close_upper_bound_of_the_proposal(node: Node, seed: int) -> None:
+    proposed: list[int] = []
+    node.store.on_proposal = lambda name, size: proposed.append(size)
+
+    def work(tx: Transaction, seed: int) -> int:
+        rng, unfinished = random.Random(seed), []
+        for _ in range(500):
+            shelf, title = f"shelf-{rng.randrange(30):020}", str(rng.randrange(20))
+            note = Note(shelf=shelf, title=title, author=shelf, text="x" * rng.randrange(300))
+            match rng.randrange(7):
+                case 0 | 1:
+                    tx.put(note)
+                case 2:
+                    tx.delete(note)
+                case 3:
+                    tx.get(Note, shelf, title)
+                case 4:
+                    list(islice(tx.find(Note, "author", shelf), rng.randrange(5)))
+                case 5:
+                    tx.count(Note, shelf)
+                case 6:
+                    unfinished.append(tx.scan(Note, shelf, reverse=rng.random() < 0.5))
+                    next(unfinished[-1], None)
+        return tx.size
+
+    for run in range(3):
+        size = await node.store.transact(work, seed * 3 + run)
+        assert proposed[-1] <= size <= proposed[-1] * 1.25
 
 
 async def test_a_barrier_returns_on_a_node_that_leads(node: Node) -> None:
