@@ -14,6 +14,7 @@ from hexhub.sites.shared import cluster_join_audit, hub_config
 from hexhub.task_runner import Task
 from hexhub.tasks import (
     audit_chain,
+    download_totals,
     expired_rows,
     expiring_keys,
     key_backfill,
@@ -35,6 +36,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield Task("cache_warmup", partial(_warm_caches, hub), None)
     yield Task("key_upgrade", partial(_upgrade_keys, hub), None)
     yield hub.counters.task()
+    yield download_totals.task(store, now)
     yield audit_chain.task(store)
     yield from table_integrity.tasks(hub.node, hub.reopen)
     yield Eraser(store, hub.storage, hub.files.unpacked).task()

@@ -15,3 +15,19 @@ class Downloads(Record, kw_only=True):
     version: str
     day: str
     count: int
+
+
+@schema.table("download_totals", key=("repository", "package", "version"))
+class DownloadTotal(Record, kw_only=True):
+    """The sum of a release's `Downloads` up to and including the day `through`.
+
+    `recent` has the daily counts from that day backward, without trailing zeros. The row is derived
+    from the daily rows, so deleting it changes no count (domain/catalog/downloads.py).
+    """
+
+    repository: str
+    package: str
+    version: str
+    through: str
+    count: int = 0
+    recent: tuple[int, ...] = ()

@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 SORTS = ("name", "recent_downloads", "total_downloads", "inserted_at", "updated_at")
 PUBLISHED_MAX = 5
 
-LISTED = 2
+LISTED = 3
 """Increment when the computation of catalog entries changes, to invalidate saved ones."""
 
 EVERYTHING = Query()
@@ -123,16 +123,14 @@ class Catalogue:
         await self._packages.save()
 
     def _basis(self, view: View, key: Name) -> Basis:
-        counted, newest = view.revision(Downloads, *key)
-        # The recent download count depends on the date.
-        day = str(self._day) if counted else ""
+        assert self._day is not None
+        counted = downloads.of_package(view, *key, self._day)
         return (
             LISTED,
             *view.revision(Package, *key),
             *view.revision(Release, *key),
-            counted,
-            newest,
-            day,
+            counted.get("recent", 0),
+            counted.get("all", 0),
         )
 
     async def refresh(self, today: date) -> None:

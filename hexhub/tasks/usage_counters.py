@@ -25,7 +25,8 @@ if TYPE_CHECKING:
 
 FLUSH_EVERY_S = 5.0
 KEY_USE_EVERY = timedelta(minutes=5)
-BATCH_MAX = 500
+BATCH_MAX = 200
+"""Rows per transaction. With the longest keys, these take half of the size limit."""
 WAITING_MAX = 50_000
 USER_AGENT_LENGTH_MAX = 255
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from datetime import date, timedelta
 
 from markupsafe import Markup
@@ -17,13 +17,9 @@ DAYS_MIN = 30
 """Shorter histories are padded on the left so that their bars are not misleadingly wide."""
 
 
-def weekly(days: Mapping[str, int], today: date) -> Markup | None:
-    """Chart weekly downloads for the last six months. Returns None if there were none."""
-    sums = [0] * WEEKS
-    for day, count in days.items():
-        age = (today - date.fromisoformat(day)).days
-        if 0 < age <= WEEKS * 7:
-            sums[WEEKS - 1 - (age - 1) // 7] += count
+def weekly(recent: Sequence[int], today: date) -> Markup | None:
+    """Chart six months of daily downloads, given from yesterday backward. None without any."""
+    sums = [sum(recent[7 * week : 7 * week + 7]) for week in reversed(range(WEEKS))]
     highest = max(sums)
     if not highest:
         return None

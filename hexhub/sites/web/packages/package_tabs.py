@@ -15,7 +15,7 @@ from hexhub.domain.rules import upstream_names
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
-from hexhub.schema import PUBLIC, AuditRecord, Downloads, Owner, Package, Release, Requirement, User
+from hexhub.schema import PUBLIC, AuditRecord, Owner, Package, Release, Requirement, User
 from hexhub.sites.shared import changelogs, readmes, visibility
 from hexhub.sites.web.common import chart, history, paging, retention_form, trusted_publishing_form
 from hexhub.sites.web.orgs.organization_publishing import APPROVALS
@@ -47,13 +47,10 @@ def _sidebar_context(
 ) -> Values:
     """Return the sidebar context, with downloads for the package or for one version."""
     package, made, today = found.package, release.provenance, call.now.date()
-    days: dict[str, int] = {}
     with call.hub.store.view() as view:
         version = (release.version,) if of_version else ()
-        rows = list(view.scan(Downloads, package.repository, package.name, *version))
+        counted = downloads.summarize(view, package.repository, package.name, *version, today=today)
         owned_by = _owners(view, package)
-    for row in rows:
-        days[row.day] = days.get(row.day, 0) + row.count
     return {
         "before": _previous_release(found, release),
         "owners": owned_by,
@@ -61,8 +58,8 @@ def _sidebar_context(
         "sources_url": provenance.repository_url(made) if made else None,
         "run_url": provenance.run_url(made) if made else None,
         "unproven": provenance.versions_without_ci(found.releases),
-        "downloads": downloads.totals_by_period(rows, today),
-        "chart": chart.weekly(days, today),
+        "downloads": counted.by_period(),
+        "chart": chart.weekly(counted.recent, today),
         "links": list(_links(package)),
     }
 
@@ -84,10 +81,8 @@ async def _versions(
 ) -> Values:
     link = f"{values['base']}?show=versions"
     listed, pager_of = paging.paginate(call, found.releases, link)
-    sums: dict[str, int] = {}
     with call.hub.store.view() as view:
-        for row in view.scan(Downloads, found.package.repository, found.package.name):
-            sums[row.version] = sums.get(row.version, 0) + row.count
+        sums = {each.version: downloads.including_today(view, each, call.now.date()) for each in listed}
     unproven = provenance.versions_without_ci(found.releases)
     return {"listed": listed, "pager_of": pager_of, "sums": sums, "unproven": unproven}
 
