@@ -31,7 +31,7 @@ from hexhub.schema.credentials import (
     SessionUse,
     Token,
 )
-from hexhub.schema.downloads import Downloads
+from hexhub.schema.downloads import Downloads, DownloadTotal
 from hexhub.schema.hub_config import AppliedFile, AppliedPart, SetUpChange, SetUpPart
 from hexhub.schema.jobs import Job
 from hexhub.schema.mirror import CachedFile, CachedFileUse
@@ -103,6 +103,7 @@ __all__ = [
     "DayFindings",
     "Delivery",
     "DeviceCode",
+    "DownloadTotal",
     "Downloads",
     "Email",
     "ExpectedMember",

@@ -15,6 +15,7 @@ import msgspec
 
 from cluster import Record, Transaction
 from hexhub import schema as s
+from hexhub.domain.catalog import downloads
 from hexhub.domain.core import objects
 from hexhub.domain.projects import projects
 from hexhub.domain.trusted_publishing import publishers
@@ -133,6 +134,14 @@ def _move_publishers(tx: Transaction, row: s.Publisher, context: Context) -> Non
     publishers.move(tx, row.repository, row.package, context.target, context.now)
 
 
+def _delete_day(tx: Transaction, row: s.Downloads, context: Context) -> None:
+    downloads.delete_day(tx, row)
+
+
+def _move_day(tx: Transaction, row: s.Downloads, context: Context) -> None:
+    downloads.move_day(tx, row, context.target)
+
+
 def _delete_lock(tx: Transaction, row: s.ProjectLock, context: Context) -> None:
     projects.delete_lock(tx, row, context.now)
 
@@ -196,7 +205,16 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     # Packages. Owners move before trusted publishers, which act for an owner.
     s.Package: (OF_REPOSITORY,),
     s.Release: (OfPackage(revert_public=DELETE, revert_private=DELETE, remove=DELETE, move=MOVE),),
-    s.Downloads: OF_RELEASE,
+    s.Downloads: (
+        ChildOf(s.Release, ("repository", "package", "version"), delete=_delete_day),
+        ChildOf(s.ExpiredRelease, ("repository", "package", "version"), delete=_delete_day),
+        OfPackage(
+            revert_public=_delete_day, revert_private=KEEP, remove=_delete_day, move=_move_day
+        ),
+    ),
+    s.DownloadTotal: (
+        OfPackage(revert_public=DELETE, revert_private=KEEP, remove=DELETE, move=DELETE),
+    ),
     s.SecretScan: OF_RELEASE,
     s.Owner: (
         OF_USER,
