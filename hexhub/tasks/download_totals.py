@@ -23,7 +23,10 @@ DEBOUNCE_S = 5.0
 async def update(store: Store, today: date) -> None:
     """Update the total of every release that was downloaded."""
     after = None
-    while after := await store.transact(downloads.update_totals, after, today):
+    while True:
+        after = await store.transact(downloads.update_totals, after, today)
+        if after is None:
+            return
         await asyncio.sleep(0)  # a transaction without writes does not suspend
 
 

@@ -82,7 +82,9 @@ async def _versions(
     link = f"{values['base']}?show=versions"
     listed, pager_of = paging.paginate(call, found.releases, link)
     with call.hub.store.view() as view:
-        sums = {each.version: downloads.including_today(view, each, call.now.date()) for each in listed}
+        sums = {
+            each.version: downloads.including_today(view, each, call.now.date()) for each in listed
+        }
     unproven = provenance.versions_without_ci(found.releases)
     return {"listed": listed, "pager_of": pager_of, "sums": sums, "unproven": unproven}
 
