@@ -1,11 +1,11 @@
-"""Tables for administrative jobs."""
+"""Tables for administrative jobs and batched operations."""
 
 from __future__ import annotations
 
 from datetime import datetime
 
 from cluster import Record
-from hexhub.schema.base import schema
+from hexhub.schema.base import Value, schema
 
 
 @schema.table("jobs", key=("id",))
@@ -18,6 +18,9 @@ class Job(Record, kw_only=True):
 
     `key` is a keyed hash of the request that started the job, so that a retry finds it. `command`
     marks an operator request that runs as a job, and `read_only` one that `admin:read` permits.
+
+    `resumable` marks the job of a `PendingOperation`, which outlives its node. `result` is its result as
+    JSON.
     """
 
     id: str
@@ -37,6 +40,48 @@ class Job(Record, kw_only=True):
     key: str = ""
     command: bool = False
     read_only: bool = False
+    resumable: bool = False
+    result: bytes = b""
     started_at: datetime
     seen_at: datetime
     ended_at: datetime | None = None
+
+
+class Author(Value, kw_only=True):
+    """The origin of an operation, as its audit records show it."""
+
+    user: str | None = None
+    organization: str | None = None
+    operator: bool = False
+    credential: str | None = None
+    ip: str = ""
+    user_agent: str = ""
+
+
+@schema.table("operations", key=("id",))
+class PendingOperation(Record, kw_only=True):
+    """An unfinished operation (domain/operations/batches.py). `id` is the ID of its job.
+
+    `state` is the encoded operation of this `kind`. `outcome` is the state in which its job will
+    end, and `error` the reason if that is not `done`.
+    """
+
+    id: str
+    kind: str
+    state: bytes
+    author: Author
+    done: int = 0
+    total: int | None = None
+    outcome: str = "done"
+    error: str = ""
+    started_at: datetime
+    updated_at: datetime
+
+
+@schema.table("operation_locks", key=("name",))
+class OperationLock(Record, kw_only=True):
+    """A name that an unfinished operation holds. Unlike its operation, the row rarely changes."""
+
+    name: str
+    operation: str
+    description: str

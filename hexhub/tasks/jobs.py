@@ -1,7 +1,7 @@
 """Runs background jobs on this node, and shows their progress on all nodes.
 
 The request that starts a job returns immediately. A job can be canceled from any node. A job
-interrupted by a node's shutdown is not resumed.
+interrupted by a node's shutdown is not resumed, unlike a batched operation (`operations.py`).
 """
 
 from __future__ import annotations
@@ -22,6 +22,7 @@ from hexhub.domain.core.audit import Origin
 from hexhub.domain.operations import jobs
 from hexhub.errors import HubError, StateConflict, TooLarge
 from hexhub.schema import Job
+from hexhub.tasks.operations import Operations, enclosing_job
 
 if TYPE_CHECKING:
     from cluster import Store
@@ -81,6 +82,7 @@ class Jobs:
         self._finished: TTLCache[str, Progress] = TTLCache(
             OUTPUTS_SIZE_MAX, OUTPUTS_TTL_S, getsizeof=lambda each: len(each.output) + ROW_SIZE
         )
+        self.operations = Operations(store, node, now)
         store.subscribe(self._changed)
 
     async def begin(
@@ -138,6 +140,7 @@ class Jobs:
     async def _run(self, progress: Progress, work: Work) -> None:
         writing = asyncio.create_task(self._write_progress(progress))
         state = "failed"
+        enclosing_job.set(progress)
         try:
             said = await work(progress)
             state = "done"

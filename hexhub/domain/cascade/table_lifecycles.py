@@ -280,6 +280,8 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.AuditRecord: (PERMANENT,),
     s.Mail: (EXPIRES,),
     s.Job: (EXPIRES,),
+    s.PendingOperation: (Standalone("deleted by the operation's last batch"),),
+    s.OperationLock: (Standalone("deleted by the operation's last batch"),),
     s.KnownNetwork: (CONFIGURATION,),
     s.Setting: (CONFIGURATION,),
     s.ShortUrl: (PERMANENT,),

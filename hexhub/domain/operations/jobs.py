@@ -31,8 +31,8 @@ ABOUT_LENGTH_MAX = 200
 
 
 def is_running(job: Job, now: datetime) -> bool:
-    """Whether a job is running and its node has reported recently."""
-    return job.state == "running" and now - job.seen_at < HEARTBEAT_TIMEOUT
+    """Whether a job is running, and is resumable or its node has reported recently."""
+    return job.state == "running" and (job.resumable or now - job.seen_at < HEARTBEAT_TIMEOUT)
 
 
 def find_by_key(view: View, key: str) -> Job | None:
@@ -48,15 +48,12 @@ def begin(tx: Transaction, origin: Origin, job: Job) -> Job:
     """
     if (earlier := find_by_key(tx, job.key)) is not None:
         return earlier
-    now, others = job.started_at, list(tx.scan(Job, reverse=True))
-    for other in () if job.command else others:
+    now = job.started_at
+    for other in () if job.command else tx.scan(Job):
         if (other.kind, other.about) == (job.kind, job.about) and is_running(other, now):
             raise StateConflict(f"this job is already running on {other.node}")
-    expired = [old for old in others[HISTORY_MAX - 1 :] if not _is_needed(old, now)]
-    if len(others) - len(expired) >= ROWS_MAX:
+    if delete_old(tx, now, keep=HISTORY_MAX - 1) >= ROWS_MAX:
         raise StateConflict("too many jobs were started recently: try again in a few minutes")
-    for old in expired:
-        tx.delete(old)
     job = msgspec.structs.replace(job, about=job.about[:ABOUT_LENGTH_MAX], by=origin.by)
     tx.put(job)
     if not job.command:
@@ -64,8 +61,18 @@ def begin(tx: Transaction, origin: Origin, job: Job) -> Job:
     return job
 
 
+def delete_old(tx: Transaction, now: datetime, *, keep: int = HISTORY_MAX) -> int:
+    """Delete the finished jobs beyond the newest `keep`. Returns the number of remaining jobs."""
+    rows = list(tx.scan(Job, reverse=True))
+    expired = [old for old in rows[keep:] if not _is_needed(old, now)]
+    for old in expired:
+        tx.delete(old)
+    return len(rows) - len(expired)
+
+
 def _is_needed(job: Job, now: datetime) -> bool:
-    return is_running(job, now) or (bool(job.key) and now - job.seen_at < RETRY_WINDOW)
+    is_awaited = bool(job.key) or job.resumable
+    return is_running(job, now) or (is_awaited and now - job.seen_at < RETRY_WINDOW)
 
 
 def save_progress(tx: Transaction, job: Job) -> bool:

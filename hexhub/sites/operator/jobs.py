@@ -100,7 +100,8 @@ def describe_job(call: Call, job: Job) -> dict[str, object]:
     if (progress := call.hub.jobs.progress_of(job.id)) is not None:
         job, alive = progress.job, True
     else:
-        alive = job.node != call.hub.node.settings.name and jobs.is_running(job, call.now)
+        is_lost = job.node == call.hub.node.settings.name and not job.resumable
+        alive = not is_lost and jobs.is_running(job, call.now)
     return {
         "id": job.id,
         "kind": job.kind,

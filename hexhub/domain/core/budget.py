@@ -1,0 +1,37 @@
+"""Bounds one batch of work by the size of its transaction, reads included."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import TypeVar
+
+from cluster import Transaction
+
+T = TypeVar("T")
+
+BATCH_SIZE = 96 * 1024
+"""In bytes. Every node notifies its caches of each row of a batch without yielding."""
+
+
+class Budget:
+    """Counts the bytes that a transaction adds from its first item on.
+
+    The first item is always allowed, so every batch makes progress.
+    """
+
+    def __init__(self, tx: Transaction, size: int | None = None) -> None:
+        self._tx = tx
+        self._size = BATCH_SIZE if size is None else size
+        self._end: int | None = None
+        self.has_more = False
+        """Whether `take` withheld an item, so that another batch is needed."""
+
+    def take(self, items: Iterable[T]) -> Iterator[T]:
+        """Yield items while the transaction has room. Calls may be nested or repeated."""
+        for item in items:
+            if self._end is None:
+                self._end = self._tx.size + self._size
+            elif self._tx.size >= self._end:
+                self.has_more = True
+                return
+            yield item

@@ -1,0 +1,264 @@
+"""Operations whose size grows with the data, as a sequence of bounded transactions.
+
+The transaction that validates a request also runs its first batch. An operation that fits there
+stores nothing. Any other gets a `PendingOperation` row and a job. Each later batch reads and
+rewrites that row, so any node may run it, and none is applied twice (`tasks/operations.py`).
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from itertools import count
+from typing import Any, ClassVar
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster import Transaction, View
+from hexhub.domain.core import audit, cluster_version
+from hexhub.domain.core.actors import Actor
+from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.budget import Budget
+from hexhub.domain.operations import jobs, locks
+from hexhub.errors import MemberTooOld
+from hexhub.schema import Author, Job, OperationLock, PendingOperation, User
+
+PROGRESS_INTERVAL = timedelta(seconds=0.5)
+"""Starting any job reads all jobs, and would keep conflicting with more frequent updates."""
+STOPPED = "Stopped before completion."
+
+_KINDS: dict[str, type[Operation]] = {}
+
+
+class Batch(Budget):
+    """The budget and context of one transaction. `now` increases with every batch."""
+
+    def __init__(
+        self,
+        tx: Transaction,
+        origin: Origin,
+        now: datetime,
+        cache: dict[str, Any],
+        size: int | None = None,
+    ) -> None:
+        super().__init__(tx, size)
+        self.origin = origin
+        self.now = now
+        self.cache = cache
+        """Shared with the next batch on this node. It may hold values of a failed transaction."""
+        self.done = 0
+        """The number of items that this batch completed, for the job's progress."""
+
+
+@dataclass(frozen=True, slots=True)
+class Done:
+    """The end of an operation. `result` is small, and is returned to the caller as JSON values."""
+
+    summary: str = ""
+    result: object = None
+
+
+class Operation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """The arguments and position of an operation. Its `kind` and fields are a storage format."""
+
+    kind: ClassVar[str]
+    unit: ClassVar[str] = "row"
+    needs_current_members: ClassVar[bool] = False
+    """Whether a 0.3.0 member would serve wrong results between batches."""
+
+    def __init_subclass__(cls) -> None:
+        _KINDS[cls.kind] = cls
+
+    @property
+    def about(self) -> str:
+        """The subject, for the job list and error messages."""
+        raise NotImplementedError
+
+    @property
+    def locks(self) -> tuple[str, ...]:
+        """The locks held in this state. A later state may release some, but not add any."""
+        return ()
+
+    def advance(self, tx: Transaction, batch: Batch) -> Operation | Done:
+        """Process the items that `batch.take` yields, and return the next state."""
+        raise NotImplementedError
+
+    def count_items(self, view: View) -> int | None:
+        """The number of remaining items, if known. Called once, after the first batch."""
+        return None
+
+    def abort(self) -> Operation | Done | None:
+        """The state that ends this operation early. None: it must run to completion."""
+        return None
+
+    def recover(self) -> Operation | Done | None:
+        """The state after a batch has failed permanently. None: the batch is retried."""
+        return self.abort()
+
+
+@dataclass(frozen=True, slots=True)
+class Started:
+    """The job of an operation that continues, or else the result of its only batch."""
+
+    job: str | None = None
+    result: Any = None
+
+
+def start(tx: Transaction, origin: Origin, operation: Operation, now: datetime) -> Started:
+    """Run the first batch, and store the operation if more remain. Raises Locked, MemberTooOld."""
+    locks.require_free(tx, *operation.locks)
+    atomic = operation.needs_current_members and not cluster_version.all_members_run(tx, "0.4.0")
+    # `Transaction.size` overestimates, and must not refuse a change that 0.3.0 could commit.
+    batch = Batch(tx, origin, now, {}, 2 * Transaction.SIZE_MAX if atomic else None)
+    following = operation.advance(tx, batch)
+    if atomic and (not isinstance(following, Done) or _exceeds_limit(tx)):
+        raise MemberTooOld(
+            f"{operation.about} is too large for {operation.kind} until every cluster member runs "
+            "HexHub 0.4.0 or later. Finish the upgrade, then try again."
+        )
+    if isinstance(following, Done):
+        return Started(result=msgspec.to_builtins(following.result))
+    ids = (f"{now:%Y%m%dT%H%M%S%f}-{number:04x}" for number in count())
+    remaining = following.count_items(tx)
+    row = PendingOperation(
+        id=next(id for id in ids if tx.get(Job, id) is None),
+        kind=operation.kind,
+        state=b"",
+        author=_author(origin),
+        done=batch.done,
+        total=None if remaining is None else batch.done + remaining,
+        started_at=now,
+        updated_at=now,
+    )
+    description = f"{operation.kind} of {operation.about}"
+    for name in following.locks:
+        tx.put(OperationLock(name=name, operation=row.id, description=description))
+    _save(tx, row, following, following, "")
+    return Started(job=row.id)
+
+
+def _exceeds_limit(tx: Transaction) -> bool:
+    return len(msgspec.msgpack.encode(tx.commit())) > Transaction.SIZE_MAX
+
+
+def run_batch(
+    tx: Transaction, id: str, node: str, cache: dict[str, Any], now: datetime
+) -> PendingOperation | None:
+    """Run the next batch of an operation. Returns its row, or None once it has ended."""
+    row = tx.get(PendingOperation, id)
+    if row is None:
+        return None
+    operation, row = _decode(row), _touch(row, now)
+    job = tx.get(Job, id)
+    if job and job.stop and row.outcome != "stopped" and (ending := operation.abort()):
+        return _save(tx, replace(row, outcome="stopped", error=STOPPED), operation, ending, node)
+    batch = Batch(tx, _origin(row.author, now), row.updated_at, cache)
+    following = operation.advance(tx, batch)
+    return _save(tx, replace(row, done=row.done + batch.done), operation, following, node)
+
+
+def record_failure(
+    tx: Transaction, failed: PendingOperation, error: str, node: str, now: datetime
+) -> bool:
+    """Record that the batch after `failed` cannot commit. Returns whether the operation goes on."""
+    if tx.get(PendingOperation, failed.id) != failed:
+        return True
+    operation = _decode(failed)
+    following = operation.recover()
+    if following is not None:
+        row = replace(_touch(failed, now), outcome="failed", error=failed.error or error)
+        _save(tx, row, operation, following, node)
+        return True
+    job = tx.get(Job, failed.id)
+    note = f"A batch failed and will be retried: {error}"[: jobs.NOTE_LENGTH_MAX]
+    if job is not None and job.notes != (note,):
+        tx.put(replace(job, notes=(note,), said=note, failed=job.failed + 1))
+    return False
+
+
+def _decode(row: PendingOperation) -> Operation:
+    return msgspec.msgpack.decode(row.state, type=_KINDS[row.kind])
+
+
+def _touch(row: PendingOperation, now: datetime) -> PendingOperation:
+    return replace(row, updated_at=max(now, row.updated_at + timedelta(microseconds=1)))
+
+
+def _save(
+    tx: Transaction,
+    row: PendingOperation,
+    previous: Operation,
+    following: Operation | Done,
+    node: str,
+) -> PendingOperation | None:
+    """Store the next state, release the locks that it no longer holds, and update the job."""
+    for name in previous.locks:
+        if isinstance(following, Done) or name not in following.locks:
+            tx.delete(OperationLock(name=name, operation=row.id, description=""))
+    stored = tx.get(Job, row.id)
+    job = replace(
+        stored or _new_job(row, previous),
+        node=node,
+        resumable=True,
+        done=row.done,
+        total=None if row.total is None else max(row.total, row.done),
+        said="",
+        seen_at=row.updated_at,
+    )
+    if isinstance(following, Done):
+        tx.delete(row)
+        tx.put(
+            replace(
+                job,
+                state=row.outcome,
+                total=row.done if row.outcome == "done" else job.total,
+                said=(row.error or following.summary)[: jobs.SUMMARY_LENGTH_MAX],
+                result=msgspec.json.encode(following.result),
+                ended_at=row.updated_at,
+            )
+        )
+        return None
+    job = replace(job, stoppable=following.abort() is not None)
+    if (
+        stored is None
+        or (stored.node, stored.stoppable) != (job.node, job.stoppable)
+        or job.seen_at - stored.seen_at >= PROGRESS_INTERVAL
+    ):
+        tx.put(job)
+    row = replace(row, state=msgspec.msgpack.encode(following))
+    tx.put(row)
+    return row
+
+
+def _new_job(row: PendingOperation, operation: Operation) -> Job:
+    return Job(
+        id=row.id,
+        kind=row.kind,
+        about=operation.about[: jobs.ABOUT_LENGTH_MAX],
+        node="",
+        by=_origin(row.author, row.started_at).by,
+        unit=operation.unit,
+        started_at=row.started_at,
+        seen_at=row.started_at,
+    )
+
+
+def _author(origin: Origin) -> Author:
+    actor = origin.actor
+    token = f"oauth:{actor.token.client}" if actor.token else None
+    return Author(
+        user=actor.user.username if actor.user else None,
+        organization=actor.organization,
+        operator=origin.operator,
+        credential=origin.credential or (actor.key.name if actor.key else token),
+        ip=origin.ip,
+        user_agent=origin.user_agent[: audit.USER_AGENT_LENGTH_MAX],
+    )
+
+
+def _origin(author: Author, now: datetime) -> Origin:
+    """An origin for audit records only: the first batch has checked the permissions."""
+    user = User(username=author.user, created_at=now, updated_at=now) if author.user else None
+    actor = Actor(user=user, organization=author.organization)
+    return Origin(actor, author.ip, author.user_agent, author.operator, author.credential)
