@@ -43,6 +43,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield expired_rows.task(store, now)
     yield expiring_keys.task(store, now)
     yield retention.task(store, now)
+    yield hub.jobs.operations.task(hub.node)
     yield hub.sender.task()
     yield hub.sender.cleanup_task()
     yield sso_rechecks.task(store, hub.auth.sso, hub.keys.root, now)

@@ -33,7 +33,7 @@ from hexhub.schema.credentials import (
 )
 from hexhub.schema.downloads import Downloads, DownloadTotal
 from hexhub.schema.hub_config import AppliedFile, AppliedPart, SetUpChange, SetUpPart
-from hexhub.schema.jobs import Job
+from hexhub.schema.jobs import Author, Job, OperationLock, PendingOperation
 from hexhub.schema.mirror import CachedFile, CachedFileUse
 from hexhub.schema.operations import KnownNetwork, Mail, Setting, ShortUrl
 from hexhub.schema.packages import (
@@ -96,6 +96,7 @@ __all__ = [
     "AppliedFile",
     "AppliedPart",
     "AuditRecord",
+    "Author",
     "AuthorizationCode",
     "CachedFile",
     "CachedFileUse",
@@ -125,10 +126,12 @@ __all__ = [
     "Mail",
     "Membership",
     "OauthClient",
+    "OperationLock",
     "Organization",
     "Owner",
     "Package",
     "PackageMeta",
+    "PendingOperation",
     "PendingSignUp",
     "Permission",
     "Policy",
