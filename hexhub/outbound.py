@@ -1,4 +1,6 @@
-"""The HTTP client for outbound requests: proxies, TLS, SSRF protection and size limits.
+"""The server's HTTP client: proxies, TLS, redirects, credentials, SSRF protection and size limits.
+
+It requests uncompressed bodies and never decodes one, stores no cookies, and ignores `.netrc`.
 
 A URL from an operator may be private. A URL from a user must be public, and the check applies to
 the IP address that is connected to, because DNS may change between a check and the connection.
@@ -12,7 +14,9 @@ import ipaddress
 import socket
 import ssl
 import urllib.request
-from collections.abc import AsyncIterator, Callable
+from collections.abc import AsyncIterator, Callable, Mapping
+from datetime import datetime
+from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -20,11 +24,14 @@ from urllib.parse import urlsplit
 from aiohttp import ClientResponse, ClientSession, ClientTimeout, DummyCookieJar, TCPConnector
 from aiohttp.abc import AbstractResolver, ResolveResult
 from aiohttp.resolver import ThreadedResolver
+from cachetools import LRUCache
 from yarl import URL
 
 from hexhub import trust_store
 
 CONNECT_S = 3.0
+REDIRECTS = frozenset({301, 302, 303, 307, 308})
+ORIGINS_MAX = 256
 
 
 class NotAllowed(Exception):
@@ -33,6 +40,10 @@ class NotAllowed(Exception):
 
 class TooLarge(Exception):
     """The response exceeds the size limit."""
+
+
+class TooManyRedirects(Exception):
+    """The server sent more redirects than the request allows."""
 
 
 EMBEDDING = tuple(
@@ -96,8 +107,9 @@ def proxy_for(url: str) -> str | None:
 
 
 class Client:
-    """HTTP client with a total timeout per request. It never follows redirects.
+    """HTTP client with a total timeout per request.
 
+    `at_once` limits the connections; 0 is unlimited.
     `allowed` and `ports` restrict destination IP addresses and ports; None allows all.
     A proxy resolves the name again, possibly to a private address. With `proxy_https_only`, only
     HTTPS requests use it, since a private server has no certificate for the user's host name.
@@ -122,25 +134,66 @@ class Client:
         self._ports = ports
         self._proxy_https_only = proxy_https_only
         self._tls: ssl.SSLContext | None = None
+        self._loading_tls = asyncio.Lock()
+        self._proxies: LRUCache[tuple[str, str], str | None] = LRUCache(ORIGINS_MAX)
         self._sessions: dict[bool, ClientSession] = {}
 
     @contextlib.asynccontextmanager
     async def open(
-        self, method: str, url: URL | str, **options: Any
+        self,
+        method: str,
+        url: URL | str,
+        *,
+        redirects: int = 0,
+        headers: Mapping[str, str] | None = None,
+        **options: Any,
     ) -> AsyncIterator[ClientResponse]:
-        """Yield the response, body unread. Raises NotAllowed, ClientError, OSError, ValueError."""
-        url = URL(url)
+        """Yield the response, body unread. Raises NotAllowed, ClientError, OSError, ValueError.
+
+        By default, a redirect is returned like any other response. With `redirects`, that many are
+        followed, and a further one raises TooManyRedirects. Each target is checked and proxied like
+        the first URL. `Authorization` is not sent once a redirect has left the origin.
+        """
+        url, headers = URL(url), headers or {}
+        for _ in range(redirects + 1):
+            session, proxy = await self._route(url)
+            async with session.request(
+                method,
+                url,
+                headers=headers,
+                allow_redirects=False,
+                proxy=proxy,
+                ssl=self._tls or True,
+                **options,
+            ) as response:
+                location = response.headers.get("Location")
+                if not redirects or response.status not in REDIRECTS or location is None:
+                    yield response
+                    return
+            target = url.join(URL(location))
+            if (target.scheme, target.host, target.port) != (url.scheme, url.host, url.port):
+                headers = {k: v for k, v in headers.items() if k.lower() != "authorization"}
+            url = target
+        raise TooManyRedirects
+
+    async def _route(self, url: URL) -> tuple[ClientSession, str | None]:
+        """Check a URL, and return the session and the proxy for it."""
         self._check(url)
-        proxy = None if self._proxy_https_only and url.scheme != "https" else proxy_for(str(url))
+        proxy = None if self._proxy_https_only and url.scheme != "https" else self._proxy(url)
         if proxy is not None:
             await self._check_resolved(url)
         if self._tls is None and (url.scheme == "https" or proxy is not None):
-            self._tls = await asyncio.to_thread(trust_store.client_context, self._ca_file)
-        session = self._session(proxied=proxy is not None)
-        async with session.request(
-            method, url, allow_redirects=False, proxy=proxy, ssl=self._tls or True, **options
-        ) as response:
-            yield response
+            async with self._loading_tls:
+                if self._tls is None:
+                    self._tls = await asyncio.to_thread(trust_store.client_context, self._ca_file)
+        return self._session(proxied=proxy is not None), proxy
+
+    def _proxy(self, url: URL) -> str | None:
+        """Memoized, because a lookup scans the whole environment twice."""
+        origin = (url.scheme, url.raw_authority)
+        if origin not in self._proxies:
+            self._proxies[origin] = proxy_for(str(url))
+        return self._proxies[origin]
 
     async def get(self, url: URL | str, size_max: int, **options: Any) -> tuple[int, bytes]:
         """Return the status and body. Raises TooLarge and the errors of `open`."""
@@ -185,6 +238,17 @@ class Client:
         """Close the outbound HTTP connections."""
         for session in self._sessions.values():
             await session.close()
+
+
+def retry_after_s(response: ClientResponse, now: datetime) -> float | None:
+    """Parse the Retry-After header, given in seconds or as a date; None if it is invalid."""
+    text = response.headers.get("Retry-After", "").strip()
+    if text.isascii() and text.isdigit():
+        return float(text[:9])
+    try:
+        return max(0.0, (parsedate_to_datetime(text) - now).total_seconds())
+    except (ValueError, TypeError, OverflowError):
+        return None
 
 
 async def read(response: ClientResponse, size_max: int) -> bytes:

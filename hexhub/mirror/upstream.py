@@ -10,14 +10,12 @@ from __future__ import annotations
 import asyncio
 import hashlib
 import random
-import ssl
 import time
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import AsyncExitStack
+from contextlib import AbstractContextManager, AsyncExitStack
 from dataclasses import dataclass, field
 from datetime import datetime
-from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import Literal, TypeAlias, TypeVar, get_args
 
@@ -26,19 +24,17 @@ from aiohttp import (
     ClientConnectorError,
     ClientError,
     ClientResponse,
-    ClientSession,
     ClientTimeout,
     ConnectionTimeoutError,
-    DummyCookieJar,
-    TCPConnector,
-    TooManyRedirects,
 )
 from yarl import URL
 
-from hexhub import trust_store
+from hexhub import outbound
 from hexhub.errors import BadUpstreamResponse, NotFound, TooLarge, Unreachable
 from hexhub.mirror.circuit import Circuit
-from hexhub.outbound import proxy_for
+from hexhub.mirror.connection_slots import ConnectionSlots
+from hexhub.mirror.latency import Latency
+from hexhub.schema import PUBLIC
 from hexhub.storage import Spooled
 from hexhub.storage.spool import Spool
 from hexhub.telemetry import tracing
@@ -53,6 +49,9 @@ BUILD_S = 600.0
 PROBE_TIMEOUT_S = 4.0
 PROBE_PATHS: dict[Site, str] = {"repo": "public_key", "api": "", "builds": "installs/hex.csv"}
 DELAY_MAX_S = 30.0
+REDIRECTS_MAX = 3
+SLOW_MIN_S = 0.5
+"""A response within this time is never slow, however short `wait_s` is."""
 PIECE = 256 * 1024
 SMALL = 256 * 1024
 """Bodies up to this many bytes are verified in memory instead of being spooled."""
@@ -70,12 +69,16 @@ class UpstreamSettings:
     """Upstream URLs and request limits. Times are in seconds."""
 
     urls: dict[Site, str]
+    name: str = PUBLIC
+    """Identifies the upstream. One `Mirror` holds all state of one upstream."""
     timeout_s: float = 30.0
     wait_s: float = 2.0
     """Timeout for connecting and for revalidating a cached file."""
     retry_attempts: int = 3
     retry_delay_s: float = 1.0
-    connections: int = 8
+    connections: int = 32
+    polling: bool = True
+    """Whether the signed lists are polled while the mirror is in use."""
     ca_file: Path | None = None
     offline: bool = False
     paused: bool = False
@@ -138,19 +141,36 @@ class Upstream:
         """One per site, so that the API's rate limit cannot stop downloads."""
         self.circuit = self.circuits["repo"]
         """The breaker that health checks and metrics report."""
+        self._latencies: dict[Site, Latency] = {site: Latency() for site in get_args(Site)}
         self.results: Counter[str] = Counter()
         """Requests by outcome: `ok`, `not_modified`, `missing`, `failed`, `wrong`."""
         self.spool = spool
         self._now = now
-        self._slots = asyncio.Semaphore(settings.connections)
-        self._proxies = {site: proxy_for(url) for site, url in settings.urls.items()}
-        self._session: ClientSession | None = None
+        self._slots = ConnectionSlots(settings.connections)
+        self._client = outbound.Client(
+            user_agent=settings.user_agent,
+            time_s=settings.timeout_s,
+            at_once=0,  # `_slots` is the limit; queueing must not count as connect time
+            ca_file=settings.ca_file,
+        )
+
+    @property
+    def name(self) -> str:
+        """The name that identifies this upstream."""
+        return self.settings.name
 
     def adjust(self, settings: UpstreamSettings) -> None:
         """Apply new settings. Requests in progress finish with the old ones."""
-        if settings.connections != self.settings.connections:
-            self._slots = asyncio.Semaphore(settings.connections)
+        self._slots.resize(settings.connections)
         self.settings = settings
+
+    def is_slow(self, site: Site) -> bool:
+        """Whether a site's latest requests took more than half of `wait_s`."""
+        return self._latencies[site].slow
+
+    def measure(self, site: Site) -> AbstractContextManager[Callable[[], None]]:
+        """Time a request for `is_slow`. Call the yielded function when it has a response."""
+        return self._latencies[site].measure(max(self.settings.wait_s / 2, SLOW_MIN_S))
 
     async def fetch(
         self,
@@ -161,9 +181,11 @@ class Upstream:
         size_max: int,
         etag: str | None = None,
         accept: str | None = None,
+        urgent: bool = True,
     ) -> T | None:
         """Fetch a file and return `take(body)`, or None if it still matches `etag`.
 
+        A request that is not `urgent` waits while urgent ones need the connections.
         Raises NotFound, Unreachable, BadUpstreamResponse, and any error from `take`.
         """
         if self.settings.offline:
@@ -179,7 +201,8 @@ class Upstream:
         while True:
             try:
                 async with AsyncExitStack() as stack:
-                    fetched = await self._attempt(site, path, stack, size_max, headers)
+                    async with self._slots.hold(urgent=urgent):
+                        fetched = await self._tracked_request(site, path, stack, size_max, headers)
                     return await self._consume(fetched, take) if fetched else None
             except _Failed as failed:
                 self.results["failed"] += 1
@@ -238,18 +261,6 @@ class Upstream:
             self.results["wrong"] += 1
             raise
 
-    async def _attempt(
-        self,
-        site: Site,
-        path: str,
-        stack: AsyncExitStack,
-        size_max: int,
-        headers: dict[str, str],
-    ) -> Fetched | None:
-        """The response body, until the stack closes; None when it is unchanged."""
-        async with self._slots:
-            return await self._tracked_request(site, path, stack, size_max, headers)
-
     async def _tracked_request(
         self,
         site: Site,
@@ -258,7 +269,10 @@ class Upstream:
         size_max: int,
         headers: dict[str, str],
     ) -> Fetched | None:
-        """A request whose result is counted and reported to the circuit breaker."""
+        """Send a request, count its result and report it to the circuit breaker.
+
+        Returns the response body, valid until the stack closes, or None if it is unchanged.
+        """
         self.circuits[site].enter()
         try:
             with tracing.span(f"upstream {site}", tracing.CLIENT, {"url.path": path}):
@@ -289,36 +303,46 @@ class Upstream:
         url = f"{self.settings.urls[site]}/{path}"
         connect = min(max(self.settings.wait_s, 0.5), self.settings.timeout_s)
         total = self.settings.timeout_s
+        request = self._client.open(
+            "GET",
+            URL(url, encoded=True),
+            headers=headers | self.settings.credentials(site),
+            redirects=REDIRECTS_MAX,
+            timeout=ClientTimeout(
+                total=max(total, BUILD_S) if site == "builds" else total,
+                connect=connect,
+                sock_connect=connect,
+                sock_read=min(STALL_S, self.settings.timeout_s),
+            ),
+        )
         try:
-            async with self._open().get(
-                URL(url, encoded=True),
-                headers=headers | self.settings.credentials(site),
-                proxy=self._proxies[site],
-                max_redirects=3,
-                timeout=ClientTimeout(
-                    total=max(total, BUILD_S) if site == "builds" else total,
-                    connect=connect,
-                    sock_connect=connect,
-                    sock_read=min(STALL_S, self.settings.timeout_s),
-                ),
-            ) as response:
-                if response.status == 304 and "If-None-Match" in headers:
-                    return None
-                self._check(response)
-                etag = response.headers.get("ETag")
-                small = await self._small(response, size_max)
-                if len(small) <= SMALL and response.content.at_eof():
-                    return Fetched.small(small, etag)
-                body = self.spool.take(_pieces(response, small), size_max)
-                return Fetched.large(await stack.enter_async_context(body), etag)
+            with self.measure(site) as responded:
+                async with request as response:
+                    responded()
+                    if response.status == 304 and "If-None-Match" in headers:
+                        return None
+                    return await self._receive(response, stack, size_max)
         except TooLarge:
             raise BadUpstreamResponse(f"the upstream sent more than {size_max} bytes") from None
         except (ClientConnectorError, ConnectionTimeoutError) as error:
             raise _Failed(_describe_error(error), connecting=True) from None
-        except TooManyRedirects:
+        except outbound.TooManyRedirects:
             raise BadUpstreamResponse("the upstream sent too many redirects") from None
         except (ClientConnectionError, ClientError, TimeoutError) as error:
             raise _Failed(_describe_error(error)) from None
+        except (outbound.NotAllowed, ValueError):
+            raise BadUpstreamResponse("the upstream's URL or redirect is invalid") from None
+
+    async def _receive(
+        self, response: ClientResponse, stack: AsyncExitStack, size_max: int
+    ) -> Fetched:
+        self._check(response)
+        etag = response.headers.get("ETag")
+        small = await self._small(response, size_max)
+        if len(small) <= SMALL and response.content.at_eof():
+            return Fetched.small(small, etag)
+        body = self.spool.take(_pieces(response, small), size_max)
+        return Fetched.large(await stack.enter_async_context(body), etag)
 
     async def _small(self, response: ClientResponse, size_max: int) -> bytes:
         """The body, or its first part when there is more. Raises TooLarge."""
@@ -340,46 +364,12 @@ class Upstream:
             given = "rejected" if self.settings.auth_key else "requires authentication: set"
             raise BadUpstreamResponse(f"the upstream {given} UPSTREAM_AUTH_KEY")
         if status == 429 or status >= 500:
-            raise _Failed(f"status {status}", after_s=self._retry_after(response))
+            raise _Failed(f"status {status}", after_s=outbound.retry_after_s(response, self._now()))
         raise BadUpstreamResponse(f"the upstream returned status {status}")
-
-    def _retry_after(self, response: ClientResponse) -> float | None:
-        text = response.headers.get("Retry-After", "").strip()
-        if text.isascii() and text.isdigit():
-            return float(text[:9])
-        try:
-            return max(0.0, (parsedate_to_datetime(text) - self._now()).total_seconds())
-        except (ValueError, TypeError):
-            return None
-
-    def _open(self) -> ClientSession:
-        if self._session is None:
-            self._session = ClientSession(
-                connector=TCPConnector(
-                    limit=0,  # `_slots` is the limit; queueing must not count as connect time
-                    ssl=self._trust(),
-                    ttl_dns_cache=60,
-                ),
-                cookie_jar=DummyCookieJar(),
-                auto_decompress=False,
-                headers={
-                    "User-Agent": self.settings.user_agent,
-                    "Accept-Encoding": "identity",
-                },
-            )
-        return self._session
-
-    def _trust(self) -> ssl.SSLContext | bool:
-        """The trusted certificates: those of the system and of the configured file."""
-        secured = any(url.startswith("https:") for url in self.settings.urls.values())
-        if not secured and self.settings.ca_file is None:
-            return True
-        return trust_store.client_context(self.settings.ca_file)
 
     async def close(self) -> None:
         """Close the outbound HTTP connections."""
-        if self._session is not None:
-            await self._session.close()
+        await self._client.close()
 
 
 async def _pieces(response: ClientResponse, first: bytes) -> AsyncIterator[bytes]:

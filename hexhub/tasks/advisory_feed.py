@@ -10,7 +10,6 @@ from typing import TYPE_CHECKING
 
 import aiohttp
 import structlog
-from yarl import URL
 
 from hexhub import __version__, outbound
 from hexhub.domain.catalog import advisories
@@ -87,15 +86,12 @@ class AdvisoryFeed:
         client = outbound.Client(
             user_agent=f"HexHub/{__version__} (advisories)", time_s=FETCH_S, ca_file=self._ca_file
         )
-        url = URL(self._url)
         try:
-            for _ in range(REDIRECTS_MAX + 1):
-                async with client.open("GET", url) as response:
-                    response.raise_for_status()
-                    if "Location" not in response.headers or response.status < 300:
-                        return await outbound.read(response, SIZE_MAX)
-                    url = url.join(URL(response.headers["Location"]))
-            raise Malformed("the advisory feed sent too many redirects")
+            async with client.open("GET", self._url, redirects=REDIRECTS_MAX) as response:
+                response.raise_for_status()
+                return await outbound.read(response, SIZE_MAX)
+        except outbound.TooManyRedirects:
+            raise Malformed("the advisory feed sent too many redirects") from None
         except outbound.TooLarge:
             raise Malformed(f"the advisory export is larger than {SIZE_MAX} bytes") from None
         except aiohttp.ClientError:

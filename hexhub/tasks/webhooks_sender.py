@@ -12,7 +12,6 @@ import random
 from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import asynccontextmanager
 from datetime import datetime, timedelta
-from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -25,7 +24,7 @@ from hexhub.domain.webhooks import deliveries, webhooks
 from hexhub.domain.webhooks.deliveries import Outcome
 from hexhub.errors import Malformed
 from hexhub.formats import sealed, webhooks_signature
-from hexhub.outbound import Client, NotAllowed, is_public
+from hexhub.outbound import Client, NotAllowed, is_public, retry_after_s
 from hexhub.schema import Delivery, Hook
 from hexhub.task_runner import Task
 from hexhub.tasks import webhooks_payloads
@@ -275,14 +274,9 @@ async def _read_excerpt(response: ClientResponse) -> str:
 
 
 def _retry_after(response: ClientResponse, now: datetime) -> timedelta | None:
-    """Parse the Retry-After header, given in seconds or as a date."""
-    text = response.headers.get("Retry-After", "").strip()
-    if text.isascii() and text.isdigit():
-        return timedelta(seconds=min(int(text[:9]), deliveries.LAST_RETRY.total_seconds()))
-    try:
-        return max(parsedate_to_datetime(text) - now, timedelta())
-    except (TypeError, ValueError):
-        return None
+    """The delay that the receiver requested, up to the longest retry interval."""
+    seconds = retry_after_s(response, now)
+    return None if seconds is None else min(timedelta(seconds=seconds), deliveries.LAST_RETRY)
 
 
 def _log() -> structlog.typing.FilteringBoundLogger:

@@ -1,0 +1,43 @@
+"""Detects an upstream that responds slowly or not at all."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+SLOW_REQUESTS = 3
+"""How many consecutive slow requests mark the upstream as slow."""
+
+
+class Latency:
+    """A request counts as slow when it reaches the threshold, so a hanging one counts too."""
+
+    def __init__(self) -> None:
+        self._slow_requests = 0
+
+    @property
+    def slow(self) -> bool:
+        """Whether the latest requests were slow. One timely response clears this."""
+        return self._slow_requests >= SLOW_REQUESTS
+
+    @contextmanager
+    def measure(self, threshold_s: float) -> Iterator[Callable[[], None]]:
+        """Time a request. Call the yielded function when the upstream has responded."""
+        late = False
+
+        def overdue() -> None:
+            nonlocal late
+            late = True
+            self._slow_requests += 1
+
+        def responded() -> None:
+            timer.cancel()
+            if not late:
+                self._slow_requests = 0
+
+        timer = asyncio.get_running_loop().call_later(threshold_s, overdue)
+        try:
+            yield responded
+        finally:
+            timer.cancel()
