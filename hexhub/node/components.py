@@ -253,6 +253,7 @@ def open_mirror(
         retry_attempts=config.upstream_retry_attempts,
         retry_delay_s=config.upstream_retry_delay / 1000,
         connections=config.upstream_connections,
+        polling=config.upstream_polling,
         ca_file=config.upstream_ca_file,
         offline=config.offline,
         key_unknown=config.upstream_key_unknown,

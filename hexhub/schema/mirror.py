@@ -14,7 +14,8 @@ class CachedFile(Record, kw_only=True):
 
     `path` is relative to the upstream repository, or starts with `installs/` or `api/`.
     `fetched_at` is when this content was downloaded. For a tarball, `removed_at` is when its
-    release disappeared from the upstream registry.
+    release disappeared from the upstream registry. For a package, `confirmed_at` is when the
+    upstream confirmed this content after its releases could no longer be replaced.
     """
 
     path: str
@@ -24,6 +25,7 @@ class CachedFile(Record, kw_only=True):
     etag: str | None = None
     fetched_at: datetime
     removed_at: datetime | None = None
+    confirmed_at: datetime | None = None
 
 
 @schema.table("kept_uses", key=("path",))
