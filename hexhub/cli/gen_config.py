@@ -96,6 +96,7 @@ def haproxy(options: Options, given: tuple[str, ...]) -> None:
         servers=servers("{name} {address}"),
         ready_servers=servers("{name} {address} track writes/{name}"),
         backup_servers=servers("{name}-degraded {address} track reads/{name} backup"),
+        busy_servers=servers("{name}-busy {address} track busy/{name} backup"),
         certificate=f"{TLS}/{_host(config)}.pem",
     )
     click.echo(text, nl=False)

@@ -2,6 +2,7 @@
 
 import re
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -126,6 +127,23 @@ def test_requests_fail_over_from_a_frozen_node(balancer, nodes):
     if checks:  # nginx has no periodic checks
         until(lambda: nodes[1].received.count("/health/read") >= 2 * checks, "more checks")
     assert writers(balancer) == {"b", "c"}
+
+
+@pytest.mark.parametrize("path", ["/repo/names", "/api/packages"])
+def test_reads_are_delayed_while_every_node_misses_its_health_checks(balancer, nodes, path):
+    served_by(balancer, "GET", path)
+    for node in nodes:
+        node.thawed.clear()
+    time.sleep(5)  # the fault's duration: longer than two failed checks
+    with ThreadPoolExecutor(1) as pool:
+        read = pool.submit(served_by, balancer, "GET", path)
+        until(
+            lambda: read.done() or sum(node.received.count(path) for node in nodes) > 1,
+            "the read reaches a node",
+        )
+        for node in nodes:
+            node.thawed.set()
+        read.result()
 
 
 def test_a_write_with_an_unknown_outcome_is_not_repeated(balancer, nodes):
