@@ -744,7 +744,15 @@ class Config:
         bare=False,
     )
     upstream_connections: int = _setting(
-        v.number(1, 64), 8, "Maximum number of connections to the upstream", bare=False, live=True
+        v.number(1, 64), 32, "Maximum number of connections to the upstream", bare=False, live=True
+    )
+    upstream_polling: bool = _setting(
+        v.boolean,
+        True,
+        "Poll the upstream's package lists while the mirror is in use, so that cached packages are "
+        "served without revalidation",
+        bare=False,
+        live=True,
     )
     upstream_wait: int = _setting(
         v.number(0, 60_000),

@@ -13,9 +13,11 @@ import tempfile
 import threading
 import time
 from collections.abc import Iterable
+from datetime import datetime
 
-EVERYTHING, NETWORKS, LEASE = range(3)
-"""Reserved slots: global changes, IP address rules, and the lease deadline."""
+EVERYTHING, NETWORKS, LEASE, UPSTREAM_LISTS = range(4)
+"""Reserved slots: global changes, IP address rules, the lease deadline, and the time of the last
+poll of the upstream's lists."""
 FIRST = 8
 SLOTS = 1 << 16
 SIZE = 8 * (FIRST + SLOTS)
@@ -54,6 +56,10 @@ class ChangeCounters:
             if words[place] != number:
                 return False
         return True
+
+    def set_time(self, place: int, at: datetime) -> None:
+        """Store a time in a reserved slot, in Unix milliseconds."""
+        self.words[place] = int(at.timestamp() * 1000)
 
     def set_lease(self, seconds: float) -> None:
         """Allow authenticated reads without contacting the leader. 0 revokes the lease."""

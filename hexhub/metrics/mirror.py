@@ -54,3 +54,14 @@ class MirrorCollector(Collector):
             "Files being fetched from the upstream.",
             value=mirror.mirrored.under_way,
         )
+        yield GaugeMetricFamily(
+            "hexhub_mirror_lists_current",
+            "1 while the upstream's polled lists are recent enough to serve packages without "
+            "revalidation.",
+            value=float(mirror.poller.is_current),
+        )
+        yield GaugeMetricFamily(
+            "hexhub_mirror_upstream_slow",
+            "1 while cached files are served without waiting, because the upstream is slow.",
+            value=float(mirror.upstream.is_slow("repo")),
+        )

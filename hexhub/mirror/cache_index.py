@@ -103,12 +103,16 @@ class CacheIndex:
         )
 
     def last_used(self, row: CachedFile) -> datetime:
-        """When a file was last used, to the hour."""
-        use: CachedFileUse | None = self._uses.get(row.path)
+        """When a file was last used or downloaded, to the hour."""
+        return max(self.recorded_use(row.path) or row.fetched_at, row.fetched_at)
+
+    def recorded_use(self, path: str) -> datetime | None:
+        """When a client last requested a file from any node, to the hour."""
+        use: CachedFileUse | None = self._uses.get(path)
         if use is None:
             with self._store.view() as view:
-                use = view.get(CachedFileUse, row.path)
-        return max(use.used_at, row.fetched_at) if use else row.fetched_at
+                use = view.get(CachedFileUse, path)
+        return use.used_at if use else None
 
     def put(self, row: CachedFile) -> None:
         """Add a file whose bytes are in storage."""
@@ -188,6 +192,11 @@ class CacheIndex:
             structlog.get_logger().warning("cache index write failed; will retry", error=str(error))
             return False
         return True
+
+    async def flush_uses(self) -> None:
+        """Write pending times of use, unless a running flush will include them."""
+        if self._uses and (self._flushing is None or self._flushing.done()):
+            await self.flush()
 
     async def close(self) -> None:
         """Cancel the background flush and write the pending rows."""

@@ -18,7 +18,7 @@ import structlog
 
 from cluster import ClusterError, Member
 from hexhub.errors import HubError, NotFound
-from hexhub.schema import CachedFile
+from hexhub.schema import PUBLIC, CachedFile
 from hexhub.telemetry import tracing
 
 if TYPE_CHECKING:
@@ -64,23 +64,27 @@ _encode = msgspec.msgpack.Encoder().encode
 
 class FetchCoordinator:
     def __init__(
-        self, streams: Streams, me: str, members: Callable[[], Sequence[Member]], get: Get
+        self,
+        streams: Streams,
+        me: str,
+        members: Callable[[], Sequence[Member]],
+        get: Get,
+        upstream: str = PUBLIC,
     ) -> None:
         self._streams = streams
         self._me = me
         self._members = members
         self._get = get
-        streams.serve(SERVICE, self._serve)
+        self._service = SERVICE if upstream == PUBLIC else f"{SERVICE}/{upstream}"
+        streams.serve(self._service, self._serve)
 
     async def fetch(self, path: str, newer_than: datetime | None) -> ValidatedFile | None:
         """Fetch through the responsible member; None means fetch directly. Raises NotFound."""
-        if SERVING_PEER.get() or not path.startswith(SHARED):
-            return None
-        member = self._member_for(path)
-        if member == self._me:
+        member = self.peer_for(path)
+        if member is None:
             return None
         try:
-            async with asyncio.timeout(WAIT_S), self._streams.open(member, SERVICE) as stream:
+            async with asyncio.timeout(WAIT_S), self._streams.open(member, self._service) as stream:
                 reader, writer = stream
                 await writer.write(
                     _encode(FetchRequest(path, newer_than, tracing.context_headers()))
@@ -93,15 +97,20 @@ class FetchCoordinator:
             raise NotFound
         return answer.vouched
 
-    def _member_for(self, path: str) -> str:
-        """The reachable voter for a path, the same one for all files of a package."""
+    def peer_for(self, path: str) -> str | None:
+        """The other member that fetches a path, the same one for all files of a package."""
+        if SERVING_PEER.get() or not path.startswith(SHARED):
+            return None
         subject = path.rpartition("/")[2].partition("-")[0] if "/" in path else path
+        member = _highest_ranked(self._members(), subject)
+        return None if member == self._me else member
 
-        def rank(name: str) -> bytes:
-            return hashlib.sha256(f"{name} {subject}".encode()).digest()
-
-        names = [each.name for each in self._members() if each.reachable and not each.replica]
-        return max(names, key=rank, default=self._me)
+    def is_refresher(self) -> bool:
+        """Whether this member refreshes changed packages. Older programs have no such task."""
+        members = self._members()
+        schema = next((each.schema for each in members if each.name == self._me), 0)
+        capable = [each for each in members if each.schema >= schema]
+        return _highest_ranked(capable, "versions") == self._me
 
     async def _serve(self, peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:
         frame = await reader.read()
@@ -123,3 +132,13 @@ class FetchCoordinator:
             return FetchReply(missing=True)
         except (HubError, ClusterError, TimeoutError):
             return FetchReply()
+
+
+def _highest_ranked(members: Sequence[Member], subject: str) -> str | None:
+    """Select a reachable voter by rendezvous hashing."""
+
+    def rank(name: str) -> bytes:
+        return hashlib.sha256(f"{name} {subject}".encode()).digest()
+
+    names = [each.name for each in members if each.reachable and not each.replica]
+    return max(names, key=rank, default=None)

@@ -2,7 +2,8 @@
 
 A fresh file is served immediately. A recently expired file is served immediately and revalidated in
 the background. An older file is revalidated first, but served stale if the upstream is slow or
-fails. A fetch continues when its clients disconnect.
+fails. A file that the signed lists confirm counts as fresh. A fetch continues when its clients
+disconnect.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Literal, TypeAlias, TypeVar
@@ -36,7 +38,11 @@ Removed: TypeAlias = Callable[[CachedFile], Awaitable[bool]]
 COLD_WAIT_S = 12.0
 """Client timeout on a cache miss. Shorter than Hex's own timeout."""
 FETCHES_MAX = 1000
-"""Limit on concurrent fetches. Further fetches are rejected."""
+"""Limit on concurrent fetches. Further fetches are rejected; revalidations already at half of it."""
+PEER_MAX_AGE = timedelta(seconds=5)
+"""By default, a copy that the responsible member validated this recently is not revalidated."""
+PEER_LIST_WAIT_S = 8.0
+"""How long a member waits for a list on behalf of a peer. Shorter than the peer's own timeout."""
 FAILED_FOR = timedelta(seconds=5)
 """How long a failure is cached."""
 STORE_CONCURRENCY = 2
@@ -66,6 +72,8 @@ class CachePolicy:
     """If None, the file is still served after an upstream 404: lock files may refer to it."""
     early: bool = False
     """Whether small files are served from memory while they are being stored."""
+    is_list: bool = False
+    """Whether this is a signed list. Packages depend on it, so its revalidation is urgent."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,6 +87,8 @@ class CacheResult:
     """Whether revalidation failed."""
     fresh_for: timedelta | None = None
     """How much longer a hit stays fresh; None if it never expires."""
+    listed: bool = False
+    """Whether the signed lists confirmed the file. It then stays fresh as long as they do."""
 
 
 class FileCache:
@@ -99,6 +109,8 @@ class FileCache:
         """The running fetches by path, and when they began."""
         self._tasks: set[asyncio.Task[None]] = set()
         self._checked: LRUCache[str, datetime] = LRUCache(REMEMBERED_MAX)
+        self._etags: LRUCache[str, tuple[bytes, str | None]] = LRUCache(REMEMBERED_MAX)
+        """Checksum and latest ETag of files whose ETag changed although their content did not."""
         self._absent: LRUCache[str, datetime] = LRUCache(REMEMBERED_MAX)
         self._failed: LRUCache[str, tuple[datetime, HubError]] = LRUCache(REMEMBERED_MAX)
         self._unreadable: LRUCache[str, None] = LRUCache(REMEMBERED_MAX)
@@ -123,16 +135,43 @@ class FileCache:
         *,
         at: str | None = None,
         newer_than: datetime | None = None,
+        patient: bool = False,
+        listed: ValidatedFile | None = None,
     ) -> CacheResult:
         """Return a file, fetching it if needed. `at` is its upstream path, if different.
 
-        A file last validated at or before `newer_than` is revalidated first.
+        A file last validated at or before `newer_than` is revalidated first. Otherwise, only a
+        `patient` caller waits for a revalidation while the upstream is slow. `listed` is a copy
+        that current lists confirm.
         Raises NotFound, Unreachable, BadUpstreamResponse, Unavailable.
         """
-        copy = await self._get(path, kind, at or path, newer_than)
+        copy = await self._get(path, kind, at or path, newer_than, patient=patient, listed=listed)
         self.answers[copy.state] += 1
         self._copies.record_use(path, self.now())
         return copy
+
+    async def look_up(
+        self, path: str, kind: CachePolicy, newer_than: datetime | None = None
+    ) -> CacheResult:
+        """Like a patient `get`, for the hub's own purposes: it counts as no response and no use."""
+        return await self._get(path, kind, path, newer_than, patient=True)
+
+    async def refresh(
+        self,
+        path: str,
+        kind: CachePolicy,
+        max_age: timedelta = PEER_MAX_AGE,
+        wait_s: float = COLD_WAIT_S,
+    ) -> CacheResult:
+        """Revalidate a file for a background task, unless it was validated within `max_age`."""
+        row = self._copies.get(path)
+        if row is None or self._is_lost(row):
+            return await self.look_up(path, kind)
+        # A validation time in the future comes from a wrong clock, and proves nothing.
+        age = self.now() - self.checked_at(row)
+        if timedelta() <= age < max_age:
+            return CacheResult(row, "hit", age)
+        return await self._revalidated(row, kind, path, wait_s, max_age)
 
     async def read(
         self,
@@ -167,7 +206,7 @@ class FileCache:
         """Replace a lost object. On failure return the old row, which reads as 503 and not 404."""
         absent_until = self._absent.get(row.path)
         if absent_until is not None and self.now() < absent_until:
-            return CacheResult(row, "stale", self._age(row))
+            return CacheResult(row, "stale", self.age(row))
         if row.path in self._fetches:  # possibly a conditional request, which stores nothing
             copy = await self._revalidated(row, kind, at, kind.wait_s)
             if copy.failed or not self._is_lost(copy.row):
@@ -175,24 +214,37 @@ class FileCache:
         return await self._revalidated(row, kind, at, kind.wait_s)
 
     async def _get(
-        self, path: str, kind: CachePolicy, at: str, newer_than: datetime | None
+        self,
+        path: str,
+        kind: CachePolicy,
+        at: str,
+        newer_than: datetime | None,
+        *,
+        patient: bool,
+        listed: ValidatedFile | None = None,
     ) -> CacheResult:
         row = self._copies.get(path)
         if row is None:
             return CacheResult(await self._fetch_on_miss(path, kind, at), "miss", timedelta())
         if self._is_lost(row):
             return await self._refetched(row, kind, at)
-        age = self._age(row)
+        age = self.age(row)
         if newer_than is not None and self.checked_at(row) <= newer_than:
             return await self._revalidated(row, kind, at)
+        if listed is not None and listed.row.checksum == row.checksum:
+            age = min(age, max(timedelta(), self.now() - listed.checked_at))
+            return CacheResult(row, "hit", age, listed=True)
         if kind.fresh is None or age < kind.fresh:
             return CacheResult(row, "hit", age, fresh_for=kind.fresh and kind.fresh - age)
         if self._has_failed(path) is not None:
             return CacheResult(row, "stale", age, failed=True)
-        if age < kind.fresh + kind.stale:
-            self._start_fetch(path, kind, at)
-            return CacheResult(row, "stale", age)
-        return await self._revalidated(row, kind, at)
+        expired = age >= kind.fresh + kind.stale
+        # After a 404, only a revalidation that is awaited can confirm the removal.
+        if expired and (patient or path in self._absent or not self._upstream.is_slow(kind.site)):
+            return await self._revalidated(row, kind, at)
+        with suppress(Unavailable):  # too many fetches; the next request tries again
+            self._start_fetch(path, kind, at, FETCHES_MAX // 2)
+        return CacheResult(row, "stale", age, failed=expired)
 
     async def _fetch_on_miss(self, path: str, kind: CachePolicy, at: str) -> CachedFile:
         until = self._absent.get(path)
@@ -202,54 +254,61 @@ class FileCache:
         if failed is not None:
             raise failed.with_traceback(None)
         try:
-            return await self._wait_for_fetch(path, kind, at, kind.wait_s)
+            return await _wait_for(self._start_fetch(path, kind, at, FETCHES_MAX), kind.wait_s)
         except TimeoutError:
             raise Unreachable("the upstream is slow; the file is still being fetched", 5) from None
 
     async def _revalidated(
-        self, row: CachedFile, kind: CachePolicy, at: str, wait_s: float | None = None
+        self,
+        row: CachedFile,
+        kind: CachePolicy,
+        at: str,
+        wait_s: float | None = None,
+        peer_max_age: timedelta = PEER_MAX_AGE,
     ) -> CacheResult:
         if self._has_failed(row.path) is not None:
-            return CacheResult(row, "stale", self._age(row), failed=True)
+            return CacheResult(row, "stale", self.age(row), failed=True)
         try:
-            new = await self._wait_for_fetch(
-                row.path, kind, at, wait_s or self._upstream.settings.wait_s
-            )
+            fetch = self._start_fetch(row.path, kind, at, FETCHES_MAX // 2, peer_max_age)
+            new = await _wait_for(fetch, wait_s or self._upstream.settings.wait_s)
         except NotFound:
             # Object stores report permission errors the same way, so a removal needs confirmation.
             if kind.removed is not None and await kind.removed(row):
                 raise
-            return CacheResult(row, "stale", self._age(row))
+            unconfirmed = kind.removed is not None or kind.is_list
+            return CacheResult(row, "stale", self.age(row), failed=unconfirmed)
         except (TimeoutError, Unavailable, BadUpstreamResponse):
-            return CacheResult(row, "stale", self._age(row), failed=True)
-        return CacheResult(new, "revalidated", self._age(new))
-
-    async def _wait_for_fetch(
-        self, path: str, kind: CachePolicy, at: str, wait_s: float
-    ) -> CachedFile:
-        """Wait for a fetch, until `wait_s` after it began. Raises TimeoutError."""
-        outcome, since = self._start_fetch(path, kind, at)
-        async with asyncio.timeout_at(since + wait_s):
-            return await asyncio.shield(outcome)
+            return CacheResult(row, "stale", self.age(row), failed=True)
+        return CacheResult(new, "revalidated", self.age(new))
 
     def _start_fetch(
-        self, path: str, kind: CachePolicy, at: str
+        self,
+        path: str,
+        kind: CachePolicy,
+        at: str,
+        limit: int,
+        peer_max_age: timedelta = PEER_MAX_AGE,
     ) -> tuple[asyncio.Future[CachedFile], float]:
-        """The running fetch of a path, or a new one."""
+        """The running fetch of a path, or a new one. Raises Unavailable at `limit` fetches."""
         fetch = self._fetches.get(path)
         if fetch is None:
-            if len(self._fetches) >= FETCHES_MAX:
+            if len(self._fetches) >= limit:
                 raise Unavailable("too many files are being fetched from the upstream", 5)
             loop = asyncio.get_running_loop()
             outcome: asyncio.Future[CachedFile] = loop.create_future()
             fetch = self._fetches[path] = (outcome, loop.time())
-            task = loop.create_task(self._run(path, kind, at, outcome))
+            task = loop.create_task(self._run(path, kind, at, outcome, peer_max_age))
             self._tasks.add(task)
             task.add_done_callback(self._tasks.discard)
         return fetch
 
     async def _run(
-        self, path: str, kind: CachePolicy, at: str, outcome: asyncio.Future[CachedFile]
+        self,
+        path: str,
+        kind: CachePolicy,
+        at: str,
+        outcome: asyncio.Future[CachedFile],
+        peer_max_age: timedelta,
     ) -> None:
         """Fetch a file and resolve `outcome`, possibly before the storage write completes."""
 
@@ -258,7 +317,7 @@ class FileCache:
                 return
             self._absent.pop(path, None)
             self._failed.pop(path, None)
-            self._checked[path] = checked_at or self.now()
+            self._checked[path] = min(checked_at or self.now(), self.now())
             self._fetches.pop(path, None)
             outcome.set_result(row)
 
@@ -266,7 +325,7 @@ class FileCache:
             old = self._copies.get(path)
             lost = old is not None and self._is_lost(old)
             # Another member would only return the row of the lost object again.
-            vouched = None if lost else await self._fetch_via_peer(path)
+            vouched = None if lost else await self._fetch_via_peer(path, kind, peer_max_age)
             if vouched is not None:
                 settle(vouched.row, vouched.checked_at)
             else:
@@ -285,21 +344,38 @@ class FileCache:
             outcome.set_exception(error)
             outcome.exception()  # mark as retrieved, since no client may be waiting
 
-    async def _fetch_via_peer(self, path: str) -> ValidatedFile | None:
+    async def _fetch_via_peer(
+        self, path: str, kind: CachePolicy, max_age: timedelta
+    ) -> ValidatedFile | None:
         """Fetch a file through the responsible cluster member, if any. Raises NotFound."""
-        if self.coordinator is None:
+        if self.coordinator is None or self.coordinator.peer_for(path) is None:
             return None
-        again = self.now() - FAILED_FOR if self._copies.get(path) is not None else None
-        vouched = await self.coordinator.fetch(path, again)
-        if vouched is not None:
-            self._copies.put(vouched.row)
+        if self._copies.get(path) is None:
+            vouched = await self.coordinator.fetch(path, None)
+        else:
+            with self._upstream.measure(kind.site) as responded:
+                vouched = await self.coordinator.fetch(path, self.now() - max_age)
+                if vouched is not None:
+                    responded()
+        if vouched is None:
+            return None
+        own = self._copies.get(path)
+        if own is not None and own.checksum == vouched.row.checksum:
+            return ValidatedFile(own, max(vouched.checked_at, self.checked_at(own)))
+        if own is not None and own.fetched_at > vouched.row.fetched_at:
+            return None  # the member lags, and did not compare its copy with this newer one
+        self._copies.put(vouched.row)
         return vouched
 
     async def fetch_for_peer(
         self, path: str, kind: CachePolicy, newer_than: datetime | None
     ) -> ValidatedFile:
         """Fetch a file for another member. Returns once its bytes are in storage here."""
-        copy = await self.get(path, kind, newer_than=newer_than)
+        if kind.is_list and newer_than is not None:
+            max_age = self.now() - newer_than
+            copy = await self.refresh(path, kind, max_age, PEER_LIST_WAIT_S)
+        else:
+            copy = await self.look_up(path, kind, newer_than)
         if copy.failed:
             raise Unreachable("this member cannot reach the upstream")
         async with asyncio.timeout(COLD_WAIT_S):
@@ -323,6 +399,9 @@ class FileCache:
             if lost and old is not None and old.checksum == fetched.checksum:
                 await self._store_again(old, fetched, early)
                 return old
+            if old is not None and old.checksum == fetched.checksum:
+                self._etags[path] = (old.checksum, fetched.etag)  # not worth a replicated write
+                return old
             await kind.verify(path, fetched, old)
             row = await self._store_and_index(path, fetched, old, early)
             if lost and old is not None:
@@ -335,8 +414,9 @@ class FileCache:
                 at,
                 take,
                 size_max=kind.size_max,
-                etag=old.etag if old and not lost else None,
+                etag=self._etag(old) if old and not lost else None,
                 accept=kind.accept,
+                urgent=old is None or lost or kind.is_list,
             )
         except NotFound:
             self._absent[path] = self.now() + kind.absent
@@ -347,6 +427,10 @@ class FileCache:
         row = new if new is not None else old
         assert row is not None
         return row
+
+    def _etag(self, row: CachedFile) -> str | None:
+        checksum, etag = self._etags.get(row.path, (None, None))
+        return etag if checksum == row.checksum else row.etag
 
     async def _store_again(
         self, row: CachedFile, fetched: Fetched, settle: Callable[[CachedFile], None] | None
@@ -449,8 +533,9 @@ class FileCache:
         self._failed.pop(path, None)
 
     def checked_at(self, row: CachedFile) -> datetime:
-        """Return when a file was last validated upstream, as recorded on this node."""
-        return max(self._checked.get(row.path, row.fetched_at), row.fetched_at)
+        """Return when a file was last validated upstream, as known to this node."""
+        times = (row.fetched_at, row.confirmed_at, self._checked.get(row.path))
+        return max(time for time in times if time is not None)
 
     def _note_failure(self, path: str, error: HubError) -> None:
         self._failed[path] = (self.now() + FAILED_FOR, error)
@@ -464,7 +549,8 @@ class FileCache:
         failed = self._failed.get(path)
         return failed[1] if failed is not None and self.now() < failed[0] else None
 
-    def _age(self, row: CachedFile) -> timedelta:
+    def age(self, row: CachedFile) -> timedelta:
+        """Return the time since a file was last validated upstream."""
         return max(timedelta(), self.now() - self.checked_at(row))
 
     async def close(self) -> None:
@@ -473,6 +559,13 @@ class FileCache:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
+
+
+async def _wait_for(fetch: tuple[asyncio.Future[CachedFile], float], wait_s: float) -> CachedFile:
+    """Wait for a fetch, until `wait_s` after it began. Raises TimeoutError."""
+    outcome, since = fetch
+    async with asyncio.timeout_at(since + wait_s):
+        return await asyncio.shield(outcome)
 
 
 async def _whole(body: bytes) -> AsyncIterator[bytes]:

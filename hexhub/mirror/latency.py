@@ -5,21 +5,26 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from datetime import datetime, timedelta
 
 SLOW_REQUESTS = 3
 """How many consecutive slow requests mark the upstream as slow."""
+SLOW_FOR = timedelta(minutes=2)
+"""How long that holds without a further slow request."""
 
 
 class Latency:
     """A request counts as slow when it reaches the threshold, so a hanging one counts too."""
 
-    def __init__(self) -> None:
+    def __init__(self, now: Callable[[], datetime]) -> None:
+        self._now = now
         self._slow_requests = 0
+        self._last_slow = now()
 
     @property
     def slow(self) -> bool:
         """Whether the latest requests were slow. One timely response clears this."""
-        return self._slow_requests >= SLOW_REQUESTS
+        return self._slow_requests >= SLOW_REQUESTS and self._now() - self._last_slow < SLOW_FOR
 
     @contextmanager
     def measure(self, threshold_s: float) -> Iterator[Callable[[], None]]:
@@ -30,6 +35,7 @@ class Latency:
             nonlocal late
             late = True
             self._slow_requests += 1
+            self._last_slow = self._now()
 
         def responded() -> None:
             timer.cancel()

@@ -28,6 +28,9 @@ from hexhub.mirror import builds, installs
 from hexhub.mirror.cache_index import CacheIndex
 from hexhub.mirror.fetch_coordinator import ValidatedFile
 from hexhub.mirror.file_cache import CachePolicy, CacheResult, FileCache
+from hexhub.mirror.list_entries import ListEntries
+from hexhub.mirror.list_poller import ListPoller
+from hexhub.mirror.package_refresher import PackageRefresher
 from hexhub.mirror.upstream import Fetched, Upstream
 from hexhub.mirror.upstream_licenses import UpstreamLicenses
 from hexhub.mirror.verified_files import DOCUMENT_SIZE_MAX, VerifiedFiles, checksum_of
@@ -74,6 +77,10 @@ class Mirror:
         self.mirrored = FileCache(upstream, self.copies, storage, small, now)
         self.verified = VerifiedFiles(self.copies, self.mirrored, storage, small, public_key)
         self.licenses = UpstreamLicenses(upstream, self.verified, active_rules, self.document)
+        self.poller = ListPoller(upstream, self.verified)
+        self.refresher = PackageRefresher(
+            store, self.verified, self.poller, self.require_public_name
+        )
         self.now = now
         self.active_rules = active_rules
         self.quota = quota
@@ -147,20 +154,36 @@ class Mirror:
         """Return the upstream's signed `names` or `versions`, fetching and caching it if needed."""
         return await self.mirrored.get(path, self.verified.listing)
 
-    async def entries(self, path: str) -> tuple[CacheResult, dict[str, bytes]]:
+    async def entries(self, path: str) -> tuple[CacheResult, ListEntries]:
         """`names` or `versions` and its encoded entries by package."""
         return await self.verified.entries(path)
 
     async def package(
-        self, name: str, *, newer_than: datetime | None = None
+        self, name: str, *, newer_than: datetime | None = None, trust_lists: bool = False
     ) -> tuple[CacheResult, wire.RegistryPackage]:
-        """A package as the upstream signed it, and its decoded content."""
+        """A package as the upstream signed it, and its decoded content.
+
+        Downloads pass `trust_lists`: a copy that the polled lists confirm is not revalidated, and a
+        slow upstream is not awaited. The lists do not show every change, so checks must not use it.
+        """
         self.require_public_name(name)
         path = f"packages/{name}"
-        return await self.mirrored.read(
-            lambda: self.mirrored.get(path, self.verified.package, newer_than=newer_than),
-            lambda copy: self.verified.read_package(copy.row),
-        )
+
+        async def find() -> CacheResult:
+            return await self.mirrored.get(
+                path,
+                self.verified.package,
+                newer_than=newer_than,
+                patient=not trust_lists,
+                listed=await self.poller.confirmation(path) if trust_lists else None,
+            )
+
+        return await self.mirrored.read(find, lambda copy: self.verified.read_package(copy.row))
+
+    def count_hits(self, path: str, state: str, times: int) -> None:
+        """Count the responses that the response cache sent for a mirrored file."""
+        self.mirrored.answers[state] += times
+        self.poller.note_use(path)
 
     async def tarball(self, name: str, version: str) -> CacheResult:
         """Return a tarball verified against the signed registry. Raises RefusedByRule."""
@@ -186,7 +209,7 @@ class Mirror:
 
     async def _package_with(self, name: str, version: str) -> wire.RegistryPackage:
         """The package, fetched again when it lacks this release. Raises NotFound."""
-        package = (await self.package(name))[1]
+        package = (await self.package(name, trust_lists=True))[1]
         if not _has(package, version):
             again = self.now() - REFETCH_INTERVAL
             package = (await self.package(name, newer_than=again))[1]
@@ -276,11 +299,22 @@ class Mirror:
         because otherwise a missing package may simply be new.
         """
         self.require_public_name(name)
+        if self.copies.get("names") is None and self._has_documents(name):
+            return True  # without a list, the lookup would fail during an outage
         try:
             copy, entries = await self.entries("names")
             return name in entries or (copy.failed and not self.upstream.settings.offline)
         except (NotFound, BadUpstreamResponse):
             return True
+
+    def _has_documents(self, name: str) -> bool:
+        """Whether an API response about a package or one of its releases is cached."""
+        path = f"api/packages/{name}"
+        with self._store.view() as view:
+            below = next(self.copies.scan(view, f"{path}/"), None)
+        return self.copies.get(path) is not None or (
+            below is not None and below.path.startswith(f"{path}/")
+        )
 
     async def cache_policy(self, path: str) -> CachePolicy:
         """Return the cache policy of a path. Raises NotFound if the path is not mirrored."""
@@ -387,9 +421,11 @@ class Mirror:
             self.mirrored.evict(row.path)
 
     def tasks(self) -> Iterable[Task]:
-        """Return the tasks that load removals, check name collisions and enforce the quota."""
+        """Return the tasks that follow the upstream, check name collisions and enforce the quota."""
         interval_s = UPKEEP_EVERY_S * random.uniform(0.8, 1.2)  # members do not run in step
         yield Task("mirror_survey", self.copies.load_removed, interval_s, initial_delay_s=0)
+        yield self.poller.task()
+        yield self.refresher.task()
         yield Task("mirror_names", self.check_names, interval_s)
         yield Task("mirror_quota", self._enforce_quota, interval_s)
 

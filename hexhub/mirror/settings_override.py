@@ -44,6 +44,7 @@ class SettingsOverride:
         retry_delay: int,
         connections: int,
         quota: int,
+        polling: bool,
     ) -> None:
         """Apply this node's mirror timeouts, retries and limits. Times are in milliseconds.
 
@@ -64,6 +65,7 @@ class SettingsOverride:
             retry_attempts=retry_attempts,
             retry_delay_s=retry_delay / 1000,
             connections=connections,
+            polling=polling,
         )
         self._apply()
 

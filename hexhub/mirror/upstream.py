@@ -141,7 +141,7 @@ class Upstream:
         """One per site, so that the API's rate limit cannot stop downloads."""
         self.circuit = self.circuits["repo"]
         """The breaker that health checks and metrics report."""
-        self._latencies: dict[Site, Latency] = {site: Latency() for site in get_args(Site)}
+        self._latencies: dict[Site, Latency] = {site: Latency(now) for site in get_args(Site)}
         self.results: Counter[str] = Counter()
         """Requests by outcome: `ok`, `not_modified`, `missing`, `failed`, `wrong`."""
         self.spool = spool

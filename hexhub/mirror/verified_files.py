@@ -6,6 +6,7 @@ Registry files are verified by signature, and tarballs by the checksum in a sign
 from __future__ import annotations
 
 import asyncio
+import hashlib
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime, timedelta
@@ -21,8 +22,10 @@ from hexhub.formats.tarball import TARBALL_SIZE_MAX
 from hexhub.mirror import verification
 from hexhub.mirror.cache_index import CacheIndex
 from hexhub.mirror.file_cache import CachePolicy, CacheResult, FileCache
+from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.signed_lists import SignedLists
-from hexhub.mirror.upstream import Fetched
+from hexhub.mirror.single_flight import SingleFlight
+from hexhub.mirror.upstream import SMALL, Fetched
 from hexhub.mirror.upstream_removals import UpstreamRemovals
 from hexhub.schema import CachedFile
 from hexhub.storage import open_referenced
@@ -58,7 +61,10 @@ class VerifiedFiles:
         self.public_key = public_key
         self._executor = ThreadPoolExecutor(1, "mirror")
         self._decoded: LRUCache[bytes, wire.RegistryPackage] = LRUCache(DECODED_MAX)
-        self._lists: dict[str, tuple[bytes, dict[str, bytes]]] = {}
+        self._lists: dict[str, tuple[bytes, ListEntries]] = {}
+        self._reading = SingleFlight[bytes]()
+        self._decoding = SingleFlight[wire.RegistryPackage]()
+        self._splitting = SingleFlight[ListEntries]()
         self._removals = UpstreamRemovals(copies, mirrored, self.read_package, self._fetch_list)
         self.package = CachePolicy(
             site="repo",
@@ -68,7 +74,10 @@ class VerifiedFiles:
             early=True,
         )
         self.listing = CachePolicy(
-            site="repo", size_max=verification.RESOURCE_SIZE_MAX, verify=self._verify_list
+            site="repo",
+            size_max=verification.RESOURCE_SIZE_MAX,
+            verify=self._verify_list,
+            is_list=True,
         )
         self.tarball = CachePolicy(
             site="repo",
@@ -127,23 +136,26 @@ class VerifiedFiles:
                 self.cache.evict(tarball)
 
     async def _verify_list(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
-        def check() -> dict[str, bytes]:
-            body = fetched.read()
-            return _split(verification.verify_signature(body, self.public_key))
-
-        new = await self._if_large(check, fetched.size)
-        if old is not None and old.checksum != fetched.checksum:
+        before = listed = None
+        if old is not None:
             try:
-                before = await self.read_list(old)
                 names = self.index.get("names") if path == "versions" else None
-                if names is not None:
-                    # Packages that `names` no longer lists are confirmed removals.
-                    listed = await self.read_list(names)
-                    before = {name: entry for name, entry in before.items() if name in listed}
+                listed = await self.read_list(names) if names is not None else None
+                before = await self.read_list(old)
             except HubError:
-                before = {}
-            verification.refuse_list_rollback(before, new, dated=path == "names")
-        self._lists[path] = (fetched.checksum, new)
+                pass  # the cached bytes are lost, so there is nothing to compare with
+
+        def check() -> ListEntries:
+            new = _split(verification.verify_signature(fetched.read(), self.public_key))
+            if before is not None:
+                entries = before.to_dict()
+                if listed is not None:
+                    # Packages that `names` no longer lists are confirmed removals.
+                    entries = {name: entries[name] for name in listed if name in entries}
+                verification.refuse_list_rollback(entries, new, dated=path == "names")
+            return ListEntries(new)
+
+        self._lists[path] = (fetched.checksum, await self.on_thread(check))
 
     async def _verify_tarball(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
         name, _, rest = path.removeprefix("tarballs/").partition("-")
@@ -175,6 +187,9 @@ class VerifiedFiles:
         known = self._small.get(row.checksum)
         if known is not None:
             return known
+        return await self._reading.run(row.checksum, lambda: self._read_stored(row))
+
+    async def _read_stored(self, row: CachedFile) -> bytes:
         blob = await open_referenced(self._storage, row.checksum)
         return await blob.read()
 
@@ -185,17 +200,30 @@ class VerifiedFiles:
             lambda: verification.verify_signature(body, self.public_key), len(body)
         )
 
-    async def read_package(self, row: CachedFile) -> wire.RegistryPackage:
-        """Decode and validate a cached package registry file. The result is memoized."""
+    async def read_package(self, row: CachedFile, *, remember: bool = True) -> wire.RegistryPackage:
+        """Decode and validate a cached package registry file. Concurrent callers share the work.
+
+        A background scan passes `remember=False`, so that it fills no memory cache.
+        """
         known = self._decoded.get(row.checksum)
         if known is not None:
             return known
-        payload = await self.payload(row)
-        name = row.path.removeprefix("packages/")
+        return await self._decoding.run(
+            (row.path, row.checksum, remember), lambda: self._decode_package(row, remember=remember)
+        )
+
+    async def _decode_package(self, row: CachedFile, *, remember: bool) -> wire.RegistryPackage:
+        body, name = await self.read(row), row.path.removeprefix("packages/")
+        payload = await self._if_large(
+            lambda: verification.verify_signature(body, self.public_key), len(body)
+        )
         package = await self._if_large(
             lambda: verification.verify_package(payload, name), len(payload)
         )
-        self._remember(row.checksum, package)
+        if remember:
+            self._remember(row.checksum, package)
+            if len(body) <= SMALL and hashlib.sha256(body).digest() == row.checksum:
+                self._small.put(row.checksum, body)  # the response needs it next
         return package
 
     def _remember(self, checksum: bytes, package: wire.RegistryPackage) -> None:
@@ -203,8 +231,8 @@ class VerifiedFiles:
 
     async def lists(self, newer_than: datetime | None = None) -> SignedLists:
         """Return both lists, fetched or revalidated as needed. Raises the errors of `FileCache.get`."""
-        names, named = await self.entries("names", newer_than)
-        versions, listed = await self.entries("versions", newer_than)
+        names, named = await self._look_up_list("names", newer_than)
+        versions, listed = await self._look_up_list("versions", newer_than)
         as_of = min(self.cache.checked_at(names.row), self.cache.checked_at(versions.row))
         return SignedLists(named, listed, as_of, names.failed or versions.failed)
 
@@ -220,25 +248,36 @@ class VerifiedFiles:
             return None
 
     async def entries(
-        self, path: str, newer_than: datetime | None = None
-    ) -> tuple[CacheResult, dict[str, bytes]]:
+        self, path: str, newer_than: datetime | None = None, *, patient: bool = True
+    ) -> tuple[CacheResult, ListEntries]:
         """Return `names` or `versions` and its encoded entries by package."""
         return await self.cache.read(
-            lambda: self.cache.get(path, self.listing, newer_than=newer_than),
+            lambda: self.cache.get(path, self.listing, newer_than=newer_than, patient=patient),
             lambda copy: self.read_list(copy.row),
         )
 
-    async def _fetch_list(self, path: str, newer_than: datetime) -> dict[str, bytes]:
-        copy = await self.cache.get(path, self.listing, newer_than=newer_than)
-        return await self.read_list(copy.row)
+    async def _look_up_list(
+        self, path: str, newer_than: datetime | None
+    ) -> tuple[CacheResult, ListEntries]:
+        """Like `entries`, but not a use of the mirror, which would keep polling active."""
+        return await self.cache.read(
+            lambda: self.cache.look_up(path, self.listing, newer_than),
+            lambda copy: self.read_list(copy.row),
+        )
 
-    async def read_list(self, row: CachedFile) -> dict[str, bytes]:
+    async def _fetch_list(self, path: str, newer_than: datetime) -> ListEntries:
+        return (await self._look_up_list(path, newer_than))[1]
+
+    async def read_list(self, row: CachedFile) -> ListEntries:
         """Return the encoded entries of a cached `names` or `versions`, by package."""
         known = self._lists.get(row.path)
         if known is not None and known[0] == row.checksum:
             return known[1]
+        return await self._splitting.run((row.path, row.checksum), lambda: self._split_list(row))
+
+    async def _split_list(self, row: CachedFile) -> ListEntries:
         payload = await self.payload(row)
-        entries = await self._if_large(lambda: _split(payload), len(payload))
+        entries = await self._if_large(lambda: ListEntries(_split(payload)), len(payload))
         self._lists[row.path] = (row.checksum, entries)
         return entries
 

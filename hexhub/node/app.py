@@ -9,6 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 
 from cluster import ClusterError, Node, NodeSettings, Store
 from cluster.discovery import Discovery
@@ -17,6 +18,7 @@ from hexhub.backup import copied_tables
 from hexhub.backup.restore import is_interrupted
 from hexhub.config import Config
 from hexhub.derived.active_rules import ActiveRules
+from hexhub.derived.change_counters import UPSTREAM_LISTS
 from hexhub.derived.invalidation import Memo, TopicCounters
 from hexhub.domain.accounts import first_run_tokens, users
 from hexhub.domain.auth import revocations
@@ -193,6 +195,7 @@ async def open_hub(
         mirror = _open_mirror(stack, config, node, files, active_rules)
         if mirror is not None:
             mirror.copies.on_change = topics.file_changed
+            mirror.poller.on_confirmed = partial(topics.counters.set_time, UPSTREAM_LISTS)
         hashing_key = await keyring.open_hashing_key(store, root)
         hub = Hub(
             node=node,
@@ -329,7 +332,11 @@ def _open_mirror(
     stack.push_async_callback(mirror.close)
     if node.clustered:
         mirror.mirrored.coordinator = FetchCoordinator(
-            node.streams, config.node_name, node.members, mirror.fetch_for_peer
+            node.streams,
+            config.node_name,
+            node.members,
+            mirror.fetch_for_peer,
+            mirror.upstream.name,
         )
     return mirror
 

@@ -116,6 +116,7 @@ def apply(config: Config, hub: Hub) -> None:
             retry_delay=config.upstream_retry_delay,
             connections=config.upstream_connections,
             quota=config.mirror_quota,
+            polling=config.upstream_polling,
         )
     storage = hub.storage
     bucket = storage.bucket if isinstance(storage, HybridStorage) else storage

@@ -5,7 +5,6 @@ A package never mixes releases from both sources. Tarballs are unchanged, so loc
 
 from __future__ import annotations
 
-import asyncio
 from dataclasses import dataclass
 from datetime import datetime
 from typing import TYPE_CHECKING
@@ -14,7 +13,9 @@ from hexhub.domain.rules import upstream_names
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
 from hexhub.mirror.file_cache import CacheResult
+from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.mirror import Mirror
+from hexhub.mirror.single_flight import SingleFlight
 from hexhub.repositories import SignedResource, signing
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey
@@ -42,11 +43,11 @@ class MergedRepository:
         self._store = store
         self._key = key
         self._memo = SignedMemo[str](MEMO_MAX)
-        self._building: dict[tuple[str, tuple[object, ...]], asyncio.Task[SignedResource]] = {}
+        self._signing = SingleFlight[Signed]()
 
     async def package(self, name: str) -> MergedFile:
         """Return an upstream package, filtered and re-signed. Raises NotFound, RefusedByRule."""
-        copy, package = await self._mirror.package(name)
+        copy, package = await self._mirror.package(name, trust_lists=True)
         path = f"packages/{name}"
         now = self._mirror.now()
         if self._mirror.rules.asks_for_licenses:
@@ -59,7 +60,9 @@ class MergedRepository:
         )
         made = self._memo.get(path, source, now)
         if made is None:
-            made = self._memo.put(path, await self._sign(copy, package, source, now))
+            made = await self._signing.run(
+                (path, source), lambda: self._sign(copy, package, source, now)
+            )
         return MergedFile(made.resource, copy)
 
     async def _sign(
@@ -76,12 +79,13 @@ class MergedRepository:
             payload = await self._mirror.verified.payload(copy.row)
         else:
             payload = wire.encode_package(left.package)
-        return Signed(source, left.until, signing.sign(payload, self._key.private))
+        signed = Signed(source, left.until, signing.sign(payload, self._key.private))
+        return self._memo.put(copy.row.path, signed)
 
     async def list(self, path: str) -> MergedFile:
         """Return merged `names` or `versions`; only hosted packages if the mirror has no list."""
         try:
-            copy, entries = await self._mirror.entries(path)
+            copy, entries = await self._mirror.verified.entries(path, patient=False)
         except HubError:
             return MergedFile(await self._own.get(PUBLIC, path), None)
         source = (
@@ -92,21 +96,12 @@ class MergedRepository:
         )
         made = self._memo.get(path, source, self._mirror.now())
         if made is None:
-            made = await self._merged(path, entries, source)
+            made = await self._signing.run(
+                (path, source), lambda: self._merge(path, entries, source)
+            )
         return MergedFile(made.resource, copy)
 
-    async def _merged(
-        self, path: str, entries: dict[str, bytes], source: tuple[object, ...]
-    ) -> Signed:
-        """Build a merged list. Concurrent callers share one build."""
-        task = self._building.get((path, source))
-        if task is None:
-            task = asyncio.get_running_loop().create_task(self._merge(path, entries))
-            self._building[path, source] = task
-            task.add_done_callback(lambda _: self._building.pop((path, source), None))
-        return self._memo.put(path, Signed(source, None, await asyncio.shield(task)))
-
-    async def _merge(self, path: str, entries: dict[str, bytes]) -> SignedResource:
+    async def _merge(self, path: str, entries: ListEntries, source: tuple[object, ...]) -> Signed:
         ours = await self._own.entries(PUBLIC, path)
         with self._store.view() as view:
             hidden = upstream_names.withheld_among(view, entries, self._mirror.own_names)
@@ -115,7 +110,7 @@ class MergedRepository:
         kept = {name: entry for name, entry in ours.items() if name not in yields}
 
         def build() -> SignedResource:
-            merged = dict(entries)
+            merged = entries.to_dict()
             for name in hidden:
                 merged.pop(name, None)
             if rules.rules:
@@ -124,4 +119,5 @@ class MergedRepository:
             payload = wire.join((merged[name] for name in sorted(merged)), PUBLIC)
             return signing.sign(payload, self._key.private)
 
-        return await self._mirror.verified.on_thread(build)
+        resource = await self._mirror.verified.on_thread(build)
+        return self._memo.put(path, Signed(source, None, resource))

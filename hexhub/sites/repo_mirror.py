@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.derived import invalidation
-from hexhub.derived.change_counters import Stamp
+from hexhub.derived.change_counters import UPSTREAM_LISTS, Stamp
 from hexhub.errors import NotFound, RefusedByRule
 from hexhub.formats import resource_path
 from hexhub.http import blobs, responses
@@ -18,6 +18,7 @@ from hexhub.http.response_cache import hit_counts
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.mirror import builds
 from hexhub.mirror.file_cache import CacheResult
+from hexhub.mirror.list_poller import CURRENT_FOR
 from hexhub.mirror.mirror import Mirror
 from hexhub.repositories import SignedResource
 from hexhub.schema import PUBLIC
@@ -30,9 +31,7 @@ FOR_A_MINUTE = "max-age=60"
 FOR_A_WEEK = "max-age=604800"
 FOR_AN_HOUR = "max-age=3600"
 SHORT_TTL_S = 1.0
-"""Lifetime of a cached response that also depends on time or other files, as rules do."""
-CACHED_MAX_S = 60.0
-"""Bounds every other lifetime, so that the last use of a mirrored file is recorded."""
+"""Lifetime of a cached response that is stale, or depends on time or other files, as rules do."""
 
 
 def cache_headers(copy: CacheResult, scope: str, age: str) -> dict[str, str]:
@@ -57,7 +56,7 @@ async def serve_transparent(call: Call, mirror: Mirror, path: str, scope: str) -
     async def find() -> CacheResult:
         if path in ("names", "versions"):
             return await mirror.listing(path)
-        return (await mirror.package(_name(path)))[0]
+        return (await mirror.package(_name(path), trust_lists=True))[0]
 
     topic = path.removeprefix("packages/") if "/" in path else ""
     return await _serve(call, mirror, find, scope, FOR_A_MINUTE, _stamp(call, topic, path))
@@ -76,7 +75,7 @@ async def serve_merged(call: Call, path: str, scope: str) -> StreamResponse:
             found = await merged.package(_name(path))
     fields = {"Content-Type": OCTETS, "Cache-Control": f"{scope}, {REVALIDATE}"}
     if found.copy is not None:
-        _allow_caching(call, mirror, found.copy, stamp)
+        _record_response(call, mirror, found.copy, stamp)
         fields = cache_headers(found.copy, scope, FOR_A_MINUTE)
     return serve_signed(call, found.signed, fields)
 
@@ -137,7 +136,7 @@ async def _serve(
 
     async def respond(copy: CacheResult) -> StreamResponse:
         if stamp is not None:
-            _allow_caching(call, mirror, copy, stamp)
+            _record_response(call, mirror, copy, stamp)
         return await _serve_blob(call, copy, scope, age)
 
     return (await mirror.mirrored.read(find, respond))[1]
@@ -156,21 +155,24 @@ def _stamp(call: Call, package: str, path: str) -> Stamp:
     return call.hub.topics.stamp((PUBLIC, package.lower()), invalidation.file_slot(path))
 
 
-def _allow_caching(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp) -> None:
-    """Let the response cache serve a mirrored file for as long as it is fresh."""
-    if copy.state != "hit":
+def _record_response(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp) -> None:
+    """Note the use of a mirrored file, and let the response cache serve it while it is fresh."""
+    mirror.poller.note_use(copy.row.path)
+    if copy.state != "hit" and not copy.failed:
         return
-    is_list = "/" not in copy.row.path
-    seconds = SHORT_TTL_S if is_list or mirror.rules.rules else CACHED_MAX_S
-    if copy.fresh_for is not None:
-        seconds = min(seconds, copy.fresh_for.total_seconds())
     now = call.now.timestamp()
+    fresh_for = CURRENT_FOR - copy.age if copy.listed else copy.fresh_for
+    seconds = None if fresh_for is None else fresh_for.total_seconds()
+    short = copy.failed or "/" not in copy.row.path or bool(mirror.rules.rules)
+    if short:
+        seconds = SHORT_TTL_S if seconds is None else min(seconds, SHORT_TTL_S)
     call.cache_terms = CacheTerms(
         stamp=stamp,
-        until=now + seconds,
-        counted=hit_counts.MIRRORED,
+        until=None if seconds is None else now + seconds,
+        counted=hit_counts.mirrored_key(copy.row.path, copy.state),
         files=has_permanent_files(call),
         validated_at=now - copy.age.total_seconds(),
+        renewed_by=UPSTREAM_LISTS if copy.listed and not short else None,
     )
 
 

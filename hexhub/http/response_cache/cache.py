@@ -56,12 +56,14 @@ class CachedResponse(msgspec.Struct, frozen=True, array_like=True):
     limited: bool = False
     """Whether rate limits apply, so that only exempt clients are served from the cache."""
     counted: tuple[str, ...] = ()
-    """The download counter that each hit increments."""
+    """The counter that each hit increments."""
     validated_at: float | None = None
     """The time from which `Age` counts."""
     path: str = ""
     """The file of `size` bytes that holds the body; empty if the body is in memory."""
     size: int = 0
+    renewed_by: int | None = None
+    """A slot with a time. If it is after `validated_at`, both that and `until` move forward."""
 
 
 DATE, AGE = b"\r\nDate: \0", b"\r\nAge: \0"

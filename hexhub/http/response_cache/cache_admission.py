@@ -64,6 +64,7 @@ def admit(
         limited=call.rate_limited,
         counted=terms.counted if request.method == "GET" else (),
         validated_at=terms.validated_at,
+        renewed_by=terms.renewed_by,
         path=path,
         size=size,
     )

@@ -17,8 +17,9 @@ def download_key(release: Release) -> CounterKey:
     return ("download", release.repository, release.package, release.version)
 
 
-MIRRORED: CounterKey = ("mirrored",)
-"""The counter key for mirror hits."""
+def mirrored_key(path: str, state: str) -> CounterKey:
+    """Return the counter key for a mirrored file that is served in this cache state."""
+    return ("mirrored", path, state)
 
 
 def count(hub: Hub, hits: Mapping[CounterKey, int]) -> None:
@@ -27,8 +28,8 @@ def count(hub: Hub, hits: Mapping[CounterKey, int]) -> None:
         match what:
             case ("download", repository, package, version):
                 hub.counters.downloads(repository, package, version, hub.now(), times)
-            case ("mirrored",) if hub.mirror is not None:
-                hub.mirror.mirrored.answers["hit"] += times
+            case ("mirrored", path, state) if hub.mirror is not None:
+                hub.mirror.count_hits(path, state, times)
 
 
 def create_counter(hub: Hub, tallies: RequestStats) -> Callable[[CounterKey], None]:
@@ -36,8 +37,8 @@ def create_counter(hub: Hub, tallies: RequestStats) -> Callable[[CounterKey], No
     hub.counters.sources.append(lambda: count(hub, tallies.take_hits()))
 
     def one(what: CounterKey) -> None:
-        if what is MIRRORED and hub.mirror is not None:
-            hub.mirror.mirrored.answers["hit"] += 1
+        if what[0] == "mirrored" and hub.mirror is not None:
+            hub.mirror.count_hits(what[1], what[2], 1)
         else:
             tallies.hit(what)
 

@@ -188,15 +188,19 @@ class CacheLookup:
         """Prepare an entry for the current second. Returns False if it has expired."""
         response = entry.response
         entry.refresh_at = now // 1.0 + 1.0
-        if response.until is not None and response.until < entry.refresh_at:
-            if response.until <= now:
+        until, validated_at = response.until, response.validated_at
+        if response.renewed_by is not None and until is not None and validated_at is not None:
+            later = max(0.0, self._counters[response.renewed_by] / 1000 - validated_at)
+            until, validated_at = until + later, validated_at + later
+        if until is not None and until < entry.refresh_at:
+            if until <= now:
                 self.cache.remove(response)
                 return False
-            entry.refresh_at = response.until
+            entry.refresh_at = until
         entry.after_id = response.after_id.replace(DATE, _date_header(int(time.time())))
         entry.before_id = response.before_id
-        if response.validated_at is not None:
-            age = b"\r\nAge: %d" % max(0.0, now - response.validated_at)
+        if validated_at is not None:
+            age = b"\r\nAge: %d" % max(0.0, now - validated_at)
             entry.before_id = response.before_id.replace(AGE, age)
         if not entry.times:  # the first hit; a change of the log level invalidates every entry
             entry.times = self._tallies.times(response.route, response.method, response.status)

@@ -20,4 +20,5 @@ class CacheTerms(msgspec.Struct, frozen=True, kw_only=True):
     files: bool = False
     """Whether the file that holds the body is permanent."""
     validated_at: float | None = None
+    renewed_by: int | None = None
     actor: str | None = None

@@ -1,0 +1,119 @@
+"""A slow upstream, priority for cache misses, and work that concurrent requests share."""
+
+import asyncio
+from collections import Counter
+from datetime import timedelta
+
+import pytest
+
+from hexhub.mirror import verification
+from hexhub.mirror.connection_slots import ConnectionSlots
+from hexhub.repositories import signing
+from tests.hexhub import hubs
+from tests.hexhub.mirrors import mirror_settings, mirroring
+
+NAMES = [f"p{number}" for number in range(6)]
+
+
+async def cache_all(pair):
+    for name in NAMES:
+        await pair.publish(name, "1.0.0")
+        await pair.get(f"/packages/{name}")
+    await pair.hub.settled(lambda: pair.hub.hub.mirror.mirrored.under_way == 0)
+    pair.hub.clock.ahead = timedelta(hours=1)
+
+
+async def test_cached_files_are_served_without_waiting_while_the_upstream_is_slow(
+    pair, monkeypatch
+):
+    await cache_all(pair)
+    mirror = pair.hub.hub.mirror
+    pair.between.hold()
+    await asyncio.gather(*(pair.get(f"/packages/{name}") for name in NAMES[:3]))
+    await pair.hub.settled(lambda: mirror.upstream.is_slow("repo"))
+    with monkeypatch.context() as patch:
+        patch.setattr("hexhub.mirror.file_cache._wait_for", None)
+        response = await pair.get("/packages/p3")
+    assert (response.status, response.headers["X-Cache"]) == (200, "STALE")
+    await pair.hub.settled(lambda: pair.between.requests["/packages/p3"] == 2)
+
+    monkeypatch.setattr("hexhub.mirror.upstream.SLOW_MIN_S", 60)
+    pair.between.gate.set()
+    await pair.hub.settled(lambda: mirror.mirrored.under_way == 0)
+    await pair.get("/packages/p4")
+    await pair.hub.settled(lambda: not mirror.upstream.is_slow("repo"))
+
+
+async def test_miss_is_requested_while_revalidations_are_queued(tmp_path, upstream_keys):
+    async with mirroring(tmp_path, upstream_keys, hexhub_upstream_connections="4") as pair:
+        await cache_all(pair)
+        await pair.publish("pine", "1.0.0")
+        before = pair.between.total
+        pair.between.hold()
+        await asyncio.gather(*(pair.get(f"/packages/{name}") for name in NAMES))
+        miss = asyncio.create_task(pair.get("/packages/pine"))
+        await pair.hub.settled(lambda: pair.between.total == before + 4)
+        assert pair.between.requests["/packages/pine"] == 1
+        pair.between.gate.set()
+        assert (await miss).status == 200
+
+
+async def test_slots_admit_urgent_requests_first_and_survive_cancellation():
+    slots, order = ConnectionSlots(1), []
+
+    async def request(name, urgent):
+        async with slots.hold(urgent=urgent):
+            order.append(name)
+
+    async with slots.hold(urgent=False):
+        waiting = [("revalidation", False), ("admitted", True), ("queued", True), ("miss", True)]
+        tasks = [asyncio.create_task(request(*each)) for each in waiting]
+        await asyncio.sleep(0)
+        tasks[2].cancel()
+    tasks[1].cancel()
+    await asyncio.gather(*tasks, return_exceptions=True)
+    assert order == ["miss", "revalidation"]
+
+
+async def test_forbidden_revalidation_counts_as_failed(pair):
+    await cache_all(pair)
+    pair.between.fault = "403"
+    copy, _ = await pair.hub.hub.mirror.package("p0")
+    assert (copy.state, copy.failed) == ("stale", True)
+
+
+@pytest.mark.parametrize("path", ["/repo/packages/pine", "/repo/versions"])
+async def test_concurrent_requests_after_a_restart_share_their_work(
+    pair, tmp_path, upstream_keys, monkeypatch, path
+):
+    await pair.publish("pine", "1.0.0")
+    settings = mirror_settings(pair.between, upstream_keys)
+    async with hubs.running(tmp_path / "restarted", **settings) as hub:
+        await hub.nobody.get(path)
+        await hub.settled(lambda: hub.hub.mirror.mirrored.under_way == 0)
+    async with hubs.running(tmp_path / "restarted", **settings) as hub:
+        calls, release, open_object = Counter(), asyncio.Event(), hub.hub.storage.open
+
+        def count(owner, name):
+            original = getattr(owner, name)
+
+            def counted(*args, **kwargs):
+                calls[name] += 1
+                return original(*args, **kwargs)
+
+            monkeypatch.setattr(owner, name, counted)
+
+        async def open_later(checksum):
+            calls["open"] += 1
+            await release.wait()
+            return await open_object(checksum)
+
+        monkeypatch.setattr(hub.hub.storage, "open", open_later)
+        count(signing, "sign")
+        count(verification, "verify_signature")
+        requests = asyncio.gather(*(hub.nobody.get(path) for _ in range(20)))
+        await hub.settled(lambda: hub.hub.mirror.mirrored.answers.total() == 20)
+        release.set()
+        assert {response.status for response in await requests} == {200}
+        assert (calls["open"], calls["sign"]) == (1, 1)
+        assert calls["verify_signature"] <= 2  # to decode the package, and to sign its payload
