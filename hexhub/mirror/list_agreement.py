@@ -38,10 +38,9 @@ def compare(
 ) -> Agreement:
     """Compare a package, which was downloaded at `fetched_at`, with its list entries."""
     releases = package.releases
-    if listed is None or (listed.versions, listed.retired) != (
-        {each.version for each in releases},
-        {each.version for each in releases if each.retired},
-    ):
+    if listed is None or listed.versions ^ {each.version for each in releases}:
+        return DIFFERS
+    if listed.retired ^ {each.version for each in releases if each.retired}:
         return DIFFERS
     if listed.with_advisories - {each.version for each in releases if each.advisory_indexes}:
         return DIFFERS

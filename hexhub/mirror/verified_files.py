@@ -265,8 +265,8 @@ class VerifiedFiles:
             lambda copy: self.read_list(copy.row),
         )
 
-    async def _fetch_list(self, path: str, newer_than: datetime) -> ListEntries:
-        return (await self._look_up_list(path, newer_than))[1]
+    async def _fetch_list(self, path: str, newer_than: datetime) -> dict[str, bytes]:
+        return await self.on_thread((await self._look_up_list(path, newer_than))[1].to_dict)
 
     async def read_list(self, row: CachedFile) -> ListEntries:
         """Return the encoded entries of a cached `names` or `versions`, by package."""
