@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 from hexhub.backup.schedule import Schedule
 from hexhub.backup.write import Source
 from hexhub.derived.invalidation import Memo, TopicCounters
+from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.auth.tokens import Mint
 from hexhub.domain.publishing import admission
 from hexhub.formats import sealed
@@ -245,6 +246,7 @@ class Hub:
     search: Search
     auth: Authentication
     topics: TopicCounters
+    releases: ReleaseLists
     mirror: Mirror | None = None
     """None without an upstream."""
     jobs: Jobs

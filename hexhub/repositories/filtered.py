@@ -5,11 +5,14 @@ Hosted public packages are never filtered: the rules of `hexpm` apply only to up
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import datetime
+from functools import partial
 from typing import TYPE_CHECKING
 
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.catalog import registry
+from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import NotFound
 from hexhub.formats import registry as wire
 from hexhub.repositories import SignedResource, signing
@@ -42,7 +45,12 @@ class FilteredRepositories:
         source = (self._own.state(repository), self.rules.changes)
         made = self._memo.get((repository, path), source, self.rules.now())
         if made is None:
-            made = self._memo.put((repository, path), self._make(repository, path, source))
+            rules = self.rules.for_repository(repository)
+            make = partial(self._make, repository, path, rules, source)
+            kind, _, name = path.partition("/")
+            small = kind == "packages" and not self._own.is_large(repository, name)
+            built = make() if small else await self._own.run_in_thread(make)
+            made = self._memo.put((repository, path), built)
         return made.resource
 
     def require_unblocked(self, release: Release) -> None:
@@ -53,10 +61,14 @@ class FilteredRepositories:
         package = None
         if rules.needs_facts:
             with self._store.view() as view:
-                package = registry.package_with_licenses(view, release.repository, release.package)
+                package = registry.package_with_licenses(
+                    view, release.repository, release.package, release.version
+                )
         self.rules.require_unblocked(release.repository, release.package, release.version, package)
 
-    def _make(self, repository: str, path: str, source: tuple[object, ...]) -> Signed:
+    def _make(
+        self, repository: str, path: str, rules: RuleSet, source: tuple[object, ...]
+    ) -> Signed:
         with self._store.view() as view:
             if path.startswith("packages/"):
                 found = registry.package_with_licenses(
@@ -64,17 +76,17 @@ class FilteredRepositories:
                 )
                 if found is None:
                     raise NotFound
-                left = signing.remove_blocked(
-                    found, self.rules.for_repository(repository), self.rules.now()
-                )
+                left = signing.remove_blocked(found, rules, self.rules.now())
                 payload, until = wire.encode_package(left.package), left.until
             else:
-                payload, until = self._list(view, repository, path)
+                payload, until = self._list(view, repository, path, rules)
         return Signed(source, until, signing.sign(payload, self._key.private))
 
-    def _list(self, view: View, repository: str, path: str) -> tuple[bytes, datetime | None]:
+    def _list(
+        self, view: View, repository: str, path: str, rules: RuleSet
+    ) -> tuple[bytes, datetime | None]:
         """`names` or `versions`, and when the next release is unblocked."""
-        rules, now = self.rules.for_repository(repository), self.rules.now()
+        now = self.rules.now()
         chunks: list[bytes] = []
         untils: list[datetime] = []
         for row in view.scan(Package, repository):
@@ -82,7 +94,9 @@ class FilteredRepositories:
             if found is None:
                 continue
             verdicts = {
-                release.version: rules.evaluate(row.name, release.version, found, now)
+                release.version: rules.evaluate(
+                    row.name, release.version, replace(found, releases=(release,)), now
+                )
                 for release in found.releases
             }
             untils += [each.until for each in verdicts.values() if each.refused and each.until]

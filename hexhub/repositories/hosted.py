@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import asyncio
 import hashlib
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 
 from cachetools import LRUCache
 
@@ -29,8 +30,13 @@ if TYPE_CHECKING:
 
     from cluster import Store
 
+T = TypeVar("T")
+
 OFF_LOOP_SIZE = 32_768
 """Payloads above this many bytes are signed and compressed on a thread."""
+
+OFF_LOOP_RELEASES = 100
+"""The entry of a package with more releases is built on a thread."""
 
 MEMO_MAX = 20_000
 """Package entries kept in memory, one or two kilobytes each."""
@@ -46,6 +52,7 @@ class HostedRegistry:
         self._changes: dict[str, int] = {}
         self._generation = 0
         self._building: dict[tuple[str, str], asyncio.Task[SignedResource]] = {}
+        self._building_packages: dict[tuple[str, str], asyncio.Future[SignedResource | None]] = {}
         store.subscribe(self._changed)
 
     async def get(self, repository: str, path: str) -> SignedResource:
@@ -58,7 +65,7 @@ class HostedRegistry:
             return memo
         kind, _, name = path.partition("/")
         if kind == "packages":
-            return self._package(repository, name)
+            return await self._package(repository, name)
         if kind == "policies":
             return self._policy(repository, name)
         return await self._get_list(repository, path)
@@ -86,14 +93,45 @@ class HostedRegistry:
         """Return a value that changes with the signing key and the repository's packages."""
         return self._generation, self._changes.get(repository, 0)
 
-    def _package(self, repository: str, name: str) -> SignedResource:
+    async def run_in_thread(self, build: Callable[[], T]) -> T:
+        """Run a slow build on the registry's thread, which `close` waits for."""
+        return await asyncio.get_running_loop().run_in_executor(self._executor, build)
+
+    def is_large(self, repository: str, name: str) -> bool:
+        """Whether a package's entry takes too long to build on the event loop."""
+        with self._store.view() as view:
+            return view.count(Release, repository, name) > OFF_LOOP_RELEASES
+
+    async def _package(self, repository: str, name: str) -> SignedResource:
+        key = repository, name
+        if key in self._building_packages or self.is_large(*key):
+            signed = await asyncio.shield(self._building_packages.get(key) or self._start(key))
+        elif signed := self._build_package(*key):
+            self._memo[repository, f"packages/{name}"] = signed
+        if signed is None:
+            raise NotFound
+        return signed
+
+    def _start(self, key: tuple[str, str]) -> asyncio.Future[SignedResource | None]:
+        """Start a build that simultaneous callers share."""
+
+        def finish(done: asyncio.Future[SignedResource | None]) -> None:
+            if self._building_packages.get(key) is not done:
+                return  # a concurrent write may have outdated the result
+            del self._building_packages[key]
+            if not done.cancelled() and not done.exception() and (signed := done.result()):
+                self._memo[key[0], f"packages/{key[1]}"] = signed
+
+        loop = asyncio.get_running_loop()
+        future = loop.run_in_executor(self._executor, self._build_package, *key)
+        future.add_done_callback(finish)
+        self._building_packages[key] = future
+        return future
+
+    def _build_package(self, repository: str, name: str) -> SignedResource | None:
         with self._store.view() as view:
             package = registry.package(view, repository, name)
-        if package is None:
-            raise NotFound
-        signed = self._sign(wire.encode_package(package))
-        self._memo[repository, f"packages/{name}"] = signed
-        return signed
+        return None if package is None else self._sign(wire.encode_package(package))
 
     def _policy(self, repository: str, name: str) -> SignedResource:
         with self._store.view() as view:
@@ -122,8 +160,7 @@ class HostedRegistry:
         if sum(len(joined) for _, joined in runs) <= OFF_LOOP_SIZE:
             signed = build()
         else:
-            loop = asyncio.get_running_loop()
-            signed = await loop.run_in_executor(self._executor, build)
+            signed = await self.run_in_thread(build)
         # Do not cache a result that a concurrent write may have outdated.
         if self.state(repository) == seen:
             self._memo[repository, path] = signed
@@ -141,6 +178,7 @@ class HostedRegistry:
         if affects_key(change):
             self._memo.clear()
             self._building.clear()
+            self._building_packages.clear()
             self._generation += 1
         if change.keys is None:
             for chunks in self._chunks.values():
@@ -154,6 +192,7 @@ class HostedRegistry:
 
     def _invalidate(self, repository: str, name: str) -> None:
         self._changes[repository] = self._changes.get(repository, 0) + 1
+        self._building_packages.pop((repository, name), None)
         for path in (f"packages/{name}", "names", "versions"):
             self._memo.pop((repository, path), None)
             self._building.pop((repository, path), None)

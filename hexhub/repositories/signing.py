@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Generic, TypeVar
 
 from cachetools import LRUCache
 
-from hexhub.domain.rules.release_rules import RuleSet
+from hexhub.domain.rules.release_rules import RuleSet, Verdict
 from hexhub.errors import RefusedByRule
 from hexhub.formats import registry as wire
 from hexhub.repositories import SignedResource
@@ -68,10 +68,15 @@ def remove_blocked(
 
     Raises RefusedByRule when no release is left.
     """
-    verdicts = [
-        (release, rules.evaluate(package.name, release.version, facts or package, now))
-        for release in package.releases
-    ]
+    known = facts or package
+    # Rules search a package's releases linearly, so each evaluation gets only its own.
+    alone = {each.version: (each,) for each in reversed(known.releases)}
+
+    def evaluate(version: str) -> Verdict:
+        entry = replace(known, releases=alone.get(version, ()))
+        return rules.evaluate(package.name, version, entry, now)
+
+    verdicts = [(release, evaluate(release.version)) for release in package.releases]
     left = tuple(release for release, verdict in verdicts if not verdict.refused)
     refused = [verdict for _, verdict in verdicts if verdict.refused]
     if refused and not left:

@@ -9,6 +9,8 @@ import heapq
 import sys
 from collections.abc import Iterable, Sequence
 from datetime import date, datetime
+from itertools import groupby
+from operator import attrgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -18,6 +20,7 @@ from msgspec.structs import replace
 
 from cluster import Change
 from hexhub.derived.package_values import Name, PerPackage
+from hexhub.derived.release_lists import ReleaseLists
 from hexhub.derived.saved_values import Basis, SavedValues
 from hexhub.domain.accounts import users
 from hexhub.domain.catalog import downloads, packages
@@ -85,8 +88,9 @@ class PackageSummary(msgspec.Struct, frozen=True, array_like=True, gc=False):
 class Catalogue:
     """Package summaries with their search indexes, sort orders and recent releases."""
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, releases: ReleaseLists) -> None:
         self._store = store
+        self._releases = releases
         self._packages: PerPackage[PackageSummary] = PerPackage(
             store, self._make, changed=self._update_indexes
         )
@@ -150,7 +154,9 @@ class Catalogue:
 
     def _make(self, view: View, package: Package) -> PackageSummary:
         assert self._day is not None
-        return _summarize(view, package, self._day)
+        # The summary is saved with the revision of this view.
+        releases = self._releases.get_exact(view, package.repository, package.name)
+        return _summarize(view, package, releases.all, self._day)
 
     def _update_indexes(
         self, key: Name, before: PackageSummary | None, after: PackageSummary | None
@@ -257,11 +263,14 @@ class Catalogue:
         return sum(one[0] for one in each), sum(one[1] for one in each), sum(one[2] for one in each)
 
 
-def _summarize(view: View, package: Package, today: date) -> PackageSummary:
-    releases = packages.releases(view, package)
+def _summarize(
+    view: View, package: Package, releases: list[Release], today: date
+) -> PackageSummary:
     latest, stable = packages.latest(releases), packages.latest_stable(releases)
     counted = downloads.of_package(view, package.repository, package.name, today)
-    newest = heapq.nlargest(PUBLISHED_MAX, releases, key=lambda release: release.created_at)
+    newest = heapq.nlargest(PUBLISHED_MAX, releases, key=attrgetter("created_at"))
+    # Comparing is faster than hashing, and most releases repeat their predecessor's requirements.
+    distinct = [next(same) for _, same in groupby(releases, attrgetter("requirements"))]
     listed = PackageSummary(
         repository=package.repository,
         name=package.name,
@@ -277,7 +286,7 @@ def _summarize(view: View, package: Package, today: date) -> PackageSummary:
         releases=len(releases),
         docs=any(release.has_docs for release in releases),
         build_tools=tuple(sorted({tool for release in releases for tool in release.build_tools})),
-        requires=tuple(sorted({name for release in releases for name in release.required})),
+        requires=tuple(sorted({name for release in distinct for name in release.required})),
         recent_downloads=counted.get("recent", 0),
         total_downloads=counted.get("all", 0),
         published=tuple(

@@ -19,8 +19,8 @@ import structlog
 from cluster import Change, Record
 from hexhub.derived import table_scans
 from hexhub.derived.package_values import Name
+from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.operations import cached_files
-from hexhub.domain.publishing import docs
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import NotFound
 from hexhub.schema import PUBLIC, AllowedName, CachedFile, Package, Release, ReservedName
@@ -60,10 +60,17 @@ class DocsSearch:
     """The index of a node, and the task that keeps it up to date."""
 
     def __init__(
-        self, store: Store, unpacked: PackCache, path: Path, *, upstream: bool = False
+        self,
+        store: Store,
+        releases: ReleaseLists,
+        unpacked: PackCache,
+        path: Path,
+        *,
+        upstream: bool = False,
     ) -> None:
         """With `upstream`, cached upstream documentation is indexed too."""
         self._store = store
+        self._releases = releases
         self._upstream = upstream
         self._unpacked = unpacked
         self._path = path
@@ -196,7 +203,7 @@ class DocsSearch:
     def _newest(self, repository: str, package: str) -> _Source | None:
         """The documentation to index for a package: the one published here, else the newest cached one."""
         with self._store.view() as view:
-            release = docs.latest_with_docs(view, repository, package)
+            release = self._releases.get(view, repository, package).with_docs.latest
             if release is not None and release.docs_checksum is not None:
                 return _Source(repository, package, release.version, release.docs_checksum)
             if (

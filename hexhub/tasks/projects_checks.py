@@ -10,9 +10,11 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager
 from datetime import datetime, timedelta
+from functools import cache
 from typing import TYPE_CHECKING, Protocol
 
 from cluster import Change, Record, View
+from hexhub.derived import table_scans
 from hexhub.domain.catalog import advisories
 from hexhub.domain.projects import project_alerts, projects
 from hexhub.schema import (
@@ -44,6 +46,7 @@ ENTRY = "packages/"
 CHECK_EVERY = timedelta(days=1)
 
 LockKey = tuple[str, str, str]
+RowKey = tuple[type[Record], tuple[str, ...]]
 
 
 class LockChecker(Protocol):
@@ -67,7 +70,7 @@ class ProjectChecks:
         self._store = node.store
         self._check = check
         self._now = now
-        self._changes: dict[tuple[type[Record], tuple[str, ...]], float] = {}
+        self._changes: dict[RowKey, float] = {}
         """Rows that have changed, and when."""
         self._pending: dict[LockKey, None] = {}
         """Branches that are affected by a change and not yet checked successfully."""
@@ -116,18 +119,20 @@ class ProjectChecks:
 
     async def check_changed(self) -> None:
         """Check the projects affected by buffered changes, then queue due emails."""
-        self._pending |= dict.fromkeys(self.affected_branches())
-        self._changes.clear()
+        changes, self._changes = self._changes, {}
+        try:
+            if changes:
+                read = table_scans.read_in_thread(self._store, _affected_branches, changes)
+                self._pending |= await read
+        except BaseException:
+            self._changes = changes | self._changes
+            raise
         await self._check_each(list(self._pending))
 
     def affected_branches(self) -> list[LockKey]:
         """Return the branches affected by buffered changes."""
-        found: dict[LockKey, None] = {}
         with self._store.view() as view:
-            for record, key in self._changes:
-                for lock in _affected_locks(view, record, key):
-                    found[lock.organization, lock.project, lock.ref] = None
-        return list(found)
+            return list(_affected_branches(view, self._changes))
 
     async def check_old(self) -> None:
         """Redo incomplete and day-old checks: cooldowns end, and the upstream retires releases."""
@@ -185,23 +190,51 @@ class ProjectChecks:
                         pass
 
 
-def _affected_locks(
-    view: View, record: type[Record], key: tuple[str, ...]
-) -> Iterator[ProjectLock]:
-    """Yield the branches affected by a changed row, using the package index."""
-    if record is Rule:
-        yield from view.scan(ProjectLock)
-    elif record is AcceptedAdvisory:
-        yield from view.scan(ProjectLock, *filter(None, key[:2]))
-    elif record is Release:
-        repository, package, version = key
-        found = projects.locks_using(view, repository, package)
-        yield from (lock for lock, row in found if row.version == version)
+def _affected_branches(view: View, changes: Iterable[RowKey]) -> dict[LockKey, None]:
+    """Return the branches affected by changed rows. The users of a package are read only once."""
+
+    @cache
+    def users(repository: str, package: str) -> dict[str, list[LockKey]]:
+        by_version: dict[str, list[LockKey]] = {}
+        for lock, row in projects.locks_using(view, repository, package):
+            by_version.setdefault(row.version, []).append(_key(lock))
+        return by_version
+
+    found: dict[LockKey, None] = {}
+    prefixes: set[tuple[str, ...]] = set()
+    versions: dict[tuple[str, str, str], None] = {}
+    for record, key in changes:
+        if record is Rule:
+            prefixes.add(())
+        elif record is AcceptedAdvisory:
+            prefixes.add(tuple(filter(None, key[:2])))
+        else:
+            versions |= dict.fromkeys(_affected_versions(view, record, key, users))
+    for prefix in sorted(prefixes):
+        found |= dict.fromkeys(map(_key, view.scan(ProjectLock, *prefix)))
+    for repository, package, version in versions:
+        found |= dict.fromkeys(users(repository, package).get(version, ()))
+    return found
+
+
+def _affected_versions(
+    view: View,
+    record: type[Record],
+    key: tuple[str, ...],
+    locked: Callable[[str, str], Iterable[str]],
+) -> Iterator[tuple[str, str, str]]:
+    """Yield (repository, package, version) for a changed release, registry entry or advisory."""
+    if record is Release:
+        yield key[0], key[1], key[2]
     elif record is CachedFile:
-        found = projects.locks_using(view, PUBLIC, key[0].removeprefix(ENTRY))
-        yield from (lock for lock, _ in found)
+        name = key[0].removeprefix(ENTRY)
+        yield from ((PUBLIC, name, version) for version in locked(PUBLIC, name))
     elif (advisory := view.get(Advisory, key[0])) is not None:
         for about in advisory.affected:
-            for lock, row in projects.locks_using(view, about.repository, about.package):
-                if advisories.may_affect(advisory, about.repository, about.package, row.version):
-                    yield lock
+            for version in locked(about.repository, about.package):
+                if advisories.may_affect(advisory, about.repository, about.package, version):
+                    yield about.repository, about.package, version
+
+
+def _key(lock: ProjectLock) -> LockKey:
+    return lock.organization, lock.project, lock.ref

@@ -5,9 +5,11 @@ An import touches the affected packages, so that their registry entries and page
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from datetime import datetime
+from functools import cache
 
 import msgspec
 
@@ -17,7 +19,7 @@ from hexhub.domain.core import audit, mail_queue
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Malformed
 from hexhub.formats import osv, registry as wire
-from hexhub.formats.version import Version
+from hexhub.formats.version import SortKey, sort_key
 from hexhub.schema import (
     PUBLIC,
     Advisory,
@@ -59,8 +61,14 @@ def put(
         package = tx.get(Package, repository, name)
         if package is not None:
             tx.put(packages.with_changes(package, now))
+
+    @cache
+    def active_releases(repository: str, name: str) -> list[Release]:
+        found = (each for each in tx.scan(Release, repository, name) if each.retirement is None)
+        return sorted(found, key=_order)
+
     for row, before in updates:
-        _notify_owners(tx, row, before, now)
+        _notify_owners(tx, row, before, active_releases, now)
     if changed:
         audit.record(tx, origin, "advisory.import", {"ids": changed}, now)
     return changed
@@ -81,7 +89,13 @@ def _updated(before: Advisory | None, entry: osv.Vulnerability) -> Advisory | No
     )
 
 
-def _notify_owners(tx: Transaction, row: Advisory, before: Advisory | None, now: datetime) -> None:
+def _notify_owners(
+    tx: Transaction,
+    row: Advisory,
+    before: Advisory | None,
+    active_releases: Callable[[str, str], list[Release]],
+    now: datetime,
+) -> None:
     """Email the owners of newly affected releases."""
     if row.withdrawn_at is not None:
         return
@@ -89,13 +103,11 @@ def _notify_owners(tx: Transaction, row: Advisory, before: Advisory | None, now:
         package = tx.get(Package, repository, name)
         if package is None:
             continue
-        versions = [
-            each.version
-            for each in packages.releases(tx, package)
-            if each.retirement is None
-            and affects(row, each)
-            and (before is None or before.withdrawn_at is not None or not affects(before, each))
-        ]
+        releases = active_releases(repository, name)
+        affected = affected_positions(row, releases)
+        if before is not None and before.withdrawn_at is None:
+            affected -= affected_positions(before, releases)
+        versions = [releases[at].version for at in sorted(affected, reverse=True)]
         if not versions:
             continue
         more = len(versions) - VERSIONS_MAX
@@ -160,7 +172,7 @@ def affects_version(row: Advisory, repository: str, package: str, version: str) 
 
     Raises Malformed for an invalid version.
     """
-    parsed = Version.parse(version)
+    parsed = sort_key(version)
     return any(
         version in one.versions or any(_within(parsed, each) for each in one.ranges)
         for one in _affected_entries(row, repository, package)
@@ -171,12 +183,36 @@ def _affected_entries(row: Advisory, repository: str, package: str) -> Iterable[
     return (one for one in row.affected if (one.repository, one.package) == (repository, package))
 
 
-def _within(version: Version, range: AdvisoryRange) -> bool:
-    if range.introduced is not None and version < Version.parse(range.introduced):
+def _within(version: SortKey, range: AdvisoryRange) -> bool:
+    if range.introduced is not None and version < sort_key(range.introduced):
         return False
-    if range.fixed is not None and not version < Version.parse(range.fixed):
+    if range.fixed is not None and version >= sort_key(range.fixed):
         return False
-    return range.last is None or not Version.parse(range.last) < version
+    return range.last is None or version <= sort_key(range.last)
+
+
+def affected_positions(row: Advisory, ascending: Sequence[Release]) -> set[int]:
+    """Return the positions of the affected releases among one package's, sorted by version."""
+    found: set[int] = set()
+    if not ascending:
+        return found
+    for one in _affected_entries(row, ascending[0].repository, ascending[0].package):
+        if listed := set(one.versions):
+            found.update(at for at, each in enumerate(ascending) if each.version in listed)
+        for each in one.ranges:
+            start, stop = 0, len(ascending)
+            if each.introduced is not None:
+                start = bisect_left(ascending, sort_key(each.introduced), key=_order)
+            if each.fixed is not None:
+                stop = bisect_left(ascending, sort_key(each.fixed), key=_order)
+            if each.last is not None:
+                stop = bisect_right(ascending, sort_key(each.last), hi=stop, key=_order)
+            found.update(range(start, stop))
+    return found
+
+
+def _order(release: Release) -> SortKey:
+    return sort_key(release.version)
 
 
 def requirements(row: Advisory, repository: str, package: str) -> list[str]:

@@ -9,6 +9,9 @@ from hexhub.domain.catalog import advisories
 from hexhub.formats import registry as wire, version
 from hexhub.schema import Advisory, Package, Release, Requirement
 
+Relevant = list[tuple[Advisory, set[int]]]
+"""Advisories, each with the positions of the releases that it affects."""
+
 
 def package(
     view: View, repository: str, name: str, only: str | None = None
@@ -24,8 +27,13 @@ def package(
     return wire.RegistryPackage(
         name=name,
         repository=repository,
-        releases=tuple(_release(release, repository, relevant) for release in releases),
-        advisories=tuple(advisories.registry_entry(row) for row in relevant),
+        releases=tuple(
+            _release(
+                release, tuple(i for i, (_, affected) in enumerate(relevant) if at in affected)
+            )
+            for at, release in enumerate(releases)
+        ),
+        advisories=tuple(advisories.registry_entry(row) for row, _ in relevant),
     )
 
 
@@ -39,13 +47,10 @@ def package_with_licenses(
 
 def relevant_advisories(
     view: View, repository: str, name: str, releases: list[Release]
-) -> list[Advisory]:
-    """The advisories that affect a release of the package, by id."""
-    return [
-        row
-        for row in advisories.of_package(view, repository, name)
-        if any(advisories.affects(row, release) for release in releases)
-    ]
+) -> Relevant:
+    """The advisories that affect one of these releases, by id. The releases must be ascending."""
+    rows = advisories.of_package(view, repository, name)
+    return [(row, found) for row in rows if (found := advisories.affected_positions(row, releases))]
 
 
 def sorted_releases(view: View, repository: str, name: str) -> list[Release]:
@@ -59,30 +64,24 @@ def names_entry(row: Package) -> wire.NamesEntry:
     return wire.NamesEntry(name=row.name, updated_at=row.updated_at)
 
 
-def versions_entry(
-    name: str, releases: list[Release], relevant: list[Advisory]
-) -> wire.VersionsEntry:
+def versions_entry(name: str, releases: list[Release], relevant: Relevant) -> wire.VersionsEntry:
     """A package's entry in `versions`, from releases in ascending order and its advisories."""
     return wire.VersionsEntry(
         name=name,
         versions=tuple(release.version for release in releases),
         retired=tuple(i for i, release in enumerate(releases) if release.retirement),
-        with_advisories=tuple(
-            i
-            for i, release in enumerate(releases)
-            if any(advisories.affects(row, release) for row in relevant)
-        ),
+        with_advisories=tuple(sorted({at for _, affected in relevant for at in affected})),
     )
 
 
-def _release(release: Release, repository: str, relevant: list[Advisory]) -> wire.RegistryRelease:
+def _release(release: Release, advisory_indexes: tuple[int, ...]) -> wire.RegistryRelease:
     retirement = release.retirement
     return wire.RegistryRelease(
         version=release.version,
         inner_checksum=release.inner_checksum,
         outer_checksum=release.outer_checksum,
         dependencies=tuple(
-            _dependency(requirement, repository)
+            _dependency(requirement, release.repository)
             for requirement in sorted(
                 release.requirements,
                 key=lambda r: (r.repository, r.package, r.requirement, r.optional, r.app),
@@ -91,9 +90,7 @@ def _release(release: Release, repository: str, relevant: list[Advisory]) -> wir
         retired=wire.Retired(wire.RetirementReason[retirement.reason.upper()], retirement.message)
         if retirement
         else None,
-        advisory_indexes=tuple(
-            i for i, row in enumerate(relevant) if advisories.affects(row, release)
-        ),
+        advisory_indexes=advisory_indexes,
         published_at=release.created_at,
     )
 

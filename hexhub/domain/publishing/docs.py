@@ -6,12 +6,11 @@ from datetime import datetime
 
 import msgspec
 
-from cluster import Transaction, View
+from cluster import Transaction
 from hexhub.domain.catalog import packages
 from hexhub.domain.core import audit, audit_params
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import NotFound
-from hexhub.formats.version import Version
 from hexhub.schema import Package, Release
 
 
@@ -38,14 +37,3 @@ def put(
         params = audit_params.release(package, changed) | (details or {})
         audit.record(tx, origin, action, params, now, package=package)
     return changed
-
-
-def versions_with_docs(view: View, repository: str, name: str) -> list[Release]:
-    """The releases of a package that have documentation, newest first by SemVer."""
-    found = (each for each in view.scan(Release, repository, name) if each.has_docs)
-    return sorted(found, key=lambda each: Version.parse(each.version), reverse=True)
-
-
-def latest_with_docs(view: View, repository: str, name: str) -> Release | None:
-    """Return the release with the default docs: the newest stable one, else the newest."""
-    return packages.latest(versions_with_docs(view, repository, name))

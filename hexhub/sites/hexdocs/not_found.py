@@ -9,7 +9,6 @@ from urllib.parse import quote
 from aiohttp.web import Response
 from markupsafe import Markup
 
-from hexhub.domain.publishing import docs
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Package
 from hexhub.sites.hexdocs import access_tokens
@@ -94,4 +93,5 @@ def _known(call: Call, repository: str, name: str) -> tuple[bool, list[str]]:
         return False, []
     with call.hub.store.view() as view:
         known = view.get(Package, repository, name) is not None
-        return known, [each.version for each in docs.versions_with_docs(view, repository, name)]
+        releases = call.hub.releases.get(view, repository, name).with_docs
+    return known, [each.version for each in releases.all]

@@ -8,7 +8,6 @@ import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from cluster import ClusterError
-from hexhub.domain.publishing import docs
 from hexhub.errors import HubError, Malformed, NotFound
 from hexhub.formats.version import Version
 from hexhub.http import auth, responses
@@ -134,14 +133,11 @@ def _with_trailing_slash(call: Call, path: str) -> str:
 def _release(call: Call, place: DocsTarget) -> tuple[Release, list[Release]]:
     """Return the requested release and all releases with documentation."""
     with call.hub.store.view() as view:
-        releases = docs.versions_with_docs(view, place.repository, place.name)
-        if place.version is None:
-            release = docs.latest_with_docs(view, place.repository, place.name)
-        else:
-            release = next((each for each in releases if each.version == place.version), None)
+        releases = call.hub.releases.get(view, place.repository, place.name).with_docs
+    release = releases.find(place.version)
     if release is None:
         raise NotFound
-    return release, releases
+    return release, releases.all
 
 
 def _is_version(text: str) -> bool:

@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Mapping
 from urllib.parse import quote
 
-from hexhub.domain.publishing import docs
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.schema import PUBLIC, Release
@@ -79,15 +78,14 @@ async def read(call: Call, given: Mapping[str, str]) -> str:
 async def _release(call: Call, repository: str, name: str, version: str | None) -> Release:
     """Find the requested release, locally or upstream. Raises NotFound."""
     with call.hub.store.view() as view:
-        found = docs.versions_with_docs(view, repository, name)
-        newest = docs.latest_with_docs(view, repository, name)
-    wanted = newest if version is None else next((r for r in found if r.version == version), None)
+        found = call.hub.releases.get(view, repository, name).with_docs
+    wanted = found.find(version)
     if wanted is not None:
         return wanted
     try:
         return (await upstream_docs.find(call, DocsTarget(repository, name, version)))[0]
     except NotFound:
-        versions = ", ".join(each.version for each in found[:10])
+        versions = ", ".join(each.version for each in found.all[:10])
         hint = f"; available versions: {versions}" if versions else ""
         requested = f"{name} {version}" if version else name
         raise NotFound(f"there is no documentation for {requested[:200]}{hint}") from None

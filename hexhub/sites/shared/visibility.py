@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from hexhub.derived.release_lists import ReleaseList
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import packages
 from hexhub.errors import Malformed, NotFound
@@ -44,11 +45,16 @@ def package(view: View, call: Call, repository: str, name: str) -> Package:
 
 @dataclass(frozen=True, slots=True)
 class VisiblePackage:
-    """A package and its releases, newest first. `signed` is its upstream registry entry."""
+    """A package and its releases. `signed` is its upstream registry entry."""
 
     package: Package
-    releases: list[Release]
+    listed: ReleaseList
     signed: wire.RegistryPackage | None = None
+
+    @property
+    def releases(self) -> list[Release]:
+        """The releases, newest first."""
+        return self.listed.all
 
     @property
     def ours(self) -> bool:
@@ -57,10 +63,7 @@ class VisiblePackage:
 
     def release(self, version: str | None) -> Release:
         """Return the given version's release, or the latest for None. Raises NotFound."""
-        if version is None:
-            found = packages.latest(self.releases)
-        else:
-            found = next((each for each in self.releases if each.version == version), None)
+        found = self.listed.find(version)
         if found is None:
             raise NotFound(f"{self.package.name} has no version {(version or '')[:60]}.")
         return found
@@ -71,12 +74,13 @@ async def find(call: Call, repository: str, name: str) -> VisiblePackage:
     try:
         with call.hub.store.view() as view:
             found = package(view, call, repository, name)
-            return VisiblePackage(found, packages.releases(view, found))
+            return VisiblePackage(found, call.hub.releases.get(view, repository, name))
     except NotFound:
         closed = call.hub.anonymous_read == "false" and call.actor.anonymous
         if repository != PUBLIC or closed:
             raise
-    return VisiblePackage(*await upstream_packages.find(call, name))
+    found, releases, signed = await upstream_packages.find(call, name)
+    return VisiblePackage(found, ReleaseList(releases), signed)
 
 
 async def contents(

@@ -146,7 +146,7 @@ async def test_a_catalogue_from_the_file_is_the_same(
         await publish(mara, name, "1.0.0")
     found = []
     for run in range(2):
-        catalogue = Catalogue(hub.hub.store)
+        catalogue = Catalogue(hub.hub.store, hub.hub.releases)
         catalogue.persist_to(tmp_path / "catalogue")
         await catalogue.refresh(today)
         await catalogue.save()

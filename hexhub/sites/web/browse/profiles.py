@@ -55,5 +55,5 @@ async def show(call: Call) -> StreamResponse:
 def _summary(view: View, call: Call, owner: Owner) -> tuple[str, str]:
     """Description and newest version of a package."""
     package = packages.find(view, call.actor, owner.repository, owner.package)
-    newest = packages.latest(packages.releases(view, package))
+    newest = call.hub.releases.get(view, package.repository, package.name).latest
     return package.meta.description or "", newest.version if newest else ""

@@ -7,7 +7,6 @@ from typing import Any
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.core import provenance
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -62,7 +61,7 @@ async def _diff(call: Call, repository: str, name: str, wanted: str) -> StreamRe
         old=old,
         new=new,
         versions=versions,
-        unproven=new in provenance.versions_without_ci(shown.releases),
+        unproven=new in shown.listed.without_ci,
         base=visibility.package_path(repository, name),
         here_path=visibility.diff_path(repository, name, old, new),
         public=PUBLIC,

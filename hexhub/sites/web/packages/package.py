@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Any
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.accounts import permissions
-from hexhub.domain.catalog import packages
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -120,7 +119,7 @@ def _shared_context(
     """Return the template context shared by all tabs."""
     package, releases = found.package, found.releases
     repository, name = package.repository, package.name
-    newer = packages.latest(releases)
+    newer = found.listed.latest
     known = package_advisories.of_package(view, repository, name, releases, found.signed)
     return {
         "package": package,

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
+from itertools import islice, takewhile
 from typing import TYPE_CHECKING
 
 from hexhub.domain.catalog import advisories
 from hexhub.errors import Malformed
 from hexhub.formats import registry as wire
-from hexhub.formats.version import Version, is_stable
+from hexhub.formats.version import is_stable, sort_key
 from hexhub.schema import Advisory, Release
 
 if TYPE_CHECKING:
@@ -62,7 +63,7 @@ def of_package(
 def _imported(
     row: Advisory, repository: str, name: str, releases: Sequence[Release]
 ) -> AdvisorySummary:
-    versions = [each.version for each in releases if _affects(row, each)]
+    versions = _affected_versions(row, releases)
     named = (
         each.fixed
         for one in row.affected
@@ -84,12 +85,14 @@ def _imported(
     )
 
 
-def _affects(row: Advisory, release: Release) -> bool:
-    """Whether it affects a release; one whose version cannot be compared counts as affected."""
+def _affected_versions(row: Advisory, releases: Sequence[Release]) -> list[str]:
+    """The affected versions, newest first. All count if a version cannot be compared."""
+    ascending = releases[::-1]
     try:
-        return advisories.affects(row, release)
+        affected = advisories.affected_positions(row, ascending)
     except Malformed:
-        return True
+        return [each.version for each in releases]
+    return [ascending[at].version for at in sorted(affected, reverse=True)]
 
 
 def _signed(
@@ -131,6 +134,7 @@ def _first_fixed(versions: Sequence[str], releases: Sequence[Release]) -> tuple[
     """The first stable release that is newer than every affected one."""
     if not versions:
         return ()
-    newest = Version.parse(versions[0])
-    newer = [each.version for each in releases if is_stable(each.version)]
-    return tuple(each for each in newer if newest < Version.parse(each))[-1:]
+    newest = sort_key(versions[0])
+    newer = list(takewhile(lambda each: newest < sort_key(each.version), releases))
+    stable = (each.version for each in reversed(newer) if is_stable(each.version))
+    return tuple(islice(stable, 1))

@@ -39,7 +39,7 @@ async def _changelog(
     call: Call, found: visibility.VisiblePackage, release: Release, _: Values
 ) -> Values:
     changelog = await changelogs.render(call, found, release)
-    return {"changelog": changelog, "before": _previous_release(found, release)}
+    return {"changelog": changelog, "before": found.listed.before(release)}
 
 
 def _sidebar_context(
@@ -52,22 +52,16 @@ def _sidebar_context(
         counted = downloads.summarize(view, package.repository, package.name, *version, today=today)
         owned_by = _owners(view, package)
     return {
-        "before": _previous_release(found, release),
+        "before": found.listed.before(release),
         "owners": owned_by,
         "provenance": provenance.summarize(made) if made else None,
         "sources_url": provenance.repository_url(made) if made else None,
         "run_url": provenance.run_url(made) if made else None,
-        "unproven": provenance.versions_without_ci(found.releases),
+        "unproven": found.listed.without_ci,
         "downloads": counted.by_period(),
         "chart": chart.weekly(counted.recent, today),
         "links": list(_links(package)),
     }
-
-
-def _previous_release(found: visibility.VisiblePackage, release: Release) -> Release | None:
-    """The release before this one."""
-    at = found.releases.index(release) + 1
-    return found.releases[at] if at < len(found.releases) else None
 
 
 def _owners(view: View, package: Package) -> list[tuple[Owner, bool]]:
@@ -85,7 +79,7 @@ async def _versions(
         sums = {
             each.version: downloads.including_today(view, each, call.now.date()) for each in listed
         }
-    unproven = provenance.versions_without_ci(found.releases)
+    unproven = found.listed.without_ci
     return {"listed": listed, "pager_of": pager_of, "sums": sums, "unproven": unproven}
 
 
