@@ -20,6 +20,7 @@ from hexhub.config import Config
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.derived.change_counters import UPSTREAM_LISTS
 from hexhub.derived.invalidation import Memo, TopicCounters
+from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.accounts import first_run_tokens, users
 from hexhub.domain.auth import revocations
 from hexhub.domain.core import settings
@@ -178,7 +179,8 @@ async def open_hub(
         migration = await stack.enter_async_context(
             storage_sharing.enforce(config, node, files.storage, files.spool, now)
         )
-        docs_search = _open_docs_search(stack, config, store, files.unpacked)
+        releases = ReleaseLists(store)
+        docs_search = _open_docs_search(stack, config, store, releases, files.unpacked)
         rendering = Renderer()
         stack.push_async_callback(rendering.close)
         secrets = SecretScanner()
@@ -228,7 +230,7 @@ async def open_hub(
                 ),
                 migration=migration,
             ),
-            search=Search(packages=Catalogue(store), docs=docs_search),
+            search=Search(packages=Catalogue(store, releases), docs=docs_search),
             auth=Authentication(
                 passwords=passwords,
                 attempts=FailedAttempts(enabled=not config.hex_test_mode),
@@ -236,6 +238,7 @@ async def open_hub(
                 sso=provider,
             ),
             topics=topics,
+            releases=releases,
             mirror=mirror,
             jobs=Jobs(store, config.node_name, now),
             backups=backup_schedule(config),
@@ -312,10 +315,10 @@ async def _open_files(stack: AsyncExitStack, config: Config, node: Node) -> _Fil
 
 
 def _open_docs_search(
-    stack: AsyncExitStack, config: Config, store: Store, unpacked: PackCache
+    stack: AsyncExitStack, config: Config, store: Store, releases: ReleaseLists, unpacked: PackCache
 ) -> DocsSearch:
     index = config.data_dir / "search" / "docs.sqlite3"
-    docs_search = DocsSearch(store, unpacked, index, upstream=config.upstream_enabled)
+    docs_search = DocsSearch(store, releases, unpacked, index, upstream=config.upstream_enabled)
     stack.push_async_callback(docs_search.close)
     return docs_search
 
