@@ -6,6 +6,7 @@ A change rereads only the changed rows.
 from __future__ import annotations
 
 from bisect import bisect_left
+from collections import Counter
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -49,6 +50,16 @@ class ReleaseList:
         return provenance.versions_without_ci(self.all)
 
     @cached_property
+    def build_tools(self) -> Counter[str]:
+        """The number of releases that support each build tool."""
+        return Counter(tool for each in self.all for tool in each.build_tools)
+
+    @cached_property
+    def required(self) -> Counter[str]:
+        """The number of releases that require each `repository/package`."""
+        return Counter(name for each in self.all for name in each.required)
+
+    @cached_property
     def _positions(self) -> dict[str, int]:
         return {each.version: at for at, each in enumerate(self.all)}
 
@@ -68,8 +79,8 @@ class ReleaseList:
 @dataclass(slots=True)
 class _Entry:
     releases: ReleaseList
-    index: int
-    """The list includes every change up to this log index, once `changed` is reread."""
+    changed_at: int
+    """The log index of the last change that the list includes, once `changed` is reread."""
     changed: set[str] = field(default_factory=set)
 
 
@@ -86,27 +97,25 @@ class ReleaseLists:
         """Return a package's releases, including every change that this node has acknowledged."""
         key = repository, name
         entry = self._entries.get(key)
-        if entry is None:
-            found = ReleaseList(registry.sorted_releases(view, *key)[::-1])
-            entry = _Entry(found, view.applied)
-        elif not entry.changed:
+        if entry is not None and not entry.changed:
             return entry.releases
+        if entry is not None:
+            del self._entries[key]  # its size changes
+            entry = _Entry(_reread(view, key, entry), entry.changed_at)
         else:
-            del self._entries[key]
-            entry = _Entry(_reread(view, key, entry), entry.index)
-        if len(entry.releases.all) >= CACHED_FROM:
-            self._entries[key] = entry
+            found = ReleaseList(registry.sorted_releases(view, *key)[::-1])
+            if len(found.all) < CACHED_FROM:
+                return found
+            entry = _Entry(found, view.revision(Release, *key)[1])
+        self._entries[key] = entry
         return entry.releases
 
-    def get_exact(self, view: View, repository: str, name: str) -> ReleaseList:
-        """Like `get`, but also include changes that are visible before their notification."""
-        found = self.get(view, repository, name)
-        if entry := self._entries.get((repository, name)):
-            count, newest = view.revision(Release, repository, name)
-            if count != len(found.all) or newest > entry.index:
-                del self._entries[repository, name]
-                return self.get(view, repository, name)
-        return found
+    def revision(self, view: View, repository: str, name: str) -> tuple[int, int]:
+        """Like `View.revision`, but for the result of `get`, which may lag behind the view."""
+        entry = self._entries.get((repository, name))
+        if entry is None:
+            return view.revision(Release, repository, name)
+        return len(self.get(view, repository, name).all), entry.changed_at
 
     def _changed(self, change: Change) -> None:
         if change.keys is None:
@@ -114,18 +123,23 @@ class ReleaseLists:
         for record, key in change.keys or ():
             if record is Release and (entry := self._entries.get((key[0], key[1]))):
                 entry.changed.add(key[2])
-                entry.index = max(entry.index, change.index)
+                entry.changed_at = max(entry.changed_at, change.index)
 
 
 def _reread(view: View, key: tuple[str, str], entry: _Entry) -> ReleaseList:
     ascending = entry.releases.all[::-1]
+    removed, added = ReleaseList([]), ReleaseList([])
     for version in entry.changed:
         at = bisect_left(ascending, (sort_key(version), version), key=_order)
         if at < len(ascending) and ascending[at].version == version:
-            del ascending[at]
+            removed.all.append(ascending.pop(at))
         if (row := view.get(Release, *key, version)) is not None:
             ascending.insert(at, row)
-    return ReleaseList(ascending[::-1])
+            added.all.append(row)
+    updated = ReleaseList(ascending[::-1])
+    updated.build_tools = entry.releases.build_tools + added.build_tools - removed.build_tools
+    updated.required = entry.releases.required + added.required - removed.required
+    return updated
 
 
 def _order(release: Release) -> tuple[SortKey, str]:

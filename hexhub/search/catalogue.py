@@ -9,7 +9,6 @@ import heapq
 import sys
 from collections.abc import Iterable, Sequence
 from datetime import date, datetime
-from itertools import groupby
 from operator import attrgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -19,11 +18,12 @@ from cachetools import LRUCache
 from msgspec.structs import replace
 
 from cluster import Change
+from hexhub.derived.download_summaries import DownloadSummaries
 from hexhub.derived.package_values import Name, PerPackage
-from hexhub.derived.release_lists import ReleaseLists
+from hexhub.derived.release_lists import ReleaseList, ReleaseLists
 from hexhub.derived.saved_values import Basis, SavedValues
 from hexhub.domain.accounts import users
-from hexhub.domain.catalog import downloads, packages
+from hexhub.domain.catalog import packages
 from hexhub.schema import PUBLIC, Downloads, Package, Release
 from hexhub.search import query as query_syntax
 from hexhub.search.orders import Order, Recent, sort_key
@@ -91,6 +91,7 @@ class Catalogue:
     def __init__(self, store: Store, releases: ReleaseLists) -> None:
         self._store = store
         self._releases = releases
+        self.downloads = DownloadSummaries(store)
         self._packages: PerPackage[PackageSummary] = PerPackage(
             store, self._make, changed=self._update_indexes
         )
@@ -128,11 +129,11 @@ class Catalogue:
 
     def _basis(self, view: View, key: Name) -> Basis:
         assert self._day is not None
-        counted = downloads.of_package(view, *key, self._day)
+        counted = self.downloads.get(view, *key, self._day).by_period()
         return (
             LISTED,
             *view.revision(Package, *key),
-            *view.revision(Release, *key),
+            *self._releases.revision(view, *key),
             counted.get("recent", 0),
             counted.get("all", 0),
         )
@@ -154,9 +155,9 @@ class Catalogue:
 
     def _make(self, view: View, package: Package) -> PackageSummary:
         assert self._day is not None
-        # The summary is saved with the revision of this view.
-        releases = self._releases.get_exact(view, package.repository, package.name)
-        return _summarize(view, package, releases.all, self._day)
+        key = package.repository, package.name
+        counted = self.downloads.get(view, *key, self._day).by_period()
+        return _summarize(package, self._releases.get(view, *key), counted)
 
     def _update_indexes(
         self, key: Name, before: PackageSummary | None, after: PackageSummary | None
@@ -263,14 +264,10 @@ class Catalogue:
         return sum(one[0] for one in each), sum(one[1] for one in each), sum(one[2] for one in each)
 
 
-def _summarize(
-    view: View, package: Package, releases: list[Release], today: date
-) -> PackageSummary:
-    latest, stable = packages.latest(releases), packages.latest_stable(releases)
-    counted = downloads.of_package(view, package.repository, package.name, today)
+def _summarize(package: Package, found: ReleaseList, counted: dict[str, int]) -> PackageSummary:
+    releases, latest = found.all, found.latest
+    stable = packages.latest_stable([latest] if latest else [])
     newest = heapq.nlargest(PUBLISHED_MAX, releases, key=attrgetter("created_at"))
-    # Comparing is faster than hashing, and most releases repeat their predecessor's requirements.
-    distinct = [next(same) for _, same in groupby(releases, attrgetter("requirements"))]
     listed = PackageSummary(
         repository=package.repository,
         name=package.name,
@@ -285,8 +282,8 @@ def _summarize(
         retired=latest is not None and latest.retirement is not None,
         releases=len(releases),
         docs=any(release.has_docs for release in releases),
-        build_tools=tuple(sorted({tool for release in releases for tool in release.build_tools})),
-        requires=tuple(sorted({name for release in distinct for name in release.required})),
+        build_tools=tuple(sorted(found.build_tools)),
+        requires=tuple(sorted(found.required)),
         recent_downloads=counted.get("recent", 0),
         total_downloads=counted.get("all", 0),
         published=tuple(

@@ -8,7 +8,7 @@ from urllib.parse import quote
 
 from cluster import View
 from hexhub.domain.accounts import organizations
-from hexhub.domain.catalog import advisories, downloads, owners, packages, snippets
+from hexhub.domain.catalog import advisories, owners, packages, snippets
 from hexhub.domain.core import provenance
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.rules import policies
@@ -159,13 +159,13 @@ def docs_archive_url(hub: Hub, release: Release) -> str:
 
 def package_index(hub: Hub, view: View, package: Package, today: date) -> Object:
     """Render a package for a list."""
-    releases = packages.releases(view, package)
+    releases = hub.releases.get(view, package.repository, package.name).all
     return _package(hub, view, package, releases, today, app=None)
 
 
 def package_show(hub: Hub, view: View, package: Package, today: date) -> Object:
     """Render a package with its owners and advisories."""
-    releases = packages.releases(view, package)
+    releases = hub.releases.get(view, package.repository, package.name).all
     latest = packages.latest(releases)
     app = latest.app if latest else None
     return _package(hub, view, package, releases, today, app=app) | {
@@ -224,7 +224,7 @@ def _package(
             for release in releases
             if release.retirement
         },
-        "downloads": downloads.of_package(view, repository, name, today),
+        "downloads": hub.search.packages.downloads.get(view, repository, name, today).by_period(),
     }
 
 

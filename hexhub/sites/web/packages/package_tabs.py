@@ -48,8 +48,11 @@ def _sidebar_context(
     """Return the sidebar context, with downloads for the package or for one version."""
     package, made, today = found.package, release.provenance, call.now.date()
     with call.hub.store.view() as view:
-        version = (release.version,) if of_version else ()
-        counted = downloads.summarize(view, package.repository, package.name, *version, today=today)
+        key = package.repository, package.name
+        if of_version:
+            counted = downloads.summarize(view, *key, release.version, today=today)
+        else:
+            counted = call.hub.search.packages.downloads.get(view, *key, today)
         owned_by = _owners(view, package)
     return {
         "before": found.listed.before(release),
