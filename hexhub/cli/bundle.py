@@ -5,14 +5,25 @@ from __future__ import annotations
 import json
 import tarfile
 import tempfile
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from itertools import chain, groupby
 from pathlib import Path
 from typing import Any
 
 import click
 
-from hexhub.cli.mirror import file_result, format_size, mirror, progress, report_results
-from hexhub.cli.node import Failed, Options, as_json, show
+from hexhub.cli.mirror import (
+    CONCURRENCY,
+    FETCH_TIMEOUT_S,
+    file_result,
+    format_size,
+    mirror,
+    progress,
+    report_results,
+)
+from hexhub.cli.node import Failed, Options, as_json, format_table, show
 from hexhub.cli.transfers import Upload, replacing
 
 FORMAT = 1
@@ -31,16 +42,26 @@ ORDER = ("names", "versions", "packages", "installs", "builds", "tarballs", "doc
 @as_json
 @click.pass_obj
 def mirror_export(options: Options, file: str, as_json: bool) -> None:
-    """Export the cache and its upstream signatures for an air-gapped hub."""
+    """Export the cache and its upstream signatures for an air-gapped hub.
+
+    Cached files are revalidated first. The output lists those that could not be.
+    """
+    refreshed = _refresh(options, _cached_files(options))
     rows = [
         row
-        for row in options.request("GET", "/mirror/kept")
-        if row["path"].partition("/")[0] in ORDER
+        for row in _cached_files(options)
+        if refreshed.get(row["path"], {}).get("status") != "obsolete"
     ]
-    rows.sort(key=_export_order)
+    stale = [
+        {"path": row["path"], "checked_at": row["checked_at"], "why": result["why"]}
+        for row in rows
+        if (result := refreshed.get(row["path"])) and result["status"] == "stale"
+    ]
     manifest = {
         "format": FORMAT,
         "files": rows,
+        "stale": stale,
+        "removed": options.request("GET", "/mirror/removed"),
     }
     target = Path(file)
     try:
@@ -55,8 +76,40 @@ def mirror_export(options: Options, file: str, as_json: bool) -> None:
     except OSError as error:
         raise Failed(f"{file}: {error.strerror or error}") from None
     size = sum(row["size"] for row in rows)
-    value = {"files": len(rows), "bytes": size}
-    show(value, as_json, f"Exported {len(rows)} files ({format_size(size)}) to {file}")
+    text = f"Exported {len(rows)} files ({format_size(size)}) to {file}"
+    if stale:
+        text = f"{_describe_stale(stale)}\n{text}"
+    show({"files": len(rows), "bytes": size, "stale": stale}, as_json, text)
+
+
+def _cached_files(options: Options) -> list[dict[str, Any]]:
+    rows = options.request("GET", "/mirror/kept")
+    return sorted((row for row in rows if _kind(row) in ORDER), key=_export_order)
+
+
+def _refresh(options: Options, rows: list[dict[str, Any]]) -> dict[str, dict[str, str]]:
+    """Revalidate the files that can change, and return the results by path."""
+
+    def refresh(row: dict[str, Any]) -> Any:
+        body = {"path": row["path"]}
+        return options.request("POST", "/mirror/refresh", body=body, timeout_s=FETCH_TIMEOUT_S)
+
+    rows = [row for row in rows if _kind(row) != "tarballs"]
+    with ThreadPoolExecutor(CONCURRENCY) as pool:
+        # Lists precede the files that they describe, so they are never the newer evidence.
+        groups = groupby(rows, key=lambda row: _export_order(row)[:3])
+        results = chain.from_iterable(pool.map(refresh, list(group)) for _, group in groups)
+        return {each["path"]: each for each in progress(results, len(rows), "Revalidating")}
+
+
+def _describe_stale(stale: list[dict[str, Any]]) -> str:
+    rows = [(row["path"], row["checked_at"][:16], row["why"]) for row in stale]
+    table = format_table(rows, ("STALE FILE", "LAST VALIDATED", "REASON"))
+    return f"{table}\n\n{len(stale)} files may lack recent advisories, retirements and removals"
+
+
+def _kind(row: Mapping[str, Any]) -> str:
+    return str(row["path"]).partition("/")[0]
 
 
 def _export_order(row: Mapping[str, Any]) -> tuple[int, bool, int, str]:
@@ -86,34 +139,87 @@ def _write(bundle: tarfile.TarFile, name: str, chunks: Iterable[bytes], folder: 
 def mirror_import(options: Options, file: str, as_json: bool) -> None:
     """Import a mirror export from another hub.
 
-    Each file is verified like a download from the upstream.
+    Each file is verified like a download from the upstream. A cached file that was validated more
+    recently is retained, and upstream removals are applied.
     """
     try:
         with tarfile.open(file, "r:") as bundle:
             entries = {entry.name: entry for entry in bundle}
-            rows = _read_manifest(_open_member(bundle, entries.get(MANIFEST), MANIFEST_SIZE_MAX))
-            results = []
+            manifest = _read_manifest(
+                _open_member(bundle, entries.get(MANIFEST), MANIFEST_SIZE_MAX)
+            )
+            # Retained tarballs are not imported: no signed file has their checksums.
+            rows = [row for row in manifest.files if not row.get("removed_at")]
+            results, superseded = [], set[str]()
             for row in progress(rows, len(rows), "Importing"):
                 data = _open_member(bundle, entries.get(FILES + row["path"]), FILE_SIZE_MAX)
-                results.append(_import_file(options, row, data))
+                subject = _checksum_subject(row["path"])
+                results.append(_import_file(options, row, data, subject in superseded))
+                if results[-1]["status"] in ("superseded", "removed"):
+                    superseded |= _subjects_listed_in(row["path"])
     except (tarfile.TarError, OSError, EOFError) as error:
         raise Failed(f"{file}: not a mirror export: {error}", 2) from None
+    results += [_import_removal(options, *each) for each in manifest.removals]
+    if manifest.stale:
+        click.echo(
+            f"hexhub: {manifest.stale} files were stale when they were exported, and may lack "
+            "recent advisories, retirements and removals",
+            err=True,
+        )
     report_results(results, as_json)
 
 
-def _read_manifest(data: Upload | None) -> list[dict[str, Any]]:
+def _checksum_subject(path: str) -> str:
+    """Name the group of files whose checksums are in the same list as this file's."""
+    if path.startswith("tarballs/"):
+        return path.partition("-")[0]
+    if path.startswith("builds/") and not path.endswith("/builds.txt"):
+        return path.rpartition("/")[0]
+    return "installs" if path.startswith("installs/") and path.count("/") > 1 else ""
+
+
+def _subjects_listed_in(path: str) -> set[str]:
+    """Return the `_checksum_subject` that a file has the checksums of, if any."""
+    if path.startswith("packages/"):
+        return {path.replace("packages/", "tarballs/", 1)}
+    return {path.rpartition("/")[0]} if path.endswith(("/builds.txt", ".csv")) else set()
+
+
+@dataclass(frozen=True, slots=True)
+class Manifest:
+    """An export's files in import order, its removals (name, version, time) and stale count."""
+
+    files: list[dict[str, Any]]
+    removals: list[tuple[str, str, str]]
+    stale: int
+
+
+def _read_manifest(data: Upload | None) -> Manifest:
     try:
         manifest = json.loads(b"".join(data or ()))
         rows = manifest["files"]
         number = manifest["format"]
         known = all(isinstance(row["path"], str) and row["fetched_at"] for row in rows)
+        # Before 0.4.0, only retained tarballs recorded a removal.
+        removals = {
+            tuple(
+                row["path"].removeprefix("tarballs/").removesuffix(".tar").partition("-")[::2]
+            ): at
+            for row in (rows if known else ())
+            if (at := row.get("removed_at"))
+        }
+        removals |= {
+            (row["name"], row["version"]): row["at"] for row in manifest.get("removed", ())
+        }
+        stale = len(manifest.get("stale", ()))
     except (ValueError, TypeError, KeyError, RecursionError):
         raise Failed("not a mirror export: the manifest is missing or invalid", 2) from None
     if number not in range(1, FORMAT + 1):
         raise Failed(f"unsupported export format {number} (supported: {FORMAT}); upgrade HexHub", 2)
     if not known:
         raise Failed("not a mirror export: a manifest entry is incomplete", 2)
-    return sorted(rows, key=_export_order)
+    removed = [(name, version, at) for (name, version), at in removals.items()]
+    return Manifest(sorted(rows, key=_export_order), removed, stale)
 
 
 def _open_member(
@@ -126,15 +232,45 @@ def _open_member(
     return Upload(file, entry.size) if file is not None else None
 
 
-def _import_file(options: Options, row: dict[str, Any], data: Upload | None) -> dict[str, Any]:
+def _import_file(
+    options: Options, row: dict[str, Any], data: Upload | None, superseded: bool
+) -> dict[str, Any]:
     path = row["path"]
     if data is None:
         return file_result(path, "failed", "missing from the export")
     query = {"path": path, "at": str(row.get("checked_at") or row["fetched_at"])}
     if isinstance(row.get("etag"), str):
         query["etag"] = row["etag"]
+    if superseded:
+        query["superseded"] = "true"
+
+    def upload() -> Any:
+        # The hub compares new lists with every cached package before it responds.
+        headers = {"Content-Length": str(len(data))}
+        with options.open(
+            "POST",
+            "/mirror/bring",
+            query=query,
+            content=data,
+            headers=headers,
+            timeout_s=FETCH_TIMEOUT_S,
+        ) as response:
+            return response.json()
+
+    return _result_of(path, upload)
+
+
+def _import_removal(options: Options, name: str, version: str, at: str) -> dict[str, Any]:
+    body = {"name": name, "version": version, "at": at}
+    return _result_of(
+        f"tarballs/{name}-{version}.tar",
+        lambda: options.request("POST", "/mirror/removed", body=body),
+    )
+
+
+def _result_of(path: str, send: Callable[[], Any]) -> dict[str, Any]:
     try:
-        found: dict[str, Any] = options.upload("/mirror/bring", query, data)
+        found: dict[str, Any] = send()
     except Failed as error:
         if error.aborts_batch:
             raise

@@ -57,7 +57,7 @@ EXAMPLE_ARGUMENTS: dict[str, tuple[str, ...]] = {
     "logout": ("https://hub.example.com",),
     "man": ("| man -l -",),
     "mcp": ("--hub https://hub.example.com",),
-    "mirror add": ("--lock mix.lock --with-docs",),
+    "mirror add": ("--lock mix.lock --with-docs", "rebar3_hex 'plug@~> 1.16'"),
     "mirror evict": ("plug", "--quota 10000000000 --dry-run"),
     "mirror export": ("mirror.tar",),
     "network block": ("203.0.113.0/24 --reason 'Abusive crawler'",),

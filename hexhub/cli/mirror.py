@@ -21,6 +21,8 @@ from hexhub.formats.lockfile import LockedRelease
 from hexhub.schema import PUBLIC
 
 CONCURRENCY = 8
+FETCH_TIMEOUT_S = 900.0
+"""Outlasts the hub's own timeouts and retries for a download."""
 
 
 @click.group("mirror", cls=CommandGroup)
@@ -29,21 +31,45 @@ def mirror() -> None:
 
 
 @mirror.command("add")
+@click.argument("packages", nargs=-1, metavar="[NAME[@REQUIREMENT]]...")
 @click.option(
     "--lock",
     "locks",
     multiple=True,
-    required=True,
     type=click.Path(exists=True, dir_okay=False),
     help="A mix.lock, rebar.lock or manifest.toml. Repeatable.",
 )
 @click.option("--with-docs", is_flag=True, help="Fetch documentation too.")
 @as_json
 @click.pass_obj
-def mirror_add(options: Options, locks: tuple[str, ...], with_docs: bool, as_json: bool) -> None:
-    """Prefetch the releases in one or more lock files."""
+def mirror_add(
+    options: Options,
+    packages: tuple[str, ...],
+    locks: tuple[str, ...],
+    with_docs: bool,
+    as_json: bool,
+) -> None:
+    """Prefetch packages with their dependencies, or the releases in lock files."""
+    if not packages and not locks:
+        raise Failed("specify a package name or --lock", 2)
     wanted, results = _locked_releases(locks)
-    results += options.request("POST", "/mirror/lists")
+    results += options.request("POST", "/mirror/lists", timeout_s=FETCH_TIMEOUT_S)
+    known = {(each.name, each.version) for each in wanted}
+    for package in packages:
+        name, _, requirement = package.partition("@")
+        body = {"name": name, "requirement": requirement or None}
+        try:
+            resolved = options.request(
+                "POST", "/mirror/resolve", body=body, timeout_s=FETCH_TIMEOUT_S
+            )
+        except Failed as error:
+            if error.aborts_batch:
+                raise
+            results.append(file_result(package, "failed", str(error)))
+            continue
+        new = {(each["name"], each["version"]) for each in resolved} - known
+        wanted += [LockedRelease(*each) for each in sorted(new)]
+        known |= new
 
     def fetch(each: LockedRelease) -> list[dict[str, Any]]:
         body = {
@@ -54,7 +80,7 @@ def mirror_add(options: Options, locks: tuple[str, ...], with_docs: bool, as_jso
         }
         try:
             found: list[dict[str, Any]] = options.request(
-                "POST", "/mirror/fetch", body=body, timeout_s=120
+                "POST", "/mirror/fetch", body=body, timeout_s=FETCH_TIMEOUT_S
             )
         except Failed as error:
             if error.aborts_batch:
@@ -64,7 +90,8 @@ def mirror_add(options: Options, locks: tuple[str, ...], with_docs: bool, as_jso
 
     with ThreadPoolExecutor(CONCURRENCY) as pool:
         for found in progress(pool.map(fetch, wanted), len(wanted), "Fetching"):
-            results += found
+            seen = {row["path"] for row in results}  # releases share registry entries
+            results += [row for row in found if row["path"] not in seen]
     report_results(results, as_json)
 
 

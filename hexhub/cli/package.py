@@ -7,6 +7,12 @@ import click
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, quote_segment, show
 
+STATES = {
+    "hosted": "hosted",
+    "withheld": "deleted; the upstream package is withheld",
+    "served": "deleted; the upstream package is served",
+}
+
 
 @click.group("package", cls=CommandGroup)
 def package() -> None:
@@ -67,8 +73,11 @@ def package_allowed(options: Options, as_json: bool) -> None:
 def package_clashes(options: Options, as_json: bool) -> None:
     """List hosted packages whose names exist upstream or are not checked yet."""
     value = options.request("GET", "/names/clashes")
-    rows = [(f"{row['repository']}/{row['name']}", row["clash"]) for row in value]
-    show(value, as_json, format_table(rows, ("NAME", "UPSTREAM")))
+    rows = [
+        (f"{row['repository']}/{row['name']}", row["clash"], STATES[row.get("state", "hosted")])
+        for row in value
+    ]
+    show(value, as_json, format_table(rows, ("NAME", "UPSTREAM", "STATE")))
 
 
 @package.command("reserve")

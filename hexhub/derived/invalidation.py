@@ -19,6 +19,7 @@ from hexhub.schema import (
     PUBLIC,
     Advisory,
     AllowedName,
+    FormerName,
     Key,
     KnownNetwork,
     Membership,
@@ -44,7 +45,7 @@ Topic: TypeAlias = tuple[str, str]
 
 PACKAGE_TABLES: frozenset[type[Record]] = frozenset({Package, Release, Owner, Publisher})
 GLOBAL_TABLES: frozenset[type[Record]] = frozenset(
-    {Advisory, AllowedName, Organization, ReservedName, Rule, Setting, User}
+    {Advisory, AllowedName, FormerName, Organization, ReservedName, Rule, Setting, User}
 )
 """Tables that rarely change but can affect any response. Unlisted tables invalidate nothing."""
 PER_ROW_TABLES: frozenset[type[Record]] = frozenset({Key, Membership, Session, Token})

@@ -98,6 +98,9 @@ ROUTES = {
     "POST /mirror/verify": Behavior(Scope.NODE_STATE, idempotent=True),
     "POST /mirror/evict": Behavior(Scope.NODE_STATE),
     "POST /mirror/fetch": Behavior(idempotent=True),
+    "POST /mirror/refresh": Behavior(Scope.NODE_STATE, idempotent=True),
+    "POST /mirror/removed": Behavior(Scope.NODE_STATE, idempotent=True),
+    "POST /mirror/resolve": Behavior(idempotent=True),
     "POST /mirror/lists": Behavior(idempotent=True),
 }
 

@@ -37,6 +37,7 @@ _ABBREVIATIONS = {  # applied in order
     "european union public": "eupl",
     "server side public": "sspl",
     "business source": "busl",
+    "functional source": "fsl",
     "common development and distribution": "cddl",
     "creative commons": "cc",
     "cc attribution": "cc by",
@@ -140,6 +141,14 @@ def _spellings() -> dict[str, str]:
         "cddl": "CDDL-1.0",
     }
     found |= dict.fromkeys(("apache 2", "asl 2", "apl 2", "al 2", "aslv 2"), "Apache-2.0")
+    # The Functional Source License restricts use. Its ID names the license that applies later.
+    found |= {
+        "fsl": "FSL-1.1-ALv2",
+        "fsl 1.1 apache": "FSL-1.1-ALv2",
+        "fsl 1.1 apache 2": "FSL-1.1-ALv2",
+        "fsl 1 apache 2": "LicenseRef-scancode-fsl-1.0-apache-2.0",
+        "fsl 1 mit": "LicenseRef-scancode-fsl-1.0-mit",
+    }
     bsd: tuple[tuple[tuple[str, ...], str], ...] = (
         (("2", "simplified", "freebsd", "2 simplified"), "BSD-2-Clause"),
         (("3", "new", "modified", "revised", "3 new"), "BSD-3-Clause"),

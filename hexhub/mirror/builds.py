@@ -1,17 +1,23 @@
 """Mirrors `builds/`: hex.pm's Elixir and OTP builds, used by setup-beam and version managers.
 
 Each folder has a list with the SHA-256 of every build. Branch builds are replaced daily under the
-same name, so each request compares the cached build with the list.
+same name, so each request compares the cached build with the list. Old builds have no checksum
+there, and are only checked to be complete archives.
 """
 
 from __future__ import annotations
 
 import asyncio
+import gzip
+import io
 import re
+import zipfile
+import zlib
 from datetime import timedelta
 from functools import lru_cache
 
 from hexhub.errors import BadUpstreamResponse, NotFound
+from hexhub.mirror import verification
 from hexhub.mirror.file_cache import CachePolicy, CacheResult
 from hexhub.mirror.upstream import Fetched
 from hexhub.mirror.verified_files import VerifiedFiles
@@ -26,6 +32,7 @@ _LINE = re.compile(r"[A-Za-z0-9][^\s<>]*\s+[0-9a-f]{7,64}(?:\s|$)")
 _SUM = re.compile("[0-9a-f]{64}")
 LIST_SIZE_MAX = 4 * 1024 * 1024
 BUILD_SIZE_MAX = 512 * 1024 * 1024
+UNPACKED_SIZE_MAX = 4 * BUILD_SIZE_MAX
 BUILD_WAIT_S = 300.0
 """Longer than for packages, because an OTP build is about 100 MB."""
 HOUR = timedelta(hours=1)
@@ -38,7 +45,7 @@ async def get(files: VerifiedFiles, file: str) -> CacheResult:
         return await files.cache.get(path, LISTS)
     wanted = await _listed_checksum(files, file)
     row = files.index.get(path)
-    if row is not None and row.checksum != wanted:
+    if row is not None and wanted not in (None, row.checksum):
         files.cache.evict(path)
     return await files.cache.get(path, _build_policy(wanted))
 
@@ -46,6 +53,11 @@ async def get(files: VerifiedFiles, file: str) -> CacheResult:
 async def cache_policy(files: VerifiedFiles, file: str) -> CachePolicy:
     """Return the cache policy of a file under `builds/`. Raises NotFound, BadUpstreamResponse."""
     return LISTS if _name(file) == LIST else _build_policy(await _listed_checksum(files, file))
+
+
+def is_list(file: str) -> bool:
+    """Whether a file under `builds/` is a list of builds."""
+    return file.endswith(f"/{LIST}")
 
 
 def _name(file: str) -> str:
@@ -56,8 +68,10 @@ def _name(file: str) -> str:
     return match["name"]
 
 
-def _build_policy(wanted: bytes) -> CachePolicy:
-    """Return a cache policy that requires this SHA-256."""
+def _build_policy(wanted: bytes | None) -> CachePolicy:
+    """Return a cache policy that requires this SHA-256, if the list has one."""
+    if wanted is None:
+        return WITHOUT_CHECKSUM
 
     async def verify(path: str, fetched: Fetched, old: CachedFile | None) -> None:
         if fetched.checksum != wanted:
@@ -68,7 +82,7 @@ def _build_policy(wanted: bytes) -> CachePolicy:
     )
 
 
-async def _listed_checksum(files: VerifiedFiles, file: str) -> bytes:
+async def _listed_checksum(files: VerifiedFiles, file: str) -> bytes | None:
     """Look up a build's SHA-256 in its folder's list. Raises NotFound, BadUpstreamResponse."""
     folder, _, name = file.rpartition("/")
     listed = await files.cache.get(f"builds/{folder}/{LIST}", LISTS)
@@ -77,9 +91,31 @@ async def _listed_checksum(files: VerifiedFiles, file: str) -> bytes:
     found = sums.get(name.removesuffix(ENDINGS[0]).removesuffix(ENDINGS[1]))
     if found is None:
         raise NotFound
-    if not _SUM.fullmatch(found):
-        raise BadUpstreamResponse(f"builds/{file}: the build list has no checksum for this file")
-    return bytes.fromhex(found)
+    if found and not _SUM.fullmatch(found):
+        raise BadUpstreamResponse(f"builds/{file}: its checksum in the build list is malformed")
+    return bytes.fromhex(found) or None
+
+
+async def _verify_archive(path: str, fetched: Fetched, old: CachedFile | None) -> None:
+    """Reject a truncated download or a captive portal's page."""
+    if not await asyncio.to_thread(_is_complete_archive, path, fetched):
+        raise BadUpstreamResponse(f"{path}: not a complete archive")
+
+
+def _is_complete_archive(path: str, fetched: Fetched) -> bool:
+    held = fetched.held
+    spooled = None if isinstance(held, bytes) or held.data is not None else held.path
+    with spooled.open("rb") if spooled else io.BytesIO(fetched.read()) as file:
+        if path.endswith(".zip"):
+            return zipfile.is_zipfile(file)  # the directory is at the end of the file
+        try:
+            with gzip.GzipFile(fileobj=file) as archive:
+                while archive.read(verification.PIECE):
+                    if archive.tell() > UNPACKED_SIZE_MAX:
+                        return False
+                return archive.tell() > 0
+        except (gzip.BadGzipFile, EOFError, zlib.error):
+            return False
 
 
 async def _verify_list(path: str, fetched: Fetched, old: CachedFile | None) -> None:
@@ -104,4 +140,12 @@ def _parse_checksums(body: bytes) -> dict[str, str]:
 
 LISTS = CachePolicy(
     site="builds", size_max=LIST_SIZE_MAX, verify=_verify_list, fresh=HOUR, stale=HOUR
+)
+WITHOUT_CHECKSUM = CachePolicy(
+    site="builds",
+    size_max=BUILD_SIZE_MAX,
+    verify=_verify_archive,
+    fresh=timedelta(days=1),  # only revalidation can reveal a replacement
+    stale=timedelta(days=1),
+    wait_s=BUILD_WAIT_S,
 )

@@ -49,6 +49,11 @@ class CacheIndex:
         """Called with the path of each file that is added, replaced or removed."""
         store.subscribe(self._changed)
 
+    @property
+    def store(self) -> Store:
+        """The store that holds the index."""
+        return self._store
+
     async def load_removed(self) -> None:
         """Load the paths marked as removed, once per start or snapshot restore."""
         if self._surveyed:

@@ -124,6 +124,11 @@ class FileCache:
         """Responses by state."""
 
     @property
+    def upstream_name(self) -> str:
+        """The name of the upstream whose files are cached."""
+        return self._upstream.name
+
+    @property
     def under_way(self) -> int:
         """Number of files being fetched or stored, including queued ones."""
         return len(self._tasks)
@@ -527,6 +532,10 @@ class FileCache:
         self._absent.pop(path, None)
         self._failed.pop(path, None)
         self._copies.drop(path)
+
+    def is_fetching(self, path: str) -> bool:
+        """Whether a file is being downloaded or revalidated."""
+        return path in self._fetches
 
     def clear_failure(self, path: str) -> None:
         """Clear a cached failure so that the next request retries."""

@@ -10,7 +10,10 @@ import base64
 import binascii
 import hashlib
 import re
+from contextlib import suppress
 from datetime import timedelta
+
+from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, NotFound, Unavailable
 from hexhub.mirror.file_cache import CachePolicy, CacheResult
@@ -29,21 +32,49 @@ LIST_SIZE_MAX = 4 * 1024 * 1024
 BUILD_SIZE_MAX = 64 * 1024 * 1024
 HOUR = timedelta(hours=1)
 
+_known_digests: LRUCache[bytes, str] = LRUCache(1000)
+"""SHA-512 by SHA-256, which is the same for every mirror."""
+
 
 async def get(files: VerifiedFiles, file: str) -> CacheResult:
     """Return a file under `installs/`. Raises NotFound for an unlisted build."""
-    name = file.removesuffix(".signed")
-    if name in OLD_LISTS or name in NEW_LISTS:
-        return await _list(files, name, file)
-    return await files.cache.get(f"installs/{file}", await cache_policy(files, file))
+    if is_list(file):
+        return await _list(files, file.removesuffix(".signed"), file)
+    path, (policy, wanted) = f"installs/{file}", await _build_policy(files, file)
+    # The upstream rebuilds installers under the same name.
+    row = files.index.get(path)
+    if row is not None:
+        with suppress(Unavailable):  # the cache replaces a lost object
+            if await _digest(files, row) not in wanted and files.index.get(path) == row:
+                files.cache.evict(path)
+    return await files.cache.get(path, policy)
+
+
+def is_list(file: str) -> bool:
+    """Whether a file under `installs/` is a list of builds or its signature."""
+    return file.removesuffix(".signed") in (*OLD_LISTS, *NEW_LISTS)
+
+
+async def _digest(files: VerifiedFiles, row: CachedFile) -> str:
+    """Return the SHA-512 of a cached build. Raises Unavailable."""
+    digest = _known_digests.get(row.checksum)
+    if digest is None:
+        body = await files.read(row)
+        digest = await files.on_thread(lambda: hashlib.sha512(body).hexdigest())
+        _known_digests[row.checksum] = digest
+    return digest
 
 
 async def cache_policy(files: VerifiedFiles, file: str) -> CachePolicy:
     """Return the cache policy of a file under `installs/`. Raises NotFound."""
-    name = file.removesuffix(".signed")
-    if name in OLD_LISTS or name in NEW_LISTS:
-        rows, signature = _list_policies(name)
-        return rows if name == file else signature
+    if is_list(file):
+        rows, signature = _list_policies(file.removesuffix(".signed"))
+        return signature if file.endswith(".signed") else rows
+    return (await _build_policy(files, file))[0]
+
+
+async def _build_policy(files: VerifiedFiles, file: str) -> tuple[CachePolicy, set[str]]:
+    """Return the cache policy of a build and its listed SHA-512 checksums. Raises NotFound."""
     match = BUILD.fullmatch(file)
     if match is None:
         raise NotFound
@@ -57,7 +88,7 @@ async def cache_policy(files: VerifiedFiles, file: str) -> CachePolicy:
             raise BadUpstreamResponse(f"{path}: checksum does not match the build list")
 
     site: Site = "builds" if match["otp"] else "repo"
-    return CachePolicy(site=site, size_max=BUILD_SIZE_MAX, verify=verify, fresh=None)
+    return CachePolicy(site=site, size_max=BUILD_SIZE_MAX, verify=verify, fresh=None), wanted
 
 
 def _list_policies(name: str) -> tuple[CachePolicy, CachePolicy]:

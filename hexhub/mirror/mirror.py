@@ -13,28 +13,28 @@ from collections.abc import Callable, Iterable, Set
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, TypeVar
 
-import msgspec
-import structlog
-from cachetools import LRUCache
-
 from cluster import Change, Record
 from hexhub.derived.active_rules import ActiveRules
 from hexhub.domain.operations import cached_files
 from hexhub.domain.rules import upstream_names
 from hexhub.domain.rules.release_rules import RuleSet
-from hexhub.errors import BadUpstreamResponse, HubError, NotFound
+from hexhub.errors import BadUpstreamResponse, NotFound
 from hexhub.formats import registry as wire, resource_path
 from hexhub.mirror import builds, installs
+from hexhub.mirror.cache_import import CacheImport
 from hexhub.mirror.cache_index import CacheIndex
 from hexhub.mirror.fetch_coordinator import ValidatedFile
 from hexhub.mirror.file_cache import CachePolicy, CacheResult, FileCache
 from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.list_poller import ListPoller
 from hexhub.mirror.package_refresher import PackageRefresher
-from hexhub.mirror.upstream import Fetched, Upstream
+from hexhub.mirror.private_names import PrivateNames
+from hexhub.mirror.release_status import ReleaseStatuses
+from hexhub.mirror.search import UpstreamSearch
+from hexhub.mirror.upstream import Upstream
 from hexhub.mirror.upstream_licenses import UpstreamLicenses
-from hexhub.mirror.verified_files import DOCUMENT_SIZE_MAX, VerifiedFiles, checksum_of
-from hexhub.schema import PUBLIC, AllowedName, CachedFile, Organization, Package, ReservedName
+from hexhub.mirror.verified_files import VerifiedFiles, checksum_of
+from hexhub.schema import PUBLIC, AllowedName, CachedFile, FormerName, Package, ReservedName
 from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
@@ -48,9 +48,7 @@ T = TypeVar("T")
 
 UPKEEP_EVERY_S = 60.0
 ROWS_AT_ONCE = 200
-SEARCHES_MAX = 200
-SEARCH_FRESH = timedelta(seconds=60)
-NAMES: tuple[type[Record], ...] = (Package, ReservedName, AllowedName)
+NAMES: tuple[type[Record], ...] = (Package, FormerName, ReservedName, AllowedName)
 """Tables that determine which names are withheld."""
 PACKAGE_NAME = re.compile(rf"[A-Za-z][A-Za-z0-9_]{{0,{resource_path.NAME_MAX - 1}}}")
 """Valid upstream package names. hex.pm used to allow uppercase letters."""
@@ -85,9 +83,10 @@ class Mirror:
         self.active_rules = active_rules
         self.quota = quota
         self._store = store
-        self._searches: LRUCache[str, tuple[datetime, list[dict[str, object]]]] = LRUCache(
-            SEARCHES_MAX
-        )
+        self.names = PrivateNames(self, store)
+        self.search = UpstreamSearch(self)
+        self.releases = ReleaseStatuses(self)
+        self.imports = CacheImport(self)
         self._own_names: set[str] | None = None
         self._preferred: tuple[int, frozenset[str]] | None = None
         self.names_changes = 0
@@ -232,90 +231,6 @@ class Mirror:
         """A file below `installs/`: a list of builds, its signature, or a build."""
         return await installs.get(self.verified, file)
 
-    async def leaks_private_name(self, text: str) -> bool:
-        """Whether forwarding a search would leak a hosted package name or an organization name.
-
-        Substrings of hosted names count, unless they also occur in an upstream name.
-        """
-        text = text.lower()
-        words = set(re.findall("[a-z0-9_]+", text))
-        with self._store.view() as view:
-            if any(upstream_names.is_withheld(view, word) for word in words):
-                return True
-            named = [row.name for row in view.scan(Organization) if _mentions(text, row.name)]
-        parts = [word for word in words if any(word in name for name in self.own_names)]
-        if not named and not parts:
-            return False
-        for newer_than in (None, self.now()):  # revalidate, as the package may be new upstream
-            try:
-                copy = await self.mirrored.get(
-                    "names", self.verified.listing, newer_than=newer_than
-                )
-                theirs = await self.verified.read_list(copy.row)
-            except (HubError, TimeoutError):
-                return True
-            if all(name in theirs for name in named) and all(
-                any(part in name for name in theirs) for part in parts
-            ):
-                return False
-        return True
-
-    async def search(self, query: str) -> list[dict[str, object]]:
-        """Search the upstream API with a query string, omitting withheld names."""
-        known = self._searches.get(query)
-        if known is None or known[0] <= self.now():
-            async with asyncio.timeout(self.upstream.settings.wait_s):
-                known = (self.now() + SEARCH_FRESH, await self._search(query))
-            self._searches[query] = known
-        names = [str(package.get("name")) for package in known[1]]
-        with self._store.view() as view:
-            hidden = upstream_names.withheld_among(view, names, self.own_names)
-        return [each for each in known[1] if str(each.get("name")) not in hidden]
-
-    async def _search(self, query: str) -> list[dict[str, object]]:
-
-        async def take(fetched: Fetched) -> list[dict[str, object]]:
-            body = await self.verified.on_thread(fetched.read)
-            try:
-                return msgspec.json.decode(body, type=list[dict[str, object]])
-            except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
-                raise BadUpstreamResponse(
-                    "the upstream search result is not a list of packages"
-                ) from None
-
-        found = await self.upstream.fetch(
-            "api",
-            f"packages?{query}",
-            take,
-            size_max=DOCUMENT_SIZE_MAX,
-            accept="application/json",
-        )
-        return [package for package in found or () if isinstance(package.get("name"), str)]
-
-    async def may_have_package(self, name: str) -> bool:
-        """Whether a package may exist upstream, using `names` so that the name is never sent.
-
-        True if the upstream has no valid list. A stale list is authoritative only in offline mode,
-        because otherwise a missing package may simply be new.
-        """
-        self.require_public_name(name)
-        if self.copies.get("names") is None and self._has_documents(name):
-            return True  # without a list, the lookup would fail during an outage
-        try:
-            copy, entries = await self.entries("names")
-            return name in entries or (copy.failed and not self.upstream.settings.offline)
-        except (NotFound, BadUpstreamResponse):
-            return True
-
-    def _has_documents(self, name: str) -> bool:
-        """Whether an API response about a package or one of its releases is cached."""
-        path = f"api/packages/{name}"
-        with self._store.view() as view:
-            below = next(self.copies.scan(view, f"{path}/"), None)
-        return self.copies.get(path) is not None or (
-            below is not None and below.path.startswith(f"{path}/")
-        )
-
     async def cache_policy(self, path: str) -> CachePolicy:
         """Return the cache policy of a path. Raises NotFound if the path is not mirrored."""
         if path.startswith("installs/"):
@@ -356,54 +271,6 @@ class Mirror:
         await self.mirrored.repair(path, kind, path.removeprefix("api/"))
         await self.copies.flush()
 
-    # Private names
-
-    async def check_collision(self, name: str) -> str:
-        """Check the upstream's `names` for a collision: `exists`, `none` or `unchecked`."""
-        try:
-            async with asyncio.timeout(self.upstream.settings.wait_s):
-                _, entries = await self.entries("names")
-        except (TimeoutError, HubError):
-            return "unchecked"
-        return "exists" if name in entries else "none"
-
-    async def missing_names(self, names: set[str]) -> frozenset[str]:
-        """Return the names that are absent upstream or withheld; empty if the lookup fails."""
-        if not names:
-            return frozenset()
-        try:
-            async with asyncio.timeout(self.upstream.settings.wait_s):
-                _, entries = await self.entries("names")
-        except (TimeoutError, HubError):
-            return frozenset()
-        with self._store.view() as view:
-            hidden = upstream_names.withheld_among(view, names, self.own_names)
-        return frozenset(name for name in names if name not in entries or name in hidden)
-
-    async def check_names(self) -> None:
-        """Record and log new collisions between hosted and upstream package names."""
-        if not self.own_names:
-            return
-        try:
-            _, entries = await self.entries("names")
-        except HubError:
-            return
-        with self._store.view() as view:
-            mine = upstream_names.list_unchecked(view)
-            for name in entries.keys() & self.own_names:
-                mine += [each for each in view.find(Package, "name", name) if each.clash == "none"]
-        for package in mine:
-            clash = "exists" if package.name in entries else "none"
-            await self._store.transact(
-                upstream_names.record_clash, package.repository, package.name, clash
-            )
-            if clash == "exists":
-                structlog.get_logger().warning(
-                    "hosted package name also exists upstream",
-                    repository=package.repository,
-                    package=package.name,
-                )
-
     # Maintenance
 
     async def files_to_evict(self, quota: int) -> list[CachedFile]:
@@ -423,11 +290,16 @@ class Mirror:
     def tasks(self) -> Iterable[Task]:
         """Return the tasks that follow the upstream, check name collisions and enforce the quota."""
         interval_s = UPKEEP_EVERY_S * random.uniform(0.8, 1.2)  # members do not run in step
-        yield Task("mirror_survey", self.copies.load_removed, interval_s, initial_delay_s=0)
+        yield Task("mirror_survey", self._survey, interval_s, initial_delay_s=0)
         yield self.poller.task()
         yield self.refresher.task()
-        yield Task("mirror_names", self.check_names, interval_s)
+        yield Task("mirror_names", self.names.check_names, interval_s)
         yield Task("mirror_quota", self._enforce_quota, interval_s)
+
+    async def _survey(self) -> None:
+        await self.copies.load_removed()
+        await self.verified.removals.flush()
+        await self.names.backfill()
 
     async def _enforce_quota(self) -> None:
         if self.quota:
@@ -443,8 +315,3 @@ class Mirror:
 
 def _has(package: wire.RegistryPackage, version: str) -> bool:
     return any(release.version == version for release in package.releases)
-
-
-def _mentions(text: str, organization: str) -> bool:
-    """Whether a lower-case text contains this name, alone or separated by a `_`."""
-    return re.search(rf"(?<![a-z0-9]){re.escape(organization)}(?![a-z0-9])", text) is not None

@@ -123,6 +123,10 @@ class Fetched:
         return self.held if isinstance(self.held, bytes) else self.held.read()
 
 
+class AccessDenied(NotFound):
+    """A 403: a missing file in an object store, or a refusal by the upstream or a web filter."""
+
+
 class _Failed(Exception):
     """A retryable failure. `connecting` is true if no connection was established."""
 
@@ -359,7 +363,7 @@ class Upstream:
         if status == 200:
             return
         if status in GONE:
-            raise NotFound
+            raise AccessDenied if status == 403 else NotFound
         if status == 401:
             given = "rejected" if self.settings.auth_key else "requires authentication: set"
             raise BadUpstreamResponse(f"the upstream {given} UPSTREAM_AUTH_KEY")

@@ -1,4 +1,4 @@
-"""Detects releases removed upstream, unlists them, and marks their cached tarballs.
+"""Detects releases removed upstream, records them, and marks their cached tarballs.
 
 hex.pm removes releases and packages of any age, mainly malware. A missing release can also mean a
 replayed old file or an object store permission error, so the signed lists must confirm each
@@ -7,54 +7,160 @@ removal. Tarballs are retained because lock files refer to them.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable
+import asyncio
+from collections.abc import Iterable, Set
+from contextlib import suppress
 from datetime import datetime, timedelta
+from itertools import islice
 from typing import TYPE_CHECKING
 
 import msgspec
 import structlog
 
-from hexhub.errors import BadUpstreamResponse, HubError
+from cluster import ClusterError
+from hexhub.domain.operations import cached_files
+from hexhub.errors import HubError, Unreachable
 from hexhub.formats import registry as wire
-from hexhub.schema import PUBLIC, CachedFile
+from hexhub.schema import CachedFile, UpstreamRemoval
 
 if TYPE_CHECKING:
-    from hexhub.mirror.cache_index import CacheIndex
-    from hexhub.mirror.file_cache import FileCache
+    from hexhub.mirror.verified_files import VerifiedFiles
 
 LIST_MAX_AGE = timedelta(seconds=5)
 """Lists validated within this time are not fetched again."""
+WRITE_WAIT_S = 1.0
+"""How long a fetch waits for a removal to be replicated. A background task retries the write."""
+BATCH_MAX = 200
 
 
 class UpstreamRemovals:
-    def __init__(
-        self,
-        copies: CacheIndex,
-        mirrored: FileCache,
-        read_package: Callable[[CachedFile], Awaitable[wire.RegistryPackage]],
-        fetch_list: Callable[[str, datetime], Awaitable[dict[str, bytes]]],
-    ) -> None:
-        self._copies = copies
-        self._mirrored = mirrored
-        self._read_package = read_package
-        self._fetch_list = fetch_list
+    def __init__(self, files: VerifiedFiles, upstream: str) -> None:
+        self._files = files
+        self._copies = files.index
+        self._mirrored = files.cache
+        self._store = files.index.store
+        self.upstream = upstream
+        self._pending: dict[tuple[str, str], UpstreamRemoval] = {}
+        """Records that are in effect on this node, but not written yet."""
+
+    def get(self, name: str, version: str) -> UpstreamRemoval | None:
+        """Return the record of a removal. `ReleaseStatuses` decides whether it still applies."""
+        found = self._pending.get((name, version))
+        if found is None:
+            with self._store.view() as view:
+                found = view.get(UpstreamRemoval, self.upstream, name, version)
+        if found is None and (row := self._copies.get(_tarball(name, version))) and row.removed_at:
+            return self.new_record(name, version, row.removed_at)  # marked before 0.4.0
+        return found
+
+    def versions(self, name: str) -> set[str]:
+        """Return the versions of a package that have a record."""
+        with self._store.view() as view:
+            found = {row.version for row in view.scan(UpstreamRemoval, self.upstream, name)}
+        return found | {version for package, version in self._pending if package == name}
+
+    def validated_at(self, row: CachedFile) -> datetime:
+        """Return when the upstream last confirmed a file, to this hub or to the exporting one."""
+        return max(self._mirrored.checked_at(row), row.validated_at or row.fetched_at)
+
+    def new_record(self, name: str, version: str, at: datetime) -> UpstreamRemoval:
+        """Build the record of a removal whose tarball checksum is unknown."""
+        return UpstreamRemoval(
+            upstream=self.upstream, package=name, version=version, confirmed_at=at
+        )
 
     async def confirm(self, package: wire.RegistryPackage) -> bool:
         """Whether the signed lists contain exactly the releases of this registry entry."""
         try:
-            return await self._listed(package.name) == {each.version for each in package.releases}
+            return await self._listed(package.name) == versions_of(package)
         except HubError:
             return False
 
-    def record_changes(self, old: wire.RegistryPackage, new: wire.RegistryPackage) -> None:
-        """Mark releases that are missing from `new` as removed, and unmark restored ones."""
-        before = {release.version for release in old.releases}
-        after = {release.version for release in new.releases}
-        self._mark(new.name, before - after)
-        for version in after - before:
-            row = self._copies.get(_tarball(new.name, version))
-            if row is not None and row.removed_at is not None:
-                self._copies.put(msgspec.structs.replace(row, removed_at=None))
+    async def record_changes(
+        self,
+        row: CachedFile,
+        old: wire.RegistryPackage,
+        new: wire.RegistryPackage,
+        at: datetime | None = None,
+    ) -> None:
+        """Apply the replacement of `row`, which holds `old`, by `new` as validated at `at`.
+
+        Records removed releases, unmarks restored ones and evicts republished tarballs.
+        """
+        before = {release.version: release.outer_checksum for release in old.releases}
+        for release in new.releases:
+            if before.get(release.version) == release.outer_checksum:
+                continue
+            cached = self._copies.get(_tarball(new.name, release.version))
+            if cached is not None and cached.checksum != release.outer_checksum:
+                self._mirrored.evict(cached.path)
+            else:
+                self.unmark_tarball(new.name, release.version)
+        await self.record_missing(
+            old, self.validated_at(row), versions_of(new), at or self._mirrored.now()
+        )
+
+    async def record_missing(
+        self, package: wire.RegistryPackage, listed_at: datetime, remaining: Set[str], at: datetime
+    ) -> None:
+        """Record the releases of a signed entry that were not among the `remaining` ones `at`."""
+        await self.record(
+            msgspec.structs.replace(
+                self.new_record(package.name, release.version, at),
+                checksum=release.outer_checksum,
+                listed_at=listed_at,
+            )
+            for release in package.releases
+            if release.version not in remaining
+        )
+
+    async def record(self, records: Iterable[UpstreamRemoval]) -> None:
+        """Put removals into effect on this node, and wait briefly for the other nodes."""
+        changed = False
+        for record in records:
+            key = (record.package, record.version)
+            known = self.get(*key)
+            merged = cached_files.merge_removals(known, record)
+            cached = self.mark_files(merged)
+            if known is None:
+                structlog.get_logger().warning(
+                    "release removed upstream", package=key[0], version=key[1], kept=cached
+                )
+            if merged != known:
+                self._pending[key], changed = merged, True
+        if changed:
+            with suppress(ClusterError, TimeoutError):
+                async with asyncio.timeout(WRITE_WAIT_S):
+                    await self.flush()
+
+    async def flush(self) -> None:
+        """Write the pending records. Raises ClusterError."""
+        while batch := dict(islice(self._pending.items(), BATCH_MAX)):
+            await self._store.transact(cached_files.record_removals, list(batch.values()))
+            for key, record in batch.items():
+                if self._pending.get(key) is record:
+                    del self._pending[key]
+
+    def mark_files(self, record: UpstreamRemoval) -> bool:
+        """Mark a removed release's tarball and evict its docs. Return whether it has a tarball."""
+        docs = f"docs/{record.package}-{record.version}.tar.gz"
+        if self._copies.get(docs) is not None:
+            self._mirrored.evict(docs)
+        row = self._copies.get(_tarball(record.package, record.version))
+        if row is None:
+            return False
+        if record.checksum not in (None, row.checksum):
+            self._mirrored.evict(row.path)  # republished before its removal
+            return False
+        if row.removed_at is None:
+            self._copies.put(msgspec.structs.replace(row, removed_at=record.confirmed_at))
+        return True
+
+    def unmark_tarball(self, name: str, version: str) -> None:
+        """Clear the mark of a release that is listed again."""
+        row = self._copies.get(_tarball(name, version))
+        if row is not None and row.removed_at is not None:
+            self._copies.put(msgspec.structs.replace(row, removed_at=None))
 
     async def evict_if_removed(self, row: CachedFile) -> bool:
         """Whether the signed lists confirm an upstream 404 for a package or API response.
@@ -70,50 +176,38 @@ class UpstreamRemovals:
         if listed and (kind != "releases" or about.partition("/")[0] in listed):
             return False
         if not listed:
-            await self._evict_package(name)
+            await self.evict_package(name, self._mirrored.now())
         self._mirrored.evict(row.path)
         return True
 
-    async def _evict_package(self, name: str) -> None:
+    async def evict_package(self, name: str, at: datetime) -> None:
+        """Record that all cached releases of a package were removed, and evict its entry."""
         row = self._copies.get(f"packages/{name}")
         if row is None:
             return
         try:
-            package = await self._read_package(row)
+            package = await self._files.read_package(row)
         except HubError:
             structlog.get_logger().warning("package removed upstream", package=name)
         else:
-            self._mark(name, {release.version for release in package.releases})
+            await self.record_missing(package, self.validated_at(row), frozenset(), at)
         self._mirrored.evict(row.path)
 
-    def _mark(self, name: str, versions: Iterable[str]) -> None:
-        """Mark cached tarballs as removed, and evict docs, which lock files do not refer to."""
-        for version in sorted(versions):
-            row = self._copies.get(_tarball(name, version))
-            if row is not None and row.removed_at is None:
-                self._copies.put(msgspec.structs.replace(row, removed_at=self._mirrored.now()))
-            docs = f"docs/{name}-{version}.tar.gz"
-            if self._copies.get(docs) is not None:
-                self._mirrored.evict(docs)
-            structlog.get_logger().warning(
-                "release removed upstream", package=name, version=version, kept=row is not None
-            )
-
-    async def _listed(self, name: str) -> set[str]:
+    async def _listed(self, name: str) -> Set[str]:
         """Return a package's versions from the current upstream lists; empty if it is unlisted.
 
         Raises HubError if the lists are unavailable or disagree, which means that one is stale.
         """
-        names, versions = await self._entries("names"), await self._entries("versions")
-        if (name in names) != (name in versions):
-            raise BadUpstreamResponse(f"the upstream's lists disagree about {name}")
-        if name not in versions:
-            return set()
-        (entry,) = wire.decode_versions(wire.join([versions[name]], PUBLIC)).packages
-        return set(entry.versions)
+        lists = await self._files.lists(self._mirrored.now() - LIST_MAX_AGE)
+        if lists.failed:
+            raise Unreachable("the upstream's lists could not be revalidated")
+        listed = lists.package(name)
+        return listed.versions if listed else frozenset()
 
-    async def _entries(self, path: str) -> dict[str, bytes]:
-        return await self._fetch_list(path, self._mirrored.now() - LIST_MAX_AGE)
+
+def versions_of(package: wire.RegistryPackage) -> set[str]:
+    """Return the versions in a registry entry."""
+    return {release.version for release in package.releases}
 
 
 def _tarball(name: str, version: str) -> str:

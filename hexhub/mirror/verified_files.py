@@ -65,12 +65,12 @@ class VerifiedFiles:
         self._reading = SingleFlight[bytes]()
         self._decoding = SingleFlight[wire.RegistryPackage]()
         self._splitting = SingleFlight[ListEntries]()
-        self._removals = UpstreamRemovals(copies, mirrored, self.read_package, self._fetch_list)
+        self.removals = UpstreamRemovals(self, mirrored.upstream_name)
         self.package = CachePolicy(
             site="repo",
             size_max=verification.RESOURCE_SIZE_MAX,
             verify=self._verify_package,
-            removed=self._removals.evict_if_removed,
+            removed=self.removals.evict_if_removed,
             early=True,
         )
         self.listing = CachePolicy(
@@ -99,7 +99,7 @@ class VerifiedFiles:
             size_max=DOCUMENT_SIZE_MAX,
             verify=self._verify_document,
             accept="application/json",
-            removed=self._removals.evict_if_removed,
+            removed=self.removals.evict_if_removed,
         )
 
     async def _verify_package(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
@@ -125,15 +125,9 @@ class VerifiedFiles:
         try:
             verification.refuse_rollback(before, new, self.cache.checked_at(old))
         except verification.RolledBack:
-            if not await self._removals.confirm(new):
+            if not await self.removals.confirm(new):
                 raise
-        self._removals.record_changes(before, new)
-        after = {release.version: release.outer_checksum for release in new.releases}
-        for release in before.releases:
-            tarball = f"tarballs/{new.name}-{release.version}.tar"
-            replaced = after.get(release.version, release.outer_checksum) != release.outer_checksum
-            if replaced and self.index.get(tarball) is not None:
-                self.cache.evict(tarball)
+        await self.removals.record_changes(old, before, new)
 
     async def _verify_list(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
         before = listed = None
@@ -264,9 +258,6 @@ class VerifiedFiles:
             lambda: self.cache.look_up(path, self.listing, newer_than),
             lambda copy: self.read_list(copy.row),
         )
-
-    async def _fetch_list(self, path: str, newer_than: datetime) -> dict[str, bytes]:
-        return await self.on_thread((await self._look_up_list(path, newer_than))[1].to_dict)
 
     async def read_list(self, row: CachedFile) -> ListEntries:
         """Return the encoded entries of a cached `names` or `versions`, by package."""

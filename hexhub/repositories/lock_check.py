@@ -10,7 +10,6 @@ import asyncio
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from hexhub.derived import time_slices
@@ -26,9 +25,10 @@ from hexhub.domain.projects.lock_findings import (
 )
 from hexhub.domain.rules import license_rules
 from hexhub.domain.rules.release_rules import RuleSet
-from hexhub.errors import HubError, NotFound
+from hexhub.errors import HubError
 from hexhub.formats.lockfile import LockedRelease
 from hexhub.formats.registry_values import RegistryPackage, RegistryRelease
+from hexhub.mirror.release_status import State
 from hexhub.schema import PUBLIC, AcceptedAdvisory, Package, Removed
 
 if TYPE_CHECKING:
@@ -38,8 +38,6 @@ if TYPE_CHECKING:
 CONCURRENCY = 16
 UPSTREAM_DEADLINE_S = 40.0
 """Time for all upstream requests of one check; below the usual timeout of a load balancer."""
-REFRESH_AFTER = timedelta(seconds=5)
-"""The age from which a cached entry that contradicts the lock file is fetched again."""
 CACHED_MAX = 3000
 NO_RULES = RuleSet(())
 
@@ -59,6 +57,8 @@ class RegistryFacts:
     own: bool = False
     not_checked: str | None = None
     stale: bool = False
+    removed: bool = False
+    """Whether the upstream removed the release."""
 
 
 class LockCheck:
@@ -150,8 +150,7 @@ class LockCheck:
         key = (locked.organization, locked.name)
         if view.get(Removed, *key, locked.version) or view.get(Removed, *key, ""):
             return Finding("removed", "high", "administrator", "removed by an administrator")
-        removed = self._mirror.copies.removed if self._mirror and key[0] == PUBLIC else ()
-        if f"tarballs/{locked.name}-{locked.version}.tar" in removed:
+        if facts.removed:
             return Finding("removed", "high", "upstream", "removed from the upstream")
         if facts.release is not None or facts.not_checked:
             return None
@@ -228,6 +227,11 @@ class LockCheck:
                     await asyncio.gather(
                         *(load_remote(self._mirror, pending) for _ in range(CONCURRENCY))
                     )
+            for each in remote:  # a recorded removal also applies after the deadline
+                if found[each].not_checked:
+                    status = await self._mirror.releases.cached(each.name, each.version)
+                    found[each] = replace(found[each], removed=status.state is State.REMOVED)
+                    await asyncio.sleep(0)
         return found
 
     def _remember(self, locked: LockedRelease, facts: RegistryFacts) -> RegistryFacts:
@@ -252,24 +256,21 @@ class LockCheck:
         return RegistryFacts(not_checked=NO_UPSTREAM) if self._mirror is None else None
 
     async def _upstream(self, mirror: Mirror, locked: LockedRelease) -> RegistryFacts:
-        """Raises the mirror's errors while the upstream is unavailable."""
-        try:
-            copy, package = await mirror.package(locked.name)
-            release = _find(package, locked.version)
-            contradicts = release is None or lock_findings.checksum_differs(locked, release)
-            # Downloads may use an expired entry while it is refreshed. A gate would miss advisories.
-            if contradicts or copy.state == "stale":
-                since = mirror.now() - REFRESH_AFTER
-                copy, package = await mirror.package(locked.name, newer_than=since)
-        except NotFound:
-            return RegistryFacts()
-        if self._rules.for_repository(PUBLIC).needs_licenses(locked.name, locked.version):
-            package = await mirror.licenses.attach(package, locked.version)
-        with self._store.view() as view:
-            package = advisories.with_local_advisories(view, package)
-        release = _find(package, locked.version)
-        not_checked = OUTAGE if release is None and copy.failed else None
-        return RegistryFacts(package, release, not_checked=not_checked, stale=copy.failed)
+        status = await mirror.releases.lookup(locked.name, locked.version, locked.checksum)
+        package, release = status.package, None
+        if package is not None:
+            if self._rules.for_repository(PUBLIC).needs_licenses(locked.name, locked.version):
+                package = await mirror.licenses.attach(package, locked.version)
+            with self._store.view() as view:
+                package = advisories.with_local_advisories(view, package)
+            release = _find(package, locked.version) if status.state is State.PRESENT else None
+        return RegistryFacts(
+            package,
+            release,
+            not_checked=OUTAGE if status.state is State.UNDETERMINED else None,
+            stale=status.stale,
+            removed=status.state is State.REMOVED,
+        )
 
 
 def _find(package: RegistryPackage, version: str) -> RegistryRelease | None:

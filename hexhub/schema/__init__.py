@@ -34,7 +34,7 @@ from hexhub.schema.credentials import (
 from hexhub.schema.downloads import Downloads, DownloadTotal
 from hexhub.schema.hub_config import AppliedFile, AppliedPart, SetUpChange, SetUpPart
 from hexhub.schema.jobs import Author, Job, OperationLock, PendingOperation
-from hexhub.schema.mirror import CachedFile, CachedFileUse
+from hexhub.schema.mirror import CachedFile, CachedFileUse, UpstreamRemoval
 from hexhub.schema.operations import KnownNetwork, Mail, Setting, ShortUrl
 from hexhub.schema.packages import (
     Owner,
@@ -82,7 +82,7 @@ from hexhub.schema.sso import (
     digest,
 )
 from hexhub.schema.trusted_publishing import CiLogin, Issuer, Publisher, SpentToken
-from hexhub.schema.upstream_names import AllowedName, ReservedName
+from hexhub.schema.upstream_names import AllowedName, FormerName, ReservedName
 from hexhub.schema.webhooks import Announcement, Delivery, Hook
 
 __all__ = [
@@ -110,6 +110,7 @@ __all__ = [
     "ExpectedMember",
     "ExpiredRelease",
     "FormerMember",
+    "FormerName",
     "FormerUser",
     "GroupMapping",
     "GroupRole",
@@ -174,6 +175,7 @@ __all__ = [
     "StagedRelease",
     "Token",
     "TwoFactor",
+    "UpstreamRemoval",
     "User",
     "UserGroups",
     "Value",

@@ -16,6 +16,8 @@ class CachedFile(Record, kw_only=True):
     `fetched_at` is when this content was downloaded. For a tarball, `removed_at` is when its
     release disappeared from the upstream registry. For a package, `confirmed_at` is when the
     upstream confirmed this content after its releases could no longer be replaced.
+    For an imported file, `validated_at` is when the exporting hub last validated it, by that hub's
+    clock.
     """
 
     path: str
@@ -26,6 +28,7 @@ class CachedFile(Record, kw_only=True):
     fetched_at: datetime
     removed_at: datetime | None = None
     confirmed_at: datetime | None = None
+    validated_at: datetime | None = None
 
 
 @schema.table("kept_uses", key=("path",))
@@ -34,3 +37,19 @@ class CachedFileUse(Record, kw_only=True):
 
     path: str
     used_at: datetime
+
+
+@schema.table("upstream_removals", key=("upstream", "package", "version"))
+class UpstreamRemoval(Record, kw_only=True):
+    """A release that an upstream once listed, and no longer listed at `confirmed_at`.
+
+    A registry file that was validated later and lists the release takes precedence. `checksum` is
+    the tarball's, from a signed registry file that was validated at `listed_at`.
+    """
+
+    upstream: str
+    package: str
+    version: str
+    confirmed_at: datetime
+    checksum: bytes | None = None
+    listed_at: datetime | None = None

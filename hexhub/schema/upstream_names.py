@@ -27,3 +27,19 @@ class AllowedName(Record, kw_only=True):
     repository: str
     wins: str = "own"
     created_at: datetime
+
+
+@schema.table("former_names", key=("name",))
+class FormerName(Record, kw_only=True):
+    """The name of a hosted package that was removed or reverted.
+
+    `state` is `withheld`, `fork` (the package shadowed an upstream package by an administrator's
+    choice) or `served` (the upstream package was already cached before this table existed).
+    `clash` is as in `Package`.
+    """
+
+    name: str
+    repository: str
+    state: str = "withheld"
+    clash: str = "none"
+    created_at: datetime

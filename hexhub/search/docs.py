@@ -23,7 +23,15 @@ from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.operations import cached_files
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import NotFound
-from hexhub.schema import PUBLIC, AllowedName, CachedFile, Package, Release, ReservedName
+from hexhub.schema import (
+    PUBLIC,
+    AllowedName,
+    CachedFile,
+    FormerName,
+    Package,
+    Release,
+    ReservedName,
+)
 from hexhub.search import sources
 from hexhub.search.index import Hit, Index
 from hexhub.storage.replica_cache import bulk_reads
@@ -111,7 +119,7 @@ class DocsSearch:
                 found.add((PUBLIC, key[1]))
             elif record is CachedFile and (name := cached_files.docs_name(key[0])):
                 found.add((PUBLIC, name))
-            elif record in (AllowedName, ReservedName):
+            elif record in (AllowedName, FormerName, ReservedName):
                 found |= self._cached_packages()
         return found
 

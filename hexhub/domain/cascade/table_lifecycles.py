@@ -18,6 +18,7 @@ from hexhub import schema as s
 from hexhub.domain.catalog import downloads
 from hexhub.domain.core import objects
 from hexhub.domain.projects import projects
+from hexhub.domain.rules import upstream_names
 from hexhub.domain.trusted_publishing import publishers
 
 
@@ -142,6 +143,18 @@ def _move_day(tx: Transaction, row: s.Downloads, context: Context) -> None:
     downloads.move_day(tx, row, context.target)
 
 
+def _delete_exception(tx: Transaction, row: s.AllowedName, context: Context) -> None:
+    upstream_names.delete_exception(tx, row)
+
+
+def _delete_organization_exception(tx: Transaction, row: s.AllowedName, context: Context) -> None:
+    upstream_names.delete_organization_exception(tx, row)
+
+
+def _move_exception(tx: Transaction, row: s.AllowedName, context: Context) -> None:
+    upstream_names.move_exception(tx, row, context.target)
+
+
 def _delete_lock(tx: Transaction, row: s.ProjectLock, context: Context) -> None:
     projects.delete_lock(tx, row, context.now)
 
@@ -258,11 +271,16 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     ),
     s.Removed: (OfPackage(revert_public=KEEP, revert_private=KEEP, remove=KEEP, move=COPY),),
     s.AllowedName: (
-        OF_REPOSITORY,
+        ChildOf(s.Organization, ("repository",), delete=_delete_organization_exception),
         OfPackage(
-            revert_public=DELETE, revert_private=KEEP, remove=DELETE, move=DELETE, name_field="name"
+            revert_public=_delete_exception,
+            revert_private=KEEP,
+            remove=_delete_exception,
+            move=_move_exception,
+            name_field="name",
         ),
     ),
+    s.FormerName: (PERMANENT,),
     # Projects
     s.ProjectLock: (ChildOf(s.Organization, ("organization",), delete=_delete_lock),),
     s.ProjectFindings: (ChildOf(s.ProjectLock, ("organization", "project", "ref")),),
@@ -274,6 +292,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     # Mirror
     s.CachedFile: (Standalone("evicted by the mirror"),),
     s.CachedFileUse: (ChildOf(s.CachedFile, ("path",)),),
+    s.UpstreamRemoval: (PERMANENT,),
     s.ReservedName: (CONFIGURATION,),
     s.Advisory: (Standalone("replaced by advisory imports"),),
     # Operations

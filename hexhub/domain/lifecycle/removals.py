@@ -18,6 +18,7 @@ from hexhub.domain.catalog import quotas
 from hexhub.domain.core import audit, audit_params, mail_queue, objects, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.publishing import releases
+from hexhub.domain.rules import upstream_names
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import (
     PUBLIC,
@@ -90,6 +91,7 @@ def remove_package(
     rows = stored_releases(tx, repository, name)
     size = sum(row.size for row in rows if isinstance(row, Release))
     quotas.charge(tx, repository, size=-size, packages=-tx.count(Package, repository, name))
+    upstream_names.remember_deleted(tx, package, now)
     cascade.cascade_package(tx, "remove", repository, name, now)
     tx.delete(package)
     tx.put(_removed(repository, name, "", text, now, rows))

@@ -6,10 +6,12 @@ from collections.abc import Iterable, Mapping
 from datetime import datetime
 from itertools import takewhile
 
+import msgspec
+
 from cluster import Transaction, View
 from hexhub.formats import resource_path
 from hexhub.formats.version import Version
-from hexhub.schema import CachedFile, CachedFileUse
+from hexhub.schema import CachedFile, CachedFileUse, UpstreamRemoval
 
 DOCS = "docs/"
 EVICTABLE = ("tarballs/", "docs/", "builds/")
@@ -65,6 +67,23 @@ def record_uses(tx: Transaction, uses: Iterable[CachedFileUse]) -> None:
     for use in uses:
         if tx.get(CachedFile, use.path) is not None:
             tx.put(use)
+
+
+def merge_removals(old: UpstreamRemoval | None, new: UpstreamRemoval) -> UpstreamRemoval:
+    """Combine two records of one removal. The result does not depend on their order."""
+    if old is None:
+        return new
+    newer = old.listed_at is None or (new.listed_at is not None and new.listed_at > old.listed_at)
+    confirmed_at = max(old.confirmed_at, new.confirmed_at)
+    return msgspec.structs.replace(new if newer else old, confirmed_at=confirmed_at)
+
+
+def record_removals(tx: Transaction, rows: Iterable[UpstreamRemoval]) -> None:
+    """Store upstream removals, merged with the existing records."""
+    for row in rows:
+        old = tx.get(UpstreamRemoval, row.upstream, row.package, row.version)
+        if (merged := merge_removals(old, row)) != old:
+            tx.put(merged)
 
 
 def to_evict(copies: Iterable[tuple[CachedFile, datetime]], size_max: int) -> list[CachedFile]:

@@ -16,6 +16,7 @@ from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.publishing import admission
 from hexhub.domain.publishing.candidates import Candidate
+from hexhub.domain.rules import license_rules, upstream_names
 from hexhub.errors import BadRequest, Invalid, Malformed, NotFound
 from hexhub.formats.version import Version
 from hexhub.schema import (
@@ -94,6 +95,7 @@ def put(
     earlier = tx.get(Release, repository, name, release.version)
     growth = release.size - (earlier.size if earlier else 0)
     quotas.charge(tx, repository, size=growth, packages=int(new))
+    meta = license_rules.meta_after_release(tx, package, release.version, meta)
     package = packages.with_changes(package, now, meta=meta)
     tx.put(package)
     tx.put(release)
@@ -170,6 +172,7 @@ def revert(
         raise Invalid(
             {"name": "you cannot delete this package because other packages depend on it"}
         )
+    upstream_names.remember_deleted(tx, package, now)
     cascade.cascade_package(
         tx, "revert_public" if repository == PUBLIC else "revert_private", repository, name, now
     )

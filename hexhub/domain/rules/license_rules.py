@@ -11,12 +11,16 @@ import re
 from collections.abc import Iterable, Sequence
 from fnmatch import fnmatchcase
 
+import msgspec
+
+from cluster import View
 from hexhub.errors import Invalid
 from hexhub.formats import license_names, license_terms, spdx
 from hexhub.formats.license_terms import LENGTH_MAX, UNKNOWN, Terms
 from hexhub.formats.quoted import quoted
 from hexhub.formats.spelling import suggestion
-from hexhub.schema import Rule
+from hexhub.formats.version import sort_key
+from hexhub.schema import Package, PackageMeta, Release, Rule
 
 KIND = "licence"
 NONE = "none"
@@ -55,6 +59,21 @@ def _parse_license(text: str) -> str:
         near = suggestion(text, sorted(ids))
         raise Invalid({KIND: f"there is no SPDX license {quoted(text)}{near}"})
     return found
+
+
+def meta_after_release(
+    view: View, package: Package, version: str, meta: PackageMeta
+) -> PackageMeta:
+    """Return a package's metadata once this version is published with `meta`.
+
+    The licenses are those of the highest version, so that a backport cannot lift a rule.
+    """
+    if meta.licenses == package.meta.licenses:
+        return meta
+    key, releases = sort_key(version), view.scan(Release, package.repository, package.name)
+    if any(sort_key(each.version) > key for each in releases):
+        return msgspec.structs.replace(meta, licenses=package.meta.licenses)
+    return meta
 
 
 def evaluate(declared: Sequence[str] | None, rules: Sequence[Rule]) -> tuple[Rule | None, str]:

@@ -1,6 +1,6 @@
 """Dependency confusion protection: reserved names, and name clashes with the upstream.
 
-A name that is reserved, or published in any local repository, is never requested from the upstream.
+A name that is reserved, or was ever published in a local repository, is never requested upstream.
 The request would disclose the name, and the response could be an attacker's package.
 """
 
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Set
+from dataclasses import dataclass
 from datetime import datetime
 from fnmatch import fnmatchcase, translate
 
@@ -17,31 +18,129 @@ from cluster import Transaction, View
 from hexhub.domain.core import audit, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, NotFound
-from hexhub.schema import PUBLIC, AllowedName, Organization, Package, ReservedName
+from hexhub.schema import (
+    PUBLIC,
+    AllowedName,
+    CachedFile,
+    FormerName,
+    Organization,
+    Package,
+    ReservedName,
+)
 
 PATTERN = re.compile(r"[a-z0-9_*]{2,128}")
 CLASH = "exists at the upstream; an administrator can allow it"
+WITHHELD, FORK, SERVED = "withheld", "fork", "served"
+
+
+@dataclass(frozen=True, slots=True)
+class Conflict:
+    """An unresolved name conflict. `state` is `hosted`, or the state of a `FormerName`."""
+
+    repository: str
+    name: str
+    clash: str
+    state: str = "hosted"
 
 
 def is_withheld(view: View, name: str) -> bool:
-    """Whether this name must never be requested from the upstream."""
+    """Whether this name must never be requested from the upstream. Nothing else decides this."""
     # Upstream names may contain capitals, which could be used to imitate a local name.
     lower = name.lower()
-    if any(allowed.wins == "upstream" for allowed in view.scan(AllowedName, lower)):
+    if _upstream_wins(view, lower):
         return False
-    return reserved(view, lower) or next(view.find(Package, "name", lower), None) is not None
+    if reserved(view, lower) or _is_hosted(view, lower):
+        return True
+    former = view.get(FormerName, lower)
+    return former is not None and former.state == WITHHELD
 
 
 def withheld_among(view: View, names: Iterable[str], ours: Set[str]) -> set[str]:
-    """Filter upstream names to those that are published locally or reserved."""
-    wins = preferred(view)
+    """Apply `is_withheld` to many names. `ours` has at least the names of all hosted packages."""
+    former = {row.name for row in view.scan(FormerName)}
     patterns = [translate(row.pattern) for row in view.scan(ReservedName)]
     matches = re.compile("|".join(patterns)).match if patterns else lambda name: None
     return {
         name
         for name in names
-        if (lower := name.lower()) not in wins and (lower in ours or matches(lower))
+        if (lower := name.lower()) in ours or lower in former or matches(lower)
+        if is_withheld(view, lower)
     }
+
+
+def _upstream_wins(view: View, name: str) -> bool:
+    return any(row.wins == "upstream" for row in view.scan(AllowedName, name))
+
+
+def _is_hosted(view: View, name: str) -> bool:
+    return next(view.find(Package, "name", name), None) is not None
+
+
+def remember_deleted(tx: Transaction, package: Package, now: datetime) -> None:
+    """Keep withholding the name of a package. Call before its rows are deleted.
+
+    A fork is exempt: the administrator allowed it to be published under an upstream package's
+    name, so that package is no later imitation.
+    """
+    allowed = tx.get(AllowedName, package.name, package.repository)
+    is_fork = _upstream_wins(tx, package.name) or (
+        allowed is not None
+        and package.clash == "exists"
+        and allowed.created_at <= package.created_at
+    )
+    if is_fork and tx.get(FormerName, package.name) is not None:
+        return  # a fork does not lift the protection of an earlier package
+    tx.put(
+        FormerName(
+            name=package.name,
+            repository=package.repository,
+            state=FORK if is_fork else WITHHELD,
+            clash=package.clash,
+            created_at=now,
+        )
+    )
+
+
+def is_unrecorded(view: View, name: str) -> bool:
+    """Whether a name has neither a hosted package nor a `FormerName`."""
+    return view.get(FormerName, name) is None and not _is_hosted(view, name)
+
+
+def backfill_former(tx: Transaction, names: Iterable[tuple[str, str]], now: datetime) -> None:
+    """Record packages, as repository and name, that a release before 0.4.0 deleted.
+
+    That release made the upstream's package available, and builds may depend on it by now.
+    """
+    for repository, name in names:
+        if is_unrecorded(tx, name):
+            cached = tx.get(CachedFile, f"packages/{name}") is not None
+            state = SERVED if cached and not reserved(tx, name) else WITHHELD
+            clash = "exists" if cached else "none"
+            tx.put(
+                FormerName(
+                    name=name, repository=repository, state=state, clash=clash, created_at=now
+                )
+            )
+
+
+def delete_exception(tx: Transaction, row: AllowedName) -> None:
+    """Delete the exception of a deleted package, unless it serves the upstream's package."""
+    if row.wins != "upstream":
+        tx.delete(row)
+
+
+def move_exception(tx: Transaction, row: AllowedName, target: str) -> None:
+    """Move an exception with its package, without changing which package is served."""
+    tx.delete(row)
+    if row.wins == "upstream" or tx.get(AllowedName, row.name, target) is None:
+        tx.put(msgspec.structs.replace(row, repository=target))
+
+
+def delete_organization_exception(tx: Transaction, row: AllowedName) -> None:
+    """Delete an organization's exception. One that the upstream's package needs moves instead."""
+    tx.delete(row)
+    if row.wins == "upstream" and is_withheld(tx, row.name):
+        tx.put(msgspec.structs.replace(row, repository=PUBLIC))
 
 
 def reserved(view: View, name: str) -> bool:
@@ -65,13 +164,21 @@ def list_unchecked(view: View) -> list[Package]:
     return list(view.find(Package, "clash", "unchecked"))
 
 
-def list_conflicts(view: View) -> list[Package]:
-    """Packages whose name was found at the upstream later and is not allowed yet."""
-    return [
-        package
+def list_conflicts(view: View) -> list[Conflict]:
+    """Hosted and former names that the upstream has, or may have, and that are not allowed yet."""
+    found = [
+        Conflict(package.repository, package.name, package.clash)
         for package in view.find(Package, "clash")
         if view.get(AllowedName, package.name, package.repository) is None
     ]
+    for row in view.scan(FormerName):
+        if row.state == FORK or row.clash != "exists" or _is_hosted(view, row.name):
+            continue
+        if not view.count(AllowedName, row.name):
+            # `allow` needs a repository that still exists.
+            repository = row.repository if view.get(Organization, row.repository) else PUBLIC
+            found.append(Conflict(repository, row.name, row.clash, row.state))
+    return found
 
 
 def record_clash(tx: Transaction, repository: str, name: str, clash: str) -> None:
@@ -79,6 +186,12 @@ def record_clash(tx: Transaction, repository: str, name: str, clash: str) -> Non
     package = tx.get(Package, repository, name)
     if package is not None and package.clash != clash:
         tx.put(msgspec.structs.replace(package, clash=clash))
+
+
+def record_former_clash(tx: Transaction, name: str) -> None:
+    """Record that the upstream has a former name."""
+    if (row := tx.get(FormerName, name)) is not None:
+        tx.put(msgspec.structs.replace(row, clash="exists"))
 
 
 def allow(
@@ -95,6 +208,9 @@ def allow(
         raise NotFound(f"no repository {repository}")
     row = AllowedName(name=name, repository=repository, wins=wins, created_at=now)
     tx.put(row)
+    former = tx.get(FormerName, name)
+    if former is not None and former.state == SERVED:  # the exception decides from now on
+        tx.put(msgspec.structs.replace(former, state=WITHHELD))
     _record(tx, origin, "name.allow", now, name=name, repository=repository, wins=wins)
     return row
 

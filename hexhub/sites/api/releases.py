@@ -204,8 +204,10 @@ async def _look_up_upstream(call: Call, candidate: Candidate) -> admission.Upstr
     if not new and not asked:
         return admission.NO_UPSTREAM
     return admission.UpstreamLookup(
-        await mirror.check_collision(candidate.name) if new else "none",
-        await mirror.missing_names(asked) if hub.dependency_check == "upstream" else frozenset(),
+        await mirror.names.check_collision(candidate.name) if new else "none",
+        await mirror.names.missing_names(asked)
+        if hub.dependency_check == "upstream"
+        else frozenset(),
     )
 
 

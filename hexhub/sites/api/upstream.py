@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import wraps
-from urllib.parse import quote, urlencode
+from urllib.parse import quote
 
 import msgspec
 from aiohttp.web import StreamResponse
@@ -28,7 +28,6 @@ from hexhub.sites.shared import archives
 routes = Routes(api)
 
 ORIGIN = "X-HexHub-Origin"
-SEARCH_LENGTH_MAX = 200
 
 
 def fallback(path: Callable[[Call], str]) -> Callable[[Handler], Handler]:
@@ -68,7 +67,7 @@ def _name(call: Call) -> str:
 
 
 async def _document(call: Call, mirror: Mirror, name: str, path: str) -> StreamResponse:
-    if not await mirror.may_have_package(name):
+    if not await mirror.names.may_have_package(name):
         raise NotFound
     try:
         copy = await mirror.document(name, path)
@@ -91,7 +90,7 @@ async def _explain_not_found(call: Call, error: NotFound, *, docs: bool = False)
     if archives.is_hosted(call, mirror, name):
         return error
     try:
-        if not await mirror.may_have_package(name):
+        if not await mirror.names.may_have_package(name):
             return error
         _, package = await mirror.package(name)
     except HubError:
@@ -110,21 +109,13 @@ async def fill_search_page(
     """
     mirror, text = call.hub.mirror, str(call.parameter("search") or "").strip()
     room = min(per_page, page * per_page - ours)
-    if mirror is None or not text or len(text) > SEARCH_LENGTH_MAX or room <= 0:
-        return []
-    if await mirror.leaks_private_name(text):
+    if mirror is None or room <= 0:
         return []
     offset = max(0, (page - 1) * per_page - ours)
-    found: list[dict[str, object]] = []
-    try:
-        for number in range(offset // per_page + 1, (offset + room - 1) // per_page + 2):
-            query = {"search": text, "page": number, "per_page": per_page}
-            sort = call.parameter("sort")
-            found += await mirror.search(urlencode(query | ({"sort": sort} if sort else {})))
-    except (HubError, TimeoutError):
-        return []
+    pages = range(offset // per_page + 1, (offset + room - 1) // per_page + 2)
+    found = await mirror.search.find(text, pages, per_page, call.parameter("sort"))
     start = offset % per_page
-    return found[start : start + room]
+    return found.packages[start : start + room]
 
 
 @routes.get("/packages/{name}/releases/{version}/download", allow=access.READER)

@@ -66,17 +66,20 @@ async def search(call: Call, given: Mapping[str, str]) -> str:
         f"{' '.join((each.description or 'no description').split())}"
         for each in found[:FOUND_MAX]
     ]
+    note = ""
     if hub.mirror is not None and len(lines) < FOUND_MAX:
         known = {each.name for each in found if each.repository == PUBLIC}
-        theirs = await hub.mirror.search(text) if text.isprintable() else []
+        theirs = await hub.mirror.search.find(text)
+        if theirs.unavailable:
+            note = "\n\nUpstream results are unavailable. Only this hub's packages were searched."
         lines += [
             f"- {each['name']} (hex.pm): {_description(each)}"
-            for each in theirs
+            for each in theirs.packages
             if str(each.get("name")) not in known
         ][: FOUND_MAX - len(lines)]
     if not lines:
-        return "No package matches. Try fewer words, or a part of the name with * at either end."
-    return "\n".join(lines)
+        lines = ["No package matches. Try fewer words, or a part of the name with * at either end."]
+    return "\n".join(lines) + note
 
 
 def _description(document: Mapping[str, object]) -> str:

@@ -142,7 +142,7 @@ async def _clash(call: Call, repository: str, name: str) -> str:
         return "none"
     with suppress(HubError):
         await mirror.entries("names")  # do not wait for a list of names that was not fetched yet
-    clash = await mirror.check_collision(name)
+    clash = await mirror.names.check_collision(name)
     with call.hub.store.view() as view:
         try:
             upstream_names.check_new(view, repository, name, clash)

@@ -1,10 +1,9 @@
-"""Operator routes for the mirror cache: prefetch, list, export, import, verify and evict."""
+"""Operator routes for the mirror cache: list, read, verify and evict."""
 
 from __future__ import annotations
 
 import hashlib
 from collections import Counter
-from datetime import datetime
 
 from aiohttp.web import StreamResponse
 
@@ -12,26 +11,20 @@ from hexhub.errors import (
     BadUpstreamResponse,
     HubError,
     Invalid,
-    Malformed,
     NotFound,
-    RefusedByRule,
     StateConflict,
-    TooLarge,
 )
-from hexhub.formats.version import Version
-from hexhub.http import blobs, bodies, parameters
+from hexhub.http import blobs, parameters
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.mirror.mirror import Mirror
-from hexhub.mirror.upstream import Fetched
-from hexhub.schema import PUBLIC, CachedFile, Package
+from hexhub.schema import CachedFile
 from hexhub.sites.operator.paging import list_response
 from hexhub.sites.operator.pipeline import (
     READ,
     WRITE,
     json_response,
     operator_pipeline,
-    require_unrevoked,
 )
 from hexhub.sites.operator.specs import Spec
 
@@ -54,94 +47,13 @@ def _row(mirror: Mirror, row: CachedFile) -> dict[str, object]:
         "upstream": row.upstream,
         "fetched_at": row.fetched_at,
         "removed_at": row.removed_at,
-        "checked_at": mirror.mirrored.checked_at(row),
+        "checked_at": mirror.verified.removals.validated_at(row),
         "used_at": mirror.copies.last_used(row),
     }
 
 
-@routes.post("/mirror/fetch", allow=WRITE)
-@Spec(body={"name": str, "version": str, "checksum": str | None, "docs": bool})
-async def fetch(call: Call) -> StreamResponse:
-    """Prefetch a release's registry entry, tarball and optional docs, with a result for each."""
-    mirror, body = require_mirror(call), call.body
-    name, version = body.get("name"), body.get("version")
-    if not isinstance(name, str) or not isinstance(version, str):
-        raise Invalid({"name": "name and version are required"})
-    try:
-        Version.parse(version)
-    except Malformed as error:
-        raise Invalid({"version": str(error)}) from None
-    with call.hub.store.view() as view:
-        ours = view.get(Package, PUBLIC, name) is not None
-    if ours and name not in mirror.preferred:
-        return json_response(
-            [{"path": f"packages/{name}", "status": "skipped", "why": "it is published here"}]
-        )
-    checksum = body.get("checksum")
-    results = [await _fetch_package(mirror, name)]
-    results.append(await _fetch_tarball(mirror, name, version, checksum))
-    if parameters.flag(call, "docs"):
-        results.append(await _fetch_docs(mirror, name, version))
-    return json_response(results)
-
-
 def _result(path: str, status: str, why: str = "") -> dict[str, object]:
     return {"path": path, "status": status, "why": why}
-
-
-def _failed(path: str, error: HubError) -> dict[str, object]:
-    if isinstance(error, NotFound):
-        return _result(path, "missing", "not found upstream, or the name is reserved")
-    status = "refused" if isinstance(error, RefusedByRule) else "failed"
-    return _result(path, status, str(error))
-
-
-async def _fetch_package(mirror: Mirror, name: str) -> dict[str, object]:
-    path = f"packages/{name}"
-    try:
-        copy, _ = await mirror.package(name)
-    except HubError as error:
-        return _failed(path, error)
-    return _result(path, "fetched" if copy.state in ("miss", "revalidated") else "had")
-
-
-async def _fetch_tarball(
-    mirror: Mirror, name: str, version: str, checksum: object
-) -> dict[str, object]:
-    path = f"tarballs/{name}-{version}.tar"
-    try:
-        copy = await mirror.tarball(name, version)
-    except HubError as error:
-        return _failed(path, error)
-    if checksum and checksum != copy.row.checksum.hex():
-        return _result(path, "failed", "the checksum does not match the lock file")
-    return _result(path, "fetched" if copy.state == "miss" else "had")
-
-
-async def _fetch_docs(mirror: Mirror, name: str, version: str) -> dict[str, object]:
-    path = f"docs/{name}-{version}.tar.gz"
-    try:
-        copy = await mirror.docs(name, version)
-    except NotFound:
-        return _result(path, "skipped", "it has no docs")
-    except HubError as error:
-        return _failed(path, error)
-    return _result(path, "fetched" if copy.state == "miss" else "had")
-
-
-@routes.post("/mirror/lists", allow=WRITE)
-async def fetch_lists(call: Call) -> StreamResponse:
-    """Prefetch the upstream's `names` and `versions` into the cache, with a result for each."""
-    mirror, results = require_mirror(call), []
-    for path in ("names", "versions"):
-        try:
-            copy = await mirror.listing(path)
-        except HubError as error:
-            results.append(_failed(path, error))
-        else:
-            state = "fetched" if copy.state in ("miss", "revalidated") else "had"
-            results.append(_result(path, state))
-    return json_response(results)
 
 
 @routes.get("/mirror/kept", allow=READ)
@@ -203,31 +115,6 @@ def _find_cached(call: Call, path: str) -> CachedFile:
     if row is None:
         raise NotFound(f"{path} is not cached")
     return row
-
-
-@routes.post("/mirror/bring", allow=WRITE)
-@Spec(query={"path": str, "at": str, "etag": str | None}, upload=True, audit=True)
-async def import_file(call: Call) -> StreamResponse:
-    """Import a file into the cache, verifying it like an upstream download."""
-    mirror, path = require_mirror(call), str(call.query.get("path"))
-    try:
-        at = datetime.fromisoformat(str(call.query.get("at")))
-    except ValueError:
-        raise Invalid({"at": "must be a time"}) from None
-    if at.tzinfo is None:
-        raise Invalid({"at": "must have a time zone"})
-    kind = await mirror.cache_policy(path)
-    body = bodies.stream(call.request)
-    try:
-        async with call.hub.files.spool.take(body, kind.size_max) as spooled:
-            require_unrevoked(call)
-            fetched = Fetched.large(spooled, call.query.get("etag"))
-            row, new = await mirror.mirrored.import_file(path, kind, fetched, at)
-    except TooLarge:
-        raise Invalid({"path": f"{path} has more than {kind.size_max} bytes"}) from None
-    if not new:
-        await _verify_signature(mirror, row)
-    return json_response(_result(path, "fetched" if new else "had"))
 
 
 @routes.post("/mirror/verify", allow=READ)
@@ -303,7 +190,7 @@ def statistics(mirror: Mirror) -> dict[str, object]:
             "offline": mirror.upstream.settings.offline,
             "key_unknown": mirror.upstream.settings.key_unknown,
             "circuit": circuit.state,
-            "last_error": circuit.last_error,
+            "last_error": circuit.last_error or mirror.releases.last_error,
             "requests": dict(mirror.upstream.results),
             "under_way": mirror.mirrored.under_way,
         },

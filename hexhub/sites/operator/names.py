@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
+
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.rules import upstream_names
@@ -67,14 +69,11 @@ async def disallow(call: Call) -> StreamResponse:
 @routes.get("/names/clashes", allow=READ)
 @Spec(paginated=True)
 async def clashes(call: Call) -> StreamResponse:
-    """Packages published here whose name exists at the upstream, or could not be checked yet."""
+    """Hosted and former package names that exist at the upstream, or could not be checked yet."""
     with call.hub.store.view() as view:
         return list_response(
             call,
-            [
-                {"repository": each.repository, "name": each.name, "clash": each.clash}
-                for each in upstream_names.list_conflicts(view)
-            ],
+            [asdict(each) for each in upstream_names.list_conflicts(view)],
         )
 
 

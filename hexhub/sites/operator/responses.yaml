@@ -151,7 +151,11 @@ routes:
   POST /mirror/fetch: [*file_result]
   POST /mirror/lists: [*file_result]
   GET /mirror/kept: [*cached_file]
+  POST /mirror/resolve: [{name: str, version: str}]
+  POST /mirror/refresh: *file_result
   POST /mirror/bring: *file_result
+  GET /mirror/removed: [{name: str, version: str, at: time}]
+  POST /mirror/removed: *file_result
   POST /mirror/verify: *file_result
   POST /mirror/evict: [*cached_file]
   GET /mirror/stats: {kept: {"*": {files: int, bytes: int}}, quota: int|null, removed_upstream: int,
@@ -160,7 +164,7 @@ routes:
   GET /names/allowed: [*allowed_name]
   POST /names/allowed: *allowed_name
   DELETE /names/allowed/{repository}/{name}: {repository: str, name: str}
-  GET /names/clashes: [{repository: str, name: str, clash: str}]
+  GET /names/clashes: [{repository: str, name: str, clash: str, state: str}]
   GET /names/reserved: [{pattern: str, created_at: time}]
   POST /names/reserved: {pattern: str}
   DELETE /names/reserved/{pattern}: {pattern: str}

@@ -115,6 +115,6 @@ async def evaluate(call: Call) -> StreamResponse:
             "rule": verdict.rule.id if verdict.rule else None,
             "why": verdict.why,
             "until": verdict.until,
-            "removed": rule_verdicts.removed_upstream(call.hub, repository, name, version),
+            "removed": await rule_verdicts.removed_upstream(call.hub, repository, name, version),
         }
     )

@@ -10,9 +10,10 @@ from hexhub.domain.rules.release_rules import RuleSet, Verdict
 from hexhub.errors import HubError, NotFound
 from hexhub.formats import registry as wire
 from hexhub.hub import Hub
+from hexhub.mirror.release_status import State
 from hexhub.schema import PUBLIC, Organization, Package, Rule
 
-REMOVED = "the upstream removed it, and only its tarball is kept for lock files"
+REMOVED = "the upstream removed it, and only a cached tarball is kept for lock files"
 
 
 async def evaluate_release(
@@ -48,19 +49,23 @@ async def package_evaluator(
         with hub.store.view() as view:
             package = advisories.with_local_advisories(view, package)
 
+    mirror = hub.mirror if repository == PUBLIC else None
+    entry = package or (await mirror.releases.cached_entry(name) if mirror else None)
+
     def judged(version: str) -> Verdict:
         found = rules.evaluate(name, version, package, hub.now())
-        if removed_upstream(hub, repository, name, version):
+        if mirror and mirror.releases.known(name, version, entry).state is State.REMOVED:
             return replace(found, why=f"{found.why}; {REMOVED}")
         return found
 
     return judged
 
 
-def removed_upstream(hub: Hub, repository: str, name: str, version: str) -> bool:
-    """Whether the upstream removed a release whose tarball is still cached."""
-    kept = hub.mirror.copies.removed if hub.mirror is not None and repository == PUBLIC else ()
-    return f"tarballs/{name}-{version}.tar" in kept
+async def removed_upstream(hub: Hub, repository: str, name: str, version: str) -> bool:
+    """Whether the upstream is known to have removed a release."""
+    if hub.mirror is None or repository != PUBLIC:
+        return False
+    return (await hub.mirror.releases.cached(name, version)).state is State.REMOVED
 
 
 async def _facts(hub: Hub, repository: str, name: str) -> wire.RegistryPackage | None:

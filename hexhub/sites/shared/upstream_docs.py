@@ -19,7 +19,7 @@ async def find(call: Call, place: DocsTarget) -> tuple[Release, list[Release]]:
     mirror = call.hub.mirror
     if mirror is None or place.repository != PUBLIC or not place.name.isascii():
         raise NotFound
-    if not await mirror.may_have_package(place.name):
+    if not await mirror.names.may_have_package(place.name):
         raise NotFound
     _, package = await mirror.package(place.name)
     versions = sorted(

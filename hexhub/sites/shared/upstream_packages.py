@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import msgspec
 
-from hexhub.domain.rules import upstream_names
 from hexhub.errors import HubError, NotFound
 from hexhub.formats import registry as wire, resource_path
 from hexhub.formats.version import Version
@@ -22,12 +22,10 @@ async def find(call: Call, name: str) -> tuple[Package, list[Release], wire.Regi
     mirror = call.hub.mirror
     if mirror is None or resource_path.parse(f"packages/{name}") is None:
         raise NotFound
-    with call.hub.store.view() as view:
-        if upstream_names.is_withheld(view, name):
-            raise NotFound
-    if not await mirror.may_have_package(name):
+    if not await mirror.names.may_have_package(name):
         raise NotFound
     _, package = await mirror.package(name)
+    package = replace(package, releases=mirror.releases.without_removed(package))
     document = await _document(call, mirror, name)
     documented = _documented(document)
     releases = [

@@ -260,7 +260,7 @@ async def test_an_import_tells_of_names_that_nobody_could_look_up(
     assert "1 names that could not be looked up at the upstream" in done.out
     place.between.fault = None
     place.node.hub.clock.ahead += timedelta(minutes=5)
-    await mirror.check_names()
+    await mirror.names.check_names()
     assert "acme/pine" in (await place.node("package", "clashes")).out
 
 
@@ -292,6 +292,7 @@ async def test_a_release_that_the_upstream_removed_is_told_by_every_command(plac
     row = mirror.copies.get("tarballs/pine-1.0.0.tar")
     assert row is not None
     mirror.copies.put(msgspec.structs.replace(row, removed_at=datetime(2026, 2, 3, tzinfo=UTC)))
+    mirror.mirrored.evict("packages/pine")  # as 0.3.0 recorded the removal of a package
     await mirror.copies.flush()
     assert "2026-02-03" in (await place.node("mirror", "show", "pine")).out
     assert "1 cached tarballs, by the upstream" in (await place.node("mirror", "stats")).out

@@ -2,11 +2,17 @@
 
 from __future__ import annotations
 
+import gzip
 import hashlib
+import io
+import random
+import zipfile
+from collections.abc import Callable
 from datetime import timedelta
 
 import pytest
 
+from tests.hexhub.faults import LOGIN_PAGE
 from tests.hexhub.mirrors import Pair
 
 COMMIT = "0f3c5e8d9b7a6c5d4e3f2a1b0c9d8e7f6a5b4c3d"
@@ -62,8 +68,39 @@ async def test_a_build_that_is_not_the_one_of_the_list_is_refused(
 ) -> None:
     there["/builds/elixir/main.zip"] = b"something else"
     assert (await pair.get("/builds/elixir/main.zip")).status == 502
-    old = await pair.get("/builds/elixir/v1.0.0.zip")
-    assert (old.status, b"no checksum" in old.body) == (502, True)
+
+
+def _zip(body: bytes) -> bytes:
+    file = io.BytesIO()
+    with zipfile.ZipFile(file, "w") as archive:
+        archive.writestr("VERSION", body)
+    return file.getvalue()
+
+
+@pytest.mark.parametrize("size", [10, 400_000], ids=["in memory", "spooled"])
+@pytest.mark.parametrize(("ending", "pack"), [(".zip", _zip), (".tar.gz", gzip.compress)])
+async def test_a_build_without_a_listed_checksum_must_be_a_complete_archive(
+    pair: Pair, there: dict[str, bytes], ending: str, pack: Callable[[bytes], bytes], size: int
+) -> None:
+    path, archive = f"/builds/elixir/v1.0.0{ending}", pack(random.Random(1).randbytes(size))
+    for body, status in ((LOGIN_PAGE, 502), (archive[:-10], 502), (archive, 200)):
+        there[path] = body
+        pair.hub.clock.ahead += timedelta(minutes=1)
+        assert (await pair.get(path)).status == status
+    there[path] = pack(b"rebuilt")
+    assert (await pair.get(path)).body == archive
+    pair.hub.clock.ahead += timedelta(days=3)
+    assert (await pair.get(path)).body == there[path]
+
+
+async def test_a_rebuilt_installer_is_fetched_again(pair: Pair) -> None:
+    listed, path = "/installs/rebar3-1.x.csv", "/installs/1.14.0/rebar3-3.22.0"
+    for build in (b"first", b"second"):
+        row = f"3.22.0,{hashlib.sha512(build).hexdigest()},1.14.0\n".encode()
+        pair.between.replayed |= {listed: row, f"{listed}.signed": b"c2lnbmVk", path: build}
+        pair.hub.clock.ahead += timedelta(days=1)
+        assert [(await pair.get(path)).body for _ in range(2)] == [build, build]
+    assert pair.between.requests[path] == 2
 
 
 @pytest.mark.parametrize(

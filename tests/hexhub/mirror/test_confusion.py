@@ -136,7 +136,7 @@ async def test_a_name_that_nobody_could_check_is_accepted_and_checked_later(pair
     pair.between.fault = None
     pair.hub.clock.ahead = timedelta(minutes=5)
     assert hub.mirror is not None
-    await hub.mirror.check_names()
+    await hub.mirror.names.check_names()
     with hub.store.view() as view:
         assert upstream_names.list_unchecked(view) == []
         assert [each.name for each in upstream_names.list_conflicts(view)] == ["pine"]
@@ -156,7 +156,7 @@ async def test_a_name_that_appears_at_the_upstream_later_is_told(pair: Pair) -> 
     pair.hub.clock.ahead = timedelta(minutes=5)
     hub = pair.hub.hub
     assert hub.mirror is not None
-    await hub.mirror.check_names()
+    await hub.mirror.names.check_names()
     with hub.store.view() as view:
         assert [each.name for each in upstream_names.list_conflicts(view)] == ["mine"]
 

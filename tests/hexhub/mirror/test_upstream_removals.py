@@ -177,7 +177,7 @@ async def test_a_release_that_is_back_at_the_upstream_loses_its_mark(staff: Staf
     assert old is not None
     now = await pair.hub.hub.mirror.verified.read_package(old)
     before = replace(now, releases=now.releases[:1])
-    pair.hub.hub.mirror.verified._removals.record_changes(before, now)
+    await pair.hub.hub.mirror.verified.removals.record_changes(old, before, now)
     back = copies.get("tarballs/pine-1.1.0.tar")
     assert back is not None
     assert back.removed_at is None

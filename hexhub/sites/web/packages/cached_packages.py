@@ -71,6 +71,9 @@ async def _read(hub: Hub) -> dict[str, list[CachedPackage]]:
             known = found[kind].get(name)
             if name not in hub.mirror.own_names and (known is None or known.at < row.fetched_at):
                 found[kind][name] = CachedPackage(name, version, row.fetched_at)
+    for each in found.values():
+        for name in hub.mirror.names.withheld_among(each):
+            del each[name]
     return {
         kind: sorted(each.values(), key=lambda one: one.at, reverse=True)
         for kind, each in found.items()
@@ -93,6 +96,7 @@ async def search(hub: Hub, query: Query) -> tuple[list[CachedPackage], list[str]
     cached.sort(key=lambda each: rank(each.name))
     known = {each.name for each in cached} | hub.mirror.own_names
     more = [name for name in await names(hub) if wanted in name and name not in known]
+    more = list(set(more) - hub.mirror.names.withheld_among(more))
     return cached[:FOUND_MAX], heapq.nsmallest(FOUND_MAX, more, key=rank)
 
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
-
 import pytest
 
 from hexhub.sites.web.packages import cached_packages
@@ -19,9 +17,7 @@ async def test_home_and_lists_show_what_the_upstream_has(
         await pair.publish(name, "1.0.0")
     assert (await pair.hub.nobody.get("/tarballs/pine-1.0.0.tar")).status == 200
     assert pair.hub.hub.mirror is not None
-    async with asyncio.timeout(120):
-        while not any(row.path.startswith("tarballs/") for row in pair.hub.hub.mirror.copies.all()):  # noqa: ASYNC110 - nothing tells of it
-            await asyncio.sleep(0.02)
+    await pair.hub.hub.mirror.copies.wait_until_stored("tarballs/pine-1.0.0.tar")
     await pair.hub.hub.mirror.copies.flush()
     reader = Browser(pair.hub)
     for address in ("/", "/packages"):

@@ -1,0 +1,39 @@
+"""Revalidates cached files before an export, so that the export is current."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from hexhub.errors import HubError, NotFound
+from hexhub.mirror import builds, installs
+from hexhub.mirror.prefetch import FileResult, wait_for_download
+
+if TYPE_CHECKING:
+    from hexhub.mirror.mirror import Mirror
+
+
+async def refresh(mirror: Mirror, path: str) -> FileResult:
+    """Revalidate a cached file. The status is `current`, `stale` or `obsolete`.
+
+    An obsolete file is no longer listed upstream, so an import could not verify it.
+    """
+    folder, _, file = path.partition("/")
+    is_list = builds.is_list(file) or installs.is_list(file)
+    is_build = folder in ("installs", "builds") and not is_list
+    try:
+        if is_build:
+            get = installs.get if folder == "installs" else builds.get
+            copy = await wait_for_download(mirror, path, lambda: get(mirror.verified, file))
+        else:
+            kind = await mirror.cache_policy(path)
+            since = mirror.now() if kind.fresh is not None else None
+            copy = await mirror.mirrored.get(path, kind, newer_than=since)
+    except HubError as error:
+        unlisted = isinstance(error, NotFound)
+        if mirror.copies.get(path) is None or (is_build and unlisted):
+            return FileResult(path, "obsolete", "the upstream removed or replaced it")
+        return FileResult(path, "stale", "its name is withheld" if unlisted else str(error))
+    if copy.state != "stale":
+        return FileResult(path, "current")
+    offline = mirror.upstream.settings.offline
+    return FileResult(path, "stale", "offline mode" if offline else "revalidation failed")

@@ -1,0 +1,143 @@
+"""Caches releases ahead of use, with a result for each file."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from hexhub.domain.catalog import registry
+from hexhub.errors import HubError, NotFound, RefusedByRule, Unreachable
+from hexhub.formats import registry as wire
+from hexhub.mirror import version_solver
+from hexhub.mirror.file_cache import CacheResult
+from hexhub.schema import PUBLIC, Package
+
+if TYPE_CHECKING:
+    from hexhub.mirror.mirror import Mirror
+
+POLL_S = 0.05
+
+
+@dataclass(frozen=True, slots=True)
+class FileResult:
+    """The outcome of a prefetch, export or import for one file."""
+
+    path: str
+    status: str
+    why: str = ""
+
+
+async def fetch_lists(mirror: Mirror) -> list[FileResult]:
+    """Cache the upstream's `names` and `versions`."""
+    return [
+        await _fetch(mirror, "names", lambda: mirror.listing("names")),
+        await _fetch(mirror, "versions", lambda: mirror.listing("versions")),
+    ]
+
+
+async def fetch_release(
+    mirror: Mirror, name: str, version: str, checksum: str | None, *, docs: bool
+) -> list[FileResult]:
+    """Cache everything that a client requests to install a release, and optionally its docs."""
+    if _is_hosted(mirror, name, version, checksum):
+        return [FileResult(f"packages/{name}", "skipped", "it is published here")]
+    results = [await _fetch_entry(mirror, name)]
+    path = f"tarballs/{name}-{version}.tar"
+    tarball = await _fetch(mirror, path, lambda: mirror.tarball(name, version))
+    row = mirror.copies.get(path) if tarball.status in ("fetched", "had") else None
+    if row is not None and checksum and checksum != row.checksum.hex():
+        tarball = FileResult(path, "failed", "the checksum does not match the lock file")
+    results.append(tarball)
+    if docs:
+        path = f"docs/{name}-{version}.tar.gz"
+        found = await _fetch(mirror, path, lambda: mirror.docs(name, version))
+        missing = found.status == "missing"
+        results.append(FileResult(path, "skipped", "it has no docs") if missing else found)
+    # mix requests the registry entries of optional dependencies, even if they are not locked.
+    release = (await mirror.releases.cached(name, version)).release
+    for each in release.dependencies if release else ():
+        if each.optional and each.repository in (None, PUBLIC):
+            found = await _fetch_entry(mirror, each.package)
+            if found.status != "missing":
+                results.append(found)
+    return results
+
+
+async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[str, str]:
+    """Select versions for a package and its dependencies. Releases that rules block are left out.
+
+    Raises NotFound, Invalid, Malformed and the mirror's errors.
+    """
+
+    async def load(name: str) -> list[wire.RegistryRelease]:
+        if name not in mirror.preferred:
+            with mirror.copies.store.view() as view:
+                if (hosted := registry.package(view, PUBLIC, name)) is not None:
+                    return list(hosted.releases)
+        try:
+            await wait_for_download(mirror, f"packages/{name}", lambda: _entry(mirror, name))
+            _, package = await mirror.package(name)
+        except NotFound:
+            return []
+        rules, now = mirror.rules, mirror.now()
+        if rules.asks_for_licenses:
+            package = await mirror.licenses.require(package)
+        facts = mirror.active_rules.with_advisories(PUBLIC, package) or package
+        return [
+            each
+            for each in mirror.releases.without_removed(package)
+            if not rules.evaluate(name, each.version, facts, now).refused
+        ]
+
+    return await version_solver.solve(name, requirement, load)
+
+
+async def wait_for_download(
+    mirror: Mirror, path: str, get: Callable[[], Awaitable[CacheResult]]
+) -> CacheResult:
+    """Call `get`, and outwait the timeout for clients. The upstream's timeouts still apply."""
+    try:
+        return await get()
+    except Unreachable:
+        if not mirror.mirrored.is_fetching(path):
+            raise
+    while mirror.mirrored.is_fetching(path):  # noqa: ASYNC110
+        await asyncio.sleep(POLL_S)
+    return await get()
+
+
+def _is_hosted(mirror: Mirror, name: str, version: str, checksum: str | None) -> bool:
+    """Whether a locked release is this hub's own. A rebar.lock names no organization."""
+    with mirror.copies.store.view() as view:
+        hosted = list(view.find(Package, "name", name))
+        if name not in mirror.preferred:
+            return bool(hosted)
+        forks = (registry.package(view, each.repository, name, version) for each in hosted)
+        return any(
+            (fork.releases[0].outer_checksum or b"").hex() == checksum for fork in forks if fork
+        )
+
+
+async def _entry(mirror: Mirror, name: str) -> CacheResult:
+    return (await mirror.package(name))[0]
+
+
+async def _fetch_entry(mirror: Mirror, name: str) -> FileResult:
+    return await _fetch(mirror, f"packages/{name}", lambda: _entry(mirror, name))
+
+
+async def _fetch(
+    mirror: Mirror, path: str, get: Callable[[], Awaitable[CacheResult]]
+) -> FileResult:
+    had = mirror.copies.get(path) is not None
+    try:
+        copy = await wait_for_download(mirror, path, get)
+    except NotFound:
+        return FileResult(path, "missing", "not found upstream, or the name is reserved")
+    except HubError as error:
+        return FileResult(
+            path, "refused" if isinstance(error, RefusedByRule) else "failed", str(error)
+        )
+    return FileResult(path, "had" if had and copy.state != "revalidated" else "fetched")

@@ -1,0 +1,182 @@
+"""Compares local names with the upstream's name list, so that no private name is sent upstream."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING
+
+import structlog
+
+from hexhub.derived import table_scans, time_slices
+from hexhub.domain.core import cluster_version
+from hexhub.domain.rules import upstream_names
+from hexhub.errors import BadUpstreamResponse, HubError, NotFound
+from hexhub.schema import PUBLIC, AuditRecord, FormerName, Organization, Package, Removed
+
+if TYPE_CHECKING:
+    from cluster import Store
+    from hexhub.mirror.mirror import Mirror
+
+BATCH_MAX = 200
+
+
+class PrivateNames:
+    def __init__(self, mirror: Mirror, store: Store) -> None:
+        self._mirror = mirror
+        self._store = store
+        self._backfilled: bytes | None = None
+        """The log history whose former names are complete."""
+
+    def withheld_among(self, names: Iterable[str]) -> set[str]:
+        """Return the names that must not be requested from the upstream or served from it."""
+        with self._store.view() as view:
+            return upstream_names.withheld_among(view, names, self._mirror.own_names)
+
+    async def leaks_private_name(self, text: str) -> bool:
+        """Whether forwarding a search would leak a local package name or an organization name.
+
+        Substrings of hosted and former names count, unless they also occur in an upstream name.
+        """
+        mirror, text = self._mirror, text.lower()
+        words = set(re.findall("[a-z0-9_]+", text))
+        with self._store.view() as view:
+            if any(upstream_names.is_withheld(view, word) for word in words):
+                return True
+            named = [row.name for row in view.scan(Organization) if _mentions(text, row.name)]
+            ours = [*mirror.own_names, *(row.name for row in view.scan(FormerName))]
+        parts = [word for word in words if any(word in name for name in ours)]
+        if not named and not parts:
+            return False
+        for newer_than in (None, mirror.now()):  # revalidate, as the package may be new upstream
+            try:
+                _, theirs = await mirror.verified.entries("names", newer_than)
+            except (HubError, TimeoutError):
+                return True
+            if all(name in theirs for name in named) and all(
+                any(part in name for name in theirs) for part in parts
+            ):
+                return False
+        return True
+
+    async def may_have_package(self, name: str) -> bool:
+        """Whether a package may exist upstream, using `names` so that the name is never sent.
+
+        True if the upstream has no valid list. A stale list is authoritative only in offline mode,
+        because otherwise a missing package may simply be new. Raises NotFound for a withheld name.
+        """
+        self._mirror.require_public_name(name)
+        if self._mirror.copies.get("names") is None and self._has_documents(name):
+            return True  # without a list, the lookup would fail during an outage
+        try:
+            copy, entries = await self._mirror.entries("names")
+            return name in entries or (copy.failed and not self._mirror.upstream.settings.offline)
+        except (NotFound, BadUpstreamResponse):
+            return True
+
+    def _has_documents(self, name: str) -> bool:
+        """Whether an API response about a package or one of its releases is cached."""
+        path, copies = f"api/packages/{name}", self._mirror.copies
+        with self._store.view() as view:
+            below = next(copies.scan(view, f"{path}/"), None)
+        return copies.get(path) is not None or (
+            below is not None and below.path.startswith(f"{path}/")
+        )
+
+    async def check_collision(self, name: str) -> str:
+        """Check the upstream's `names` for a collision: `exists`, `none` or `unchecked`."""
+        entries = await self._listed_names()
+        return "unchecked" if entries is None else "exists" if name in entries else "none"
+
+    async def missing_names(self, names: set[str]) -> frozenset[str]:
+        """Return the names that are absent upstream or withheld; empty if the lookup fails."""
+        entries = await self._listed_names() if names else None
+        if entries is None:
+            return frozenset()
+        hidden = self.withheld_among(names)
+        return frozenset(name for name in names if name not in entries or name in hidden)
+
+    async def _listed_names(self) -> Mapping[str, bytes] | None:
+        try:
+            async with asyncio.timeout(self._mirror.upstream.settings.wait_s):
+                return (await self._mirror.entries("names"))[1]
+        except (TimeoutError, HubError):
+            return None
+
+    async def check_names(self) -> None:
+        """Record and log new collisions of hosted and former names with upstream names."""
+        own_names = self._mirror.own_names
+        former = [
+            row
+            async for rows in table_scans.rows(self._store, FormerName, pause_s=0)
+            for row in rows
+            if row.state == upstream_names.WITHHELD and row.clash != "exists"
+        ]
+        if not own_names and not former:
+            return
+        try:
+            _, entries = await self._mirror.entries("names")
+        except HubError:
+            return
+        with self._store.view() as view:
+            mine = upstream_names.list_unchecked(view)
+            for name in entries.keys() & own_names:
+                mine += [each for each in view.find(Package, "name", name) if each.clash == "none"]
+        for package in mine:
+            clash = "exists" if package.name in entries else "none"
+            await self._store.transact(
+                upstream_names.record_clash, package.repository, package.name, clash
+            )
+            if clash == "exists":
+                _log_clash(package.repository, package.name)
+        for row in former:
+            if row.name in entries:
+                await self._store.transact(upstream_names.record_former_clash, row.name)
+                _log_clash(row.repository, row.name)
+
+    async def backfill(self) -> None:
+        """Record the names of the packages that a release before 0.4.0 deleted.
+
+        This runs once per start, and repeatedly while an older member can still delete packages.
+        """
+        with self._store.view() as view:
+            history, final = view.history, cluster_version.all_members_run(view, "0.4.0")
+        if self._backfilled == history:
+            return
+        found = {
+            row.package: row.repository
+            async for rows in table_scans.rows(self._store, Removed, pause_s=0)
+            for row in rows
+        }
+        found = dict(await time_slices.gather(self._audited_packages())) | found
+        unrecorded = await time_slices.read(self._store, found, upstream_names.is_unrecorded)
+        names = [(found[name], name) for name, new in zip(found, unrecorded, strict=True) if new]
+        for start in range(0, len(names), BATCH_MAX):
+            batch = names[start : start + BATCH_MAX]
+            await self._store.transact(upstream_names.backfill_former, batch, self._mirror.now())
+        self._backfilled = history if final else None
+
+    def _audited_packages(self) -> Iterator[tuple[str, str]]:
+        """Yield the name and repository of each package in the audit log, from one record each."""
+        after: tuple[str, ...] | None = None
+        while True:
+            with self._store.view() as view:
+                row = next(view.find(AuditRecord, "package", after=after), None)
+            if row is None or row.package is None:
+                return
+            after = (row.package,)
+            package = row.params.get("package")
+            repository = package.get("repository") if isinstance(package, dict) else None
+            yield row.package.partition("/")[0], repository or row.organization or PUBLIC
+
+
+def _log_clash(repository: str, name: str) -> None:
+    structlog.get_logger().warning(
+        "hosted package name also exists upstream", repository=repository, package=name
+    )
+
+
+def _mentions(text: str, organization: str) -> bool:
+    """Whether a lower-case text contains this name, alone or separated by a `_`."""
+    return re.search(rf"(?<![a-z0-9]){re.escape(organization)}(?![a-z0-9])", text) is not None
