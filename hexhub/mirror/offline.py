@@ -8,10 +8,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from dataclasses import replace
+from datetime import timedelta
 from itertools import islice, takewhile
 from typing import TYPE_CHECKING
 
 from hexhub.formats import registry as wire
+from hexhub.mirror.file_cache import CacheResult
+from hexhub.mirror.list_entries import ListEntries
 from hexhub.schema import PUBLIC, CachedFile, UpstreamRemoval
 
 if TYPE_CHECKING:
@@ -33,6 +37,11 @@ def installable(mirror: Mirror, package: wire.RegistryPackage) -> frozenset[str]
     return frozenset(each.version for each in listed if each.version in cached)
 
 
+def short_lived(copy: CacheResult) -> CacheResult:
+    """Limit how long a filtered response is cached, since it also depends on the tarballs."""
+    return replace(copy, listed=False, fresh_for=timedelta(seconds=1))
+
+
 def revision(mirror: Mirror) -> object:
     """Return a value that changes whenever the result of `filter_index` may."""
     if not mirror.upstream.settings.offline:
@@ -41,7 +50,7 @@ def revision(mirror: Mirror) -> object:
         return view.revision(CachedFile), view.revision(UpstreamRemoval)
 
 
-async def filter_index(mirror: Mirror, path: str, entries: dict[str, bytes]) -> dict[str, bytes]:
+async def filter_index(mirror: Mirror, path: str, entries: ListEntries) -> ListEntries:
     """Return the entries of `names` or `versions`; while offline, only installable releases."""
     if not mirror.upstream.settings.offline:
         return entries
@@ -62,8 +71,10 @@ async def filter_index(mirror: Mirror, path: str, entries: dict[str, bytes]) -> 
                 cached.setdefault(name, set()).add(version)
         await asyncio.sleep(0)
     if path == "names":
-        return {name: entries[name] for name in cached}
-    return await mirror.verified.on_thread(lambda: _only_versions(entries, cached))
+        return await mirror.verified.on_thread(
+            lambda: ListEntries({name: entries[name] for name in cached})
+        )
+    return await mirror.verified.on_thread(lambda: ListEntries(_only_versions(entries, cached)))
 
 
 def _only_versions(entries: Mapping[str, bytes], wanted: dict[str, set[str]]) -> dict[str, bytes]:
