@@ -5,13 +5,14 @@ A package never mixes releases from both sources. Tarballs are unchanged, so loc
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
+from hexhub.mirror import offline
 from hexhub.mirror.file_cache import CacheResult
 from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.mirror import Mirror
@@ -52,8 +53,10 @@ class MergedRepository:
         now = self._mirror.now()
         if self._mirror.rules.asks_for_licenses:
             package = await self._mirror.licenses.require(package)
+        offered = offline.installable(self._mirror, package)
         source = (
             copy.row.checksum,
+            offered,
             self._mirror.active_rules.changes,
             package.licenses,
             self._key.public.fingerprint,
@@ -61,24 +64,28 @@ class MergedRepository:
         made = self._memo.get(path, source, now)
         if made is None:
             made = await self._signing.run(
-                (path, source), lambda: self._sign(copy, package, source, now)
+                (path, source), lambda: self._sign(copy, package, offered, source, now)
             )
-        return MergedFile(made.resource, copy)
+        return MergedFile(made.resource, copy if offered is None else offline.short_lived(copy))
 
     async def _sign(
         self,
         copy: CacheResult,
         package: wire.RegistryPackage,
+        offered: frozenset[str] | None,
         source: tuple[object, ...],
         now: datetime,
     ) -> Signed:
         facts = self._mirror.active_rules.with_advisories(PUBLIC, package)
         left = signing.remove_blocked(package, self._mirror.rules, now, facts)
-        if left.complete:
+        releases = [
+            one for one in left.package.releases if offered is None or one.version in offered
+        ]
+        if len(releases) == len(package.releases):
             # Reuse the upstream's payload to preserve unknown fields.
             payload = await self._mirror.verified.payload(copy.row)
         else:
-            payload = wire.encode_package(left.package)
+            payload = wire.encode_package(replace(package, releases=tuple(releases)))
         signed = Signed(source, left.until, signing.sign(payload, self._key.private))
         return self._memo.put(copy.row.path, signed)
 
@@ -92,6 +99,7 @@ class MergedRepository:
             copy.row.checksum,
             self._mirror.active_rules.changes,
             self._mirror.names_changes,
+            offline.revision(self._mirror),
             self._own.state(PUBLIC),
         )
         made = self._memo.get(path, source, self._mirror.now())
@@ -102,6 +110,7 @@ class MergedRepository:
         return MergedFile(made.resource, copy)
 
     async def _merge(self, path: str, entries: ListEntries, source: tuple[object, ...]) -> Signed:
+        entries = await offline.filter_index(self._mirror, path, entries)
         ours = await self._own.entries(PUBLIC, path)
         with self._store.view() as view:
             hidden = upstream_names.withheld_among(view, entries, self._mirror.own_names)
