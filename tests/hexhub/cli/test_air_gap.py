@@ -1,0 +1,322 @@
+"""Prefetch, export and import: the offline hub ends up with the newest knowledge in any order."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import json
+import random
+import re
+import tarfile
+from contextlib import AsyncExitStack
+from dataclasses import dataclass, field, replace
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from hexhub.cli import bundle
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import removals
+from hexhub.formats import registry as wire, signing_key
+from tests.hexhub import faults, hubs
+from tests.hexhub.cli.commands import Node, operated
+from tests.hexhub.mirrors import mirror_settings
+from tests.hexhub.packages import Requirement, docs, package
+from tests.support.locks import mix_lock
+
+
+@dataclass
+class World:
+    """An upstream and the connected hubs, whose clocks advance together."""
+
+    folder: Path
+    stack: AsyncExitStack
+    upstream: hubs.TestHub
+    author: hubs.Person
+    between: faults.Faults
+    settings: dict[str, str]
+    connected: list[Node] = field(default_factory=list)
+    numbers: itertools.count[int] = field(default_factory=itertools.count)
+
+    async def hub(self, *, offline=False):
+        folder = self.folder / f"hub{next(self.numbers)}"
+        settings = self.settings | {"offline": str(offline).lower()}
+        node = await self.stack.enter_async_context(operated(folder, **settings))
+        if not offline:  # the clocks of offline hubs lag behind every export
+            node.hub.clock.ahead = self.upstream.clock.ahead
+            self.connected.append(node)
+        return node
+
+    def advance(self):
+        self.upstream.clock.ahead += timedelta(days=2)
+        for node in self.connected:
+            node.hub.clock.ahead = self.upstream.clock.ahead
+
+    async def publish(self, name, version="1.0.0", **requirements):
+        answer = await self.author.publish(package(name, version, requirements=requirements))
+        assert answer.status == 201, answer.body
+
+    async def retire(self, name, version):
+        body = {"reason": "security", "message": "do not use"}
+        answer = await self.author.post(f"/api/packages/{name}/releases/{version}/retire", body)
+        assert answer.status == 204
+
+    async def remove(self, name, version):
+        hub = self.upstream.hub
+        arguments = ("hexpm", name, version, "malware", hub.now())
+        await hub.store.transact(removals.remove_release, OPERATOR, *arguments)
+
+    async def export(self, node):
+        file = str(self.folder / f"export{next(self.numbers)}.tar")
+        assert (await succeed(node, "export", file))["stale"] == []
+        return file
+
+
+@pytest.fixture
+async def world(tmp_path, upstream_keys):
+    async with AsyncExitStack() as stack:
+        upstream = await stack.enter_async_context(
+            hubs.running(tmp_path / "upstream", signing_key_file=str(upstream_keys[0]))
+        )
+        between = await stack.enter_async_context(faults.between(upstream.url))
+        settings = mirror_settings(between, upstream_keys) | {"hexhub_upstream_wait": "30000"}
+        yield World(tmp_path, stack, upstream, await upstream.user("author"), between, settings)
+
+
+async def succeed(node, *arguments):
+    done = await node("mirror", *arguments, "--json")
+    assert done.code == 0, done
+    # The hubs run in this process, so their log lines are captured too.
+    return json.loads(re.sub(r"(?m)^\d{4}-.*$", "", done.out))
+
+
+def statuses(report):
+    return {row["path"]: row["status"] for row in report["files"]}
+
+
+async def findings(node, name, version="1.0.0"):
+    answer = await node.hub.nobody.post("/api/check", data=mix_lock({name: version}))
+    kinds = [one["kind"] for each in answer.value["findings"] for one in each["reasons"]]
+    return kinds or answer.value["outcome"]
+
+
+async def signed(node, path):
+    answer = await node.hub.nobody.get(path)
+    if answer.status != 200:
+        return None
+    key = signing_key.load_public_key((await node.hub.nobody.get("/public_key")).body)
+    return wire.unseal(answer.body, key, size_max=1_000_000)
+
+
+async def offered(node, name):
+    payload = await signed(node, f"/repo/packages/{name}")
+    return payload and [each.version for each in wire.decode_package(payload).releases]
+
+
+async def test_export_is_current_and_an_older_one_erases_nothing(world):
+    await world.publish("oak")
+    outside, inside = await world.hub(), await world.hub(offline=True)
+    await succeed(outside, "add", "oak")
+    older = await world.export(outside)
+    world.advance()
+    await world.retire("oak", "1.0.0")
+    await succeed(inside, "import", await world.export(outside))
+    assert statuses(await succeed(inside, "import", older))["packages/oak"] == "superseded"
+    assert await findings(inside, "oak") == ["retired"]
+
+
+async def test_export_and_import_report_stale_files(world):
+    await world.publish("oak")
+    outside, file = await world.hub(), str(world.folder / "stale.tar")
+    await succeed(outside, "add", "oak")
+    world.advance()
+    world.between.fault, world.between.only = "403", "packages/"
+    done = await outside("mirror", "export", file)
+    assert (done.code, "packages/oak" in done.out, "1 files may lack" in done.out) == (
+        0,
+        True,
+        True,
+    )
+    done = await (await world.hub(offline=True))("mirror", "import", file)
+    assert (done.code, "1 files were stale" in done.err) == (0, True)
+
+
+def without_new_keys(file):
+    """Rewrite an export's manifest as releases before 0.4.0 wrote it."""
+    with tarfile.open(file) as archive:
+        members = {each.name: archive.extractfile(each).read() for each in archive}
+    manifest = json.loads(members[bundle.MANIFEST])
+    members[bundle.MANIFEST] = json.dumps({"format": 1, "files": manifest["files"]}).encode()
+    with tarfile.open(file, "w") as archive:
+        for name, body in members.items():
+            bundle._write(archive, name, [body], Path(file).parent)
+
+
+@pytest.mark.parametrize("earlier_release", [False, True])
+async def test_removed_package_is_removed_behind_the_air_gap(world, earlier_release):
+    for name in ("oak", "evil"):
+        await world.publish(name)
+    await world.author.post("/api/packages/evil/releases/1.0.0/docs", data=docs())
+    outside, inside = await world.hub(), await world.hub(offline=True)
+    await succeed(outside, "add", "oak", "evil", "--with-docs")
+    await succeed(inside, "import", await world.export(outside))
+    assert await findings(inside, "evil") == "passed"
+    world.advance()
+    await world.remove("evil", "1.0.0")
+    newer = await world.export(outside)
+    if earlier_release:
+        without_new_keys(newer)
+    for node in (inside, await world.hub(offline=True)):
+        assert (
+            statuses(await succeed(node, "import", newer))["tarballs/evil-1.0.0.tar"] == "removed"
+        )
+        assert (await findings(node, "evil"), await offered(node, "evil")) == (["removed"], None)
+        assert node.hub.hub.mirror.copies.get("docs/evil-1.0.0.tar.gz") is None
+
+
+async def test_lists_from_another_hub_remove_a_release_from_an_older_entry(world):
+    for name, version in (("oak", "1.0.0"), ("oak", "1.1.0"), ("elm", "1.0.0")):
+        await world.publish(name, version)
+    first, second, inside = await world.hub(), await world.hub(), await world.hub(offline=True)
+    await succeed(first, "add", "oak@1.0.0", "oak")
+    await succeed(inside, "import", await world.export(first))
+    world.advance()
+    await world.remove("oak", "1.1.0")
+    await succeed(second, "add", "elm")
+    await succeed(inside, "import", await world.export(second))
+    assert await findings(inside, "oak", "1.1.0") == ["removed"]
+    assert await offered(inside, "oak") == ["1.0.0"]
+    page = (await inside.hub.nobody.get("/packages/oak", Accept="text/html")).body
+    assert (b"1.0.0" in page, b"1.1.0" in page) == (True, False)
+
+
+async def test_older_export_of_a_republished_release_is_superseded(world):
+    await world.publish("oak")
+    outside, inside = await world.hub(), await world.hub(offline=True)
+    await succeed(outside, "add", "oak")
+    older = await world.export(outside)
+    body = package("oak", "1.0.0", "republished")
+    assert (await world.author.post("/api/publish?replace=true", data=body)).status == 200
+    world.advance()
+    await succeed(outside, "add", "oak")
+    await succeed(inside, "import", await world.export(outside))
+    assert (
+        statuses(await succeed(inside, "import", older))["tarballs/oak-1.0.0.tar"] == "superseded"
+    )
+    assert (await inside.hub.nobody.get("/tarballs/oak-1.0.0.tar")).body == body
+
+
+async def write_history(world, rng):
+    """Change the upstream at random while two hubs prefetch and export parts of it."""
+    listed = {name: ["1.0.0", "1.1.0"] for name in ("oak", "elm", "fir")}
+    ever = [(name, version) for name in listed for version in listed[name]]
+    for name, version in ever:
+        await world.publish(name, version)
+    exporters, exports = [await world.hub(), await world.hub()], []
+    for step in range(4):
+        node, releases = rng.choice(exporters), [(n, v) for n in listed for v in listed[n]]
+        wanted = rng.sample(releases, min(3, len(releases)))
+        await succeed(node, "add", *(f"{name}@{version}" for name, version in wanted))
+        exports.append(await world.export(node))
+        world.advance()
+        await world.publish(f"unrelated_{step}")  # a real upstream's lists always grow
+        for name, version in rng.sample(releases, min(3, len(releases))):
+            action = rng.choice(("publish", "retire", "remove", "remove"))
+            if action == "publish":
+                version = f"2.{len(ever)}.0"
+                listed[name].append(version)
+                ever.append((name, version))
+            elif action == "remove":
+                listed[name].remove(version)
+            await getattr(world, action)(name, version)
+        if not any(listed.values()):
+            break
+    return exports, ever
+
+
+async def observe(node, releases):
+    copies = node.hub.hub.mirror.copies
+    await copies.flush()
+    return {
+        "files": {row.path: (row.checksum, row.removed_at is None) for row in copies.all()},
+        "gate": {each: await findings(node, *each) for each in releases},
+        "offered": {name: await offered(node, name) for name, _ in releases},
+        "versions": await signed(node, "/repo/versions"),
+    }
+
+
+@pytest.mark.parametrize(
+    "seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 30))]
+)
+async def test_order_of_imports_does_not_matter(world, seed):
+    rng = random.Random(seed)
+    exports, releases = await write_history(world, rng)
+    expected = None
+    for order in (exports, exports[::-1], rng.sample(exports * 2, 2 * len(exports))):
+        node = await world.hub(offline=True)
+        node.hub.clock.ahead = rng.choice((timedelta(), world.upstream.clock.ahead))
+        for file in order:
+            await succeed(node, "import", file)
+        node.hub.clock.ahead = world.upstream.clock.ahead
+        found = await observe(node, releases)
+        expected = expected or found
+        assert found == expected, order
+    assert ["removed"] in expected["gate"].values()
+
+
+async def test_add_resolves_dependencies_and_offline_registry_offers_only_those(world):
+    for name, version in itertools.product(("leaf", "extra"), ("1.0.0", "1.5.0", "2.0.0")):
+        await world.publish(name, version)
+    await world.publish("mid", leaf=Requirement("< 1.5.0"))
+    optional = Requirement("~> 1.0", optional=True)
+    await world.publish(
+        "top", leaf=Requirement("~> 1.0"), mid=Requirement("~> 1.0"), extra=optional
+    )
+    await world.publish("top", "2.0.0")
+    outside, inside = await world.hub(), await world.hub(offline=True)
+    await succeed(outside, "add", "top@~> 1.0")
+    await succeed(inside, "import", await world.export(outside))
+    expected = {"leaf": ["1.0.0"], "mid": ["1.0.0"], "top": ["1.0.0"]}
+    assert {name: await offered(inside, name) for name in expected} == expected
+    assert await offered(inside, "extra") == []
+    versions = wire.decode_versions(await signed(inside, "/repo/versions")).packages
+    assert {each.name: list(each.versions) for each in versions} == expected
+    names = wire.decode_names(await signed(inside, "/repo/names")).packages
+    assert [each.name for each in names] == list(expected)
+    assert await offered(outside, "top") == ["1.0.0", "2.0.0"]
+
+    await outside("rules", "deny", "top", "--version", "2.0.0")
+    assert "tarballs/top-1.0.0.tar" in statuses(await succeed(outside, "add", "top"))
+    for wanted, reason in (
+        ("nowhere", "not found upstream"),
+        ("top@~> 3.0", "no usable version of top"),
+        ("top@latest", "requirement"),
+    ):
+        done = await outside("mirror", "add", wanted)
+        assert (done.code, reason in done.out) == (1, True), done
+    assert (await outside("mirror", "add")).code == 2
+
+
+async def test_add_skips_an_organization_package_in_a_rebar_lock(world):
+    node, lock = await world.hub(), world.folder / "rebar.lock"
+    mara = await node.hub.user("mara")
+    await node.hub.organization("acme", mara)
+    assert (await mara.publish(package("core"), repository="acme")).status == 201
+    lock.write_text('{"1.2.0",\n[{<<"core">>,{pkg,<<"core">>,<<"1.0.0">>},0}]}.\n')
+    assert statuses(await succeed(node, "add", "--lock", str(lock)))["packages/core"] == "skipped"
+
+
+async def test_add_waits_for_a_download_that_outlasts_the_client_timeout(world):
+    await world.publish("oak")
+    node = await world.hub()
+    mirror, path = node.hub.hub.mirror, "tarballs/oak-1.0.0.tar"
+    await mirror.package("oak")
+    for name in ("names", "versions"):
+        await mirror.listing(name)
+    mirror.verified.tarball = replace(mirror.verified.tarball, wait_s=0)
+    world.between.hold()
+    adding = asyncio.create_task(succeed(node, "add", "oak"))
+    await node.hub.settled(lambda: world.between.requests[f"/{path}"] > 0)
+    world.between.gate.set()
+    assert statuses(await adding)[path] == "fetched"

@@ -1,0 +1,104 @@
+"""The gate, rules and pages agree on whether a release is present, absent or removed."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from unittest.mock import patch
+
+import pytest
+
+from cluster import ClusterError
+from hexhub.domain.operations import cached_files
+from hexhub.mirror.release_status import State
+from hexhub.schema import UpstreamRemoval
+from hexhub.sites.operator.mirror import statistics
+from hexhub.sites.shared import rule_verdicts
+from tests.hexhub.mirror.test_upstream_removals import Staff
+from tests.support.locks import mix_lock
+
+
+async def gate(pair, name, version):
+    return await pair.hub.nobody.post("/api/check?fail=high", data=mix_lock({name: version}))
+
+
+async def remove_checked_release(pair, version):
+    for each in ("1.0.0", "1.1.0"):
+        await pair.publish("pine", each)
+    assert (await gate(pair, "pine", "1.1.0")).status == 200
+    await Staff(pair).remove("pine", version)
+    pair.hub.clock.ahead += timedelta(minutes=5)
+
+
+@pytest.mark.parametrize("version", ["1.1.0", None], ids=["release", "package"])
+async def test_removal_fails_the_first_check_and_outlasts_the_cache(pair, version):
+    await remove_checked_release(pair, version)
+    mirror = pair.hub.hub.mirror
+    for fault in (None, "503"):
+        pair.between.fault = fault
+        answer = await gate(pair, "pine", "1.1.0")
+        assert answer.status == 422
+        assert [each["kind"] for each in answer.value["findings"][0]["reasons"]] == ["removed"]
+        assert await rule_verdicts.removed_upstream(pair.hub.hub, "hexpm", "pine", "1.1.0")
+        mirror.evict(mirror.copies.all())
+    with pair.hub.hub.store.view() as view:
+        assert view.get(UpstreamRemoval, "hexpm", "pine", "1.1.0") is not None
+
+
+async def test_removal_applies_while_it_cannot_be_written(pair):
+    await remove_checked_release(pair, "1.1.0")
+    with patch.object(cached_files, "record_removals", side_effect=ClusterError("no quorum")):
+        assert (await gate(pair, "pine", "1.1.0")).status == 422
+    await pair.hub.hub.mirror.verified.removals.flush()
+    with pair.hub.hub.store.view() as view:
+        assert [row.version for row in view.scan(UpstreamRemoval)] == ["1.1.0"]
+
+
+async def test_reverted_release_is_present_once_it_is_published_again(pair):
+    for each in ("1.0.0", "1.1.0"):
+        await pair.publish("pine", each)
+    assert (await gate(pair, "pine", "1.1.0")).status == 200
+    assert (await pair.author.delete("/api/packages/pine/releases/1.1.0")).status == 204
+    pair.hub.clock.ahead += timedelta(minutes=5)
+    assert (await gate(pair, "pine", "1.1.0")).status == 422
+    await pair.publish("pine", "1.1.0")
+    pair.hub.clock.ahead += timedelta(minutes=5)
+    assert (await gate(pair, "pine", "1.1.0")).status == 200
+
+
+@pytest.mark.parametrize(
+    ("fault", "only", "lists_cached"),
+    [("403", "", True), ("403", "", False), ("404", "", True), ("403", "packages/", False)],
+)
+async def test_refusal_is_not_absence(pair, fault, only, lists_cached):
+    await pair.publish("pine", "1.0.0")
+    if lists_cached:
+        assert (await pair.get("/names")).status == 200
+    pair.between.fault, pair.between.only = fault, only
+    pair.hub.clock.ahead += timedelta(minutes=5)
+    answer = await gate(pair, "pine", "1.0.0")
+    assert (answer.status, answer.value["outcome"]) == (503, "incomplete")
+    error = statistics(pair.hub.hub.mirror)["upstream"]["last_error"]
+    assert (error is None) == bool(only)
+
+
+async def test_refused_revalidation_is_reported_as_stale(pair):
+    await pair.publish("pine", "1.0.0")
+    releases = pair.hub.hub.mirror.releases
+    first = await releases.lookup("pine", "1.0.0")
+    pair.between.fault = "403"
+    pair.hub.clock.ahead += timedelta(hours=8)
+    again = await releases.lookup("pine", "1.0.0")
+    assert (again.state, again.stale, again.as_of) == (State.PRESENT, True, first.as_of)
+    assert (await releases.lookup("pine", "2.0.0")).state is State.UNDETERMINED
+    assert (await gate(pair, "pine", "1.0.0")).value["stale"]
+
+
+@pytest.mark.parametrize(
+    ("fault", "only"), [(None, ""), ("403", "packages/nowhere"), ("404", "/names")]
+)
+async def test_absence_is_confirmed_by_the_list_if_there_is_one(pair, fault, only):
+    await pair.publish("pine", "1.0.0")
+    pair.between.fault, pair.between.only = fault, only
+    for name in ("nowhere", "pine"):
+        status = await pair.hub.hub.mirror.releases.lookup(name, "2.0.0")
+        assert (status.state, status.as_of is None) == (State.ABSENT, False)
