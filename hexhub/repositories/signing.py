@@ -54,7 +54,6 @@ class Filtered:
     """A package without blocked releases, and when time unblocks the next one; None: never."""
 
     package: wire.RegistryPackage
-    complete: bool
     until: datetime | None
 
 
@@ -86,7 +85,7 @@ def remove_blocked(
             f"'{rule.id if rule else '?'}': {refused[-1].why}"
         )
     until = min((verdict.until for verdict in refused if verdict.until), default=None)
-    return Filtered(replace(package, releases=left), not refused, until)
+    return Filtered(replace(package, releases=left), until)
 
 
 def sign(payload: bytes, key: RSAPrivateKey) -> SignedResource:
