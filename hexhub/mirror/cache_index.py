@@ -175,11 +175,17 @@ class CacheIndex:
     async def _flush_soon(self) -> None:
         await asyncio.sleep(FLUSH_AFTER_S)
         for _ in range(ATTEMPTS_MAX):
-            if await self.flush():
+            if await self._write_pending():
                 return
             await asyncio.sleep(RETRY_DELAY_S)
 
     async def flush(self) -> bool:
+        """Write the row of every file served so far. Returns False on a cluster error."""
+        for path in list(self._arriving):
+            await self.wait_until_stored(path)
+        return await self._write_pending()
+
+    async def _write_pending(self) -> bool:
         """Write pending rows. On a cluster error, keep them pending and return False."""
         try:
             while self._waiting or self._uses:  # also picks up rows added during a write
@@ -201,11 +207,11 @@ class CacheIndex:
     async def flush_uses(self) -> None:
         """Write pending times of use, unless a running flush will include them."""
         if self._uses and (self._flushing is None or self._flushing.done()):
-            await self.flush()
+            await self._write_pending()
 
     async def close(self) -> None:
         """Cancel the background flush and write the pending rows."""
         if self._flushing is not None:
             self._flushing.cancel()
             await asyncio.gather(self._flushing, return_exceptions=True)
-        await self.flush()
+        await self._write_pending()
