@@ -8,9 +8,18 @@ from cluster import Record
 from hexhub.schema.base import schema
 
 
+@schema.table("apply_steps", key=("id", "n"))
+class ApplyStep(Record, kw_only=True):
+    """A planned change of a large apply. `id` starts with the time at which it was planned."""
+
+    id: str
+    n: str
+    step: bytes
+
+
 @schema.table("set_up_parts", key=("id", "n"))
 class SetUpPart(Record, kw_only=True):
-    """An encrypted chunk of a large configuration, staged before it is applied."""
+    """An encrypted chunk of a large configuration that a release before 0.4.0 staged."""
 
     id: str
     n: str
@@ -20,7 +29,7 @@ class SetUpPart(Record, kw_only=True):
 
 @schema.table("set_up_changes", key=("id",))
 class SetUpChange(Record, kw_only=True):
-    """A large apply in progress, with the user who started it and the node that runs it."""
+    """A large apply that a release before 0.4.0 started, with its user and node."""
 
     id: str
     changes: int
