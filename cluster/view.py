@@ -4,13 +4,23 @@ from __future__ import annotations
 
 from bisect import bisect_left, insort
 from collections.abc import Callable, Iterator, Mapping
+from itertools import islice
 from types import TracebackType
 from typing import Any, Final, Protocol
 
 from cluster import log_entries, state_machine, transaction_size
 from cluster.errors import KeyInvalid
 from cluster.status import Member
-from cluster.table import KEY_BYTES_MAX, R, Record, Schema, Table, after as key_after, pack
+from cluster.table import (
+    KEY_BYTES_MAX,
+    SEPARATOR,
+    R,
+    Record,
+    Schema,
+    Table,
+    after as key_after,
+    pack,
+)
 
 
 class RowReader(Protocol):
@@ -131,14 +141,16 @@ class View:
         *prefix: str,
         after: tuple[str, ...] | None = None,
         reverse: bool = False,
+        skip: int = 0,
     ) -> Iterator[R]:
         """Rows whose values in this index start with these parts, in the index's order.
 
-        `after` is as for `scan`; its parts are the values in the index, then the key.
+        `after` is as for `scan`; its parts are the values in the index, then the key. A view
+        passes over the first `skip` rows without loading them.
         """
         table = self._schema.of(record)
         bounds = _bounds(table.indexes[index].prefix, prefix, after, reverse)
-        return self._find(table, index, *bounds, reverse) if bounds else iter(())
+        return self._find(table, index, *bounds, reverse, skip) if bounds else iter(())
 
     def count(self, record: type[R], *prefix: str) -> int:
         """How many rows have a key that starts with these parts."""
@@ -155,9 +167,9 @@ class View:
             yield table.decode(state_machine.record_of(row))
 
     def _find(
-        self, table: Table[R], index: str, start: bytes, stop: bytes, reverse: bool
+        self, table: Table[R], index: str, start: bytes, stop: bytes, reverse: bool, skip: int
     ) -> Iterator[R]:
-        for _, row in self._rows.scan(start, stop, reverse=reverse):
+        for _, row in islice(self._rows.scan(start, stop, reverse=reverse), skip, None):
             found = self._rows.get(state_machine.key_of_index_row(row))
             if found is not None:
                 yield table.decode(state_machine.record_of(found))
@@ -297,6 +309,22 @@ class Transaction(View):
         scans = sum(transaction_size.of_range(one.start, one.stop) for one in self._open_scans)
         return self._read_size + scans + self._writes.size
 
+    def widen_reads(self) -> None:
+        """Replace the reads so far with one range per table or index, to make the transaction small.
+
+        Any change in those tables is then a conflict.
+        """
+        ended = [one for one in self._ranges if one not in self._open_scans]
+        keys = [*self._points, *(one.start for one in ended)]
+        prefixes = sorted({key.partition(SEPARATOR)[0] + SEPARATOR for key in keys})
+        self._points.clear()
+        self._ranges = [one for one in self._ranges if one in self._open_scans]
+        self._ended_scans.clear()
+        self._read_size = transaction_size.EMPTY
+        for prefix in prefixes:
+            for _ in self._watch(prefix, key_after(prefix), False):
+                pass
+
     def put(self, record: Record) -> None:
         """Write this record, replacing the row with its key. Raises KeyInvalid."""
         table = self._schema.of(type(record))
@@ -379,7 +407,7 @@ class Transaction(View):
             yield table.decode(state_machine.record_of(row)) if record is None else record
 
     def _find(
-        self, table: Table[R], index: str, start: bytes, stop: bytes, reverse: bool
+        self, table: Table[R], index: str, start: bytes, stop: bytes, reverse: bool, skip: int
     ) -> Iterator[R]:
         own, written = self._writes.found(start, stop), self._writes.now()
         stored = (
@@ -387,7 +415,7 @@ class Transaction(View):
             for key, row in self._watch(start, stop, reverse)
             if not written(state_machine.key_of_index_row(row))
         )
-        for record, row in _merge(own, stored, reverse):
+        for record, row in islice(_merge(own, stored, reverse), skip, None):
             if record is not None:
                 yield record
             elif (found := self._rows.get(state_machine.key_of_index_row(row))) is not None:

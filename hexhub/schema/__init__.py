@@ -32,7 +32,7 @@ from hexhub.schema.credentials import (
     Token,
 )
 from hexhub.schema.downloads import Downloads, DownloadTotal
-from hexhub.schema.hub_config import AppliedFile, AppliedPart, SetUpChange, SetUpPart
+from hexhub.schema.hub_config import AppliedFile, AppliedPart, ApplyStep, SetUpChange, SetUpPart
 from hexhub.schema.jobs import Author, Job, OperationLock, PendingOperation
 from hexhub.schema.mirror import CachedFile, CachedFileUse, UpstreamRemoval
 from hexhub.schema.operations import KnownNetwork, Mail, Setting, ShortUrl
@@ -95,6 +95,7 @@ __all__ = [
     "Announcement",
     "AppliedFile",
     "AppliedPart",
+    "ApplyStep",
     "AuditRecord",
     "Author",
     "AuthorizationCode",

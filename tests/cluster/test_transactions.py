@@ -366,3 +366,23 @@ async def test_work_runs_again_with_what_its_effect_found_out(node: Node) -> Non
     assert await node.store.transact_after(effect, work) == "after"
     with node.store.view() as view:
         assert [note.title for note in view.scan(Note, "a")] == ["after"]
+
+
+@pytest.mark.parametrize("changed", ["1", "unread"])
+async def test_widened_reads_are_small_and_still_conflict(node: Node, changed: str) -> None:
+    await node.store.transact(put, Note(shelf="a", title="1"))
+    sizes = []
+
+    def work(tx: Transaction) -> None:
+        for number in range(1000):
+            tx.get(Note, "a", str(number))
+        tx.widen_reads()
+        tx.put(Note(shelf="b", title="t"))
+        sizes.append(tx.size)
+
+    async def change() -> None:
+        await node.store.transact(put, Note(shelf="a", title=changed, text="new"))
+
+    await node.store.transact_after(change, work)
+    assert len(sizes) == 2
+    assert max(sizes) < 500

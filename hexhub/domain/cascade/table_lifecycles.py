@@ -305,6 +305,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.Setting: (CONFIGURATION,),
     s.ShortUrl: (PERMANENT,),
     # hub.yaml
+    s.ApplyStep: (Standalone("deleted once applied, or an hour after it is abandoned"),),
     s.SetUpPart: (Standalone("deleted when the apply completes or is abandoned"),),
     s.SetUpChange: (Standalone("deleted when the apply completes"),),
     s.AppliedFile: (Standalone("the history of applied files"),),
