@@ -23,6 +23,7 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.domain.core import events, numbering
 from hexhub.domain.core.actors import NOBODY, Actor
+from hexhub.domain.core.budget import Budget
 from hexhub.errors import Malformed
 from hexhub.schema import PUBLIC, AuditRecord, Organization, Package
 
@@ -144,28 +145,31 @@ def _bounded(params: Params) -> Params:
 
 def of_user(view: View, username: str, page: int) -> list[AuditRecord]:
     """The actions of a user, newest first."""
-    return _page(view.find(AuditRecord, "user", username, reverse=True), page)
+    return _page(view, "user", username, page)
 
 
 def of_organization(view: View, organization: Organization, page: int) -> list[AuditRecord]:
     """Changes of an organization, or by its keys, newest first."""
-    return _page(view.find(AuditRecord, "organization", organization.name, reverse=True), page)
+    return _page(view, "organization", organization.name, page)
 
 
 def of_package(
     view: View,
     package: Package,
     page: int,
-    wanted: Callable[[AuditRecord], bool] = lambda record: True,
+    wanted: Callable[[AuditRecord], bool] | None = None,
 ) -> list[AuditRecord]:
     """Changes of a package, newest first."""
-    found = view.find(AuditRecord, "package", subject(package), reverse=True)
-    return _page(filter(wanted, found), page)
+    if wanted is None:
+        return _page(view, "package", subject(package), page)
+    found = filter(wanted, view.find(AuditRecord, "package", subject(package), reverse=True))
+    return list(islice(found, (page - 1) * PER_PAGE, page * PER_PAGE))
 
 
-def _page(found: Iterator[AuditRecord], page: int) -> list[AuditRecord]:
-    start = (page - 1) * PER_PAGE
-    return list(islice(found, start, start + PER_PAGE))
+def _page(view: View, index: str, value: str, page: int) -> list[AuditRecord]:
+    """Earlier pages are skipped in the index. That still takes time, so call this on a thread."""
+    found = view.find(AuditRecord, index, value, reverse=True, skip=(page - 1) * PER_PAGE)
+    return list(islice(found, PER_PAGE))
 
 
 def unsealed_keys(view: View, count: int = BATCH_MAX) -> list[tuple[str, str, str]]:
@@ -174,14 +178,16 @@ def unsealed_keys(view: View, count: int = BATCH_MAX) -> list[tuple[str, str, st
 
 
 def seal(tx: Transaction, keys: list[tuple[str, str, str]]) -> int:
-    """Append records to the hash chain. Returns the number of records sealed."""
+    """Append as many of these records to the hash chain as fit in a batch. Returns their number."""
     last = next(tx.find(AuditRecord, "chain", reverse=True), None)
     place, previous = (last.place, last.hash) if last else (0, GENESIS)
     sealed = 0
-    for key in keys:
+    for key in Budget(tx).take(keys):
         row = tx.get(AuditRecord, *key)
         if row is None or row.place is not None:
             continue
+        if sealed and len(msgspec.msgpack.encode(row.params)) > PARAMS_SIZE_MAX:
+            break  # such a record may need a whole transaction
         assert place is not None
         assert previous is not None
         place += 1
@@ -200,7 +206,9 @@ def chain(view: View, *, after: int = 0, since: datetime | None = None) -> Itera
     """
     moment = events.format_timestamp(since) if since else ""
     began, place = after > 0, after
-    while row := next(view.find(AuditRecord, "chain", f"{place + 1:012d}"), None):
+    for row in view.find(AuditRecord, "chain", after=(f"{after:012d}",)):
+        if row.place != place + 1:
+            return
         began = began or row.moment >= moment
         if began:
             yield row

@@ -1,121 +1,140 @@
 """Applies a configuration that is too large for one transaction.
 
-The configuration is first staged in chunks, which have no effect. One transaction activates it, and
-it is then applied in batches. If the node stops, another node continues, so a crash never leaves
-the configuration partly applied.
+A dry run validates it and yields its steps. These are staged, which has no effect. One transaction
+then starts an operation that applies and deletes them, so a crash never leaves the configuration
+partly applied.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import hashlib
+from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
-from itertools import islice
-from typing import Any
 
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.core.actors import Actor
+from hexhub.domain.core import settings
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.hub_config import hub_config
-from hexhub.domain.hub_config.config_items import KINDS, Parts
-from hexhub.domain.hub_config.hub_config import Change
-from hexhub.domain.hub_config.webhooks_items import Box
+from hexhub.domain.core.budget import Budget
+from hexhub.domain.hub_config import earlier_applies
+from hexhub.domain.hub_config.steps import CurrentItems, Prune, Put, Step
+from hexhub.domain.operations import batches
 from hexhub.errors import StateConflict
-from hexhub.schema import SetUpChange, SetUpPart, User
+from hexhub.schema import ApplyStep, OperationLock, User
 
 CHANGES_MAX = 20_000
-STEP = 200
-"""Changes in one transaction."""
-PART_SIZE = 256 * 1024
-IDLE = timedelta(seconds=5)
-"""Another node takes over after this long without progress."""
+LOCK = "hub.yaml"
 ABANDONED_AFTER = timedelta(hours=1)
 
-
-def encode_parts(wanted: dict[str, Parts]) -> Iterator[bytes]:
-    """Encode a configuration as chunks that each fit in a transaction."""
-    part: list[Any] = []
-    size = 0
-    for kind, parts in wanted.items():
-        for name, value in parts.items():
-            item = msgspec.Raw(msgspec.msgpack.encode((kind, name, value)))
-            part.append(item)
-            size += len(item)
-            if size >= PART_SIZE:
-                yield msgspec.msgpack.encode(part)
-                part, size = [], 0
-    yield msgspec.msgpack.encode(part)
+_decode = msgspec.msgpack.Decoder(Put | Prune).decode
 
 
-def stage_part(tx: Transaction, id: str, n: int, data: bytes, now: datetime) -> None:
-    """Store one chunk. Storing the first also deletes the chunks of abandoned applies."""
-    if n == 0:
-        used = {row.id for row in tx.scan(SetUpChange)}
-        for row in list(tx.scan(SetUpPart)):
-            if row.id not in used and now - row.created_at > ABANDONED_AFTER:
-                tx.delete(row)
-    tx.put(SetUpPart(id=id, n=f"{n:06d}", data=data, created_at=now))
+class Apply(batches.Operation, frozen=True, kw_only=True):
+    """Applies the staged steps of `id` in order, or else only deletes them."""
+
+    kind = "hub.apply"
+    unit = "change"
+
+    id: str
+    generation: bytes
+    """Identifies the root secret that encrypts the webhooks among the steps."""
+    discarding: bool = False
+
+    @property
+    def about(self) -> str:
+        return "hub.yaml"
+
+    @property
+    def locks(self) -> tuple[str, ...]:
+        return () if self.discarding else (LOCK,)
+
+    def advance(self, tx: Transaction, batch: batches.Batch) -> batches.Operation | batches.Done:
+        if self.discarding:
+            return self if _delete_steps(tx, batch, self.id) else batches.Done()
+        if self.generation != _generation(tx):
+            raise StateConflict("the root secret was rotated during the apply: apply it again")
+        origin, current, pruning = _with_account(tx, batch.origin), None, False
+        for row in batch.take(tx.scan(ApplyStep, self.id)):
+            step = _decode(row.step)
+            if current is None or pruning != isinstance(step, Prune):
+                current, pruning = CurrentItems(tx, whole=False), isinstance(step, Prune)
+            # The ID of a publisher or webhook is its creation time.
+            step.run(tx, origin, current, batch.now + timedelta(microseconds=batch.done))
+            tx.delete(row)
+            batch.done += 1
+        return self if batch.has_more else batches.Done("Applied.")
+
+    def count_items(self, view: View) -> int:
+        return view.count(ApplyStep, self.id)
+
+    def abort(self) -> batches.Operation | None:
+        return None if self.discarding else msgspec.structs.replace(self, discarding=True)
+
+
+def _generation(view: View) -> bytes:
+    return hashlib.sha256(settings.get(view, settings.HASHING_KEY) or b"").digest()
+
+
+def _with_account(view: View, origin: Origin) -> Origin:
+    """After the first batch, an origin has only the user's name."""
+    user = origin.actor.user and view.get(User, origin.actor.user.username)
+    return replace(origin, actor=replace(origin.actor, user=user)) if user else origin
+
+
+def new_id(token: str, now: datetime) -> str:
+    """Return the ID of an apply that is planned now. IDs sort by time."""
+    return f"{now:%Y%m%dT%H%M%S}-{token}"
+
+
+def stage(tx: Transaction, id: str, steps: Sequence[Step], start: int) -> int:
+    """Store one batch of steps, from the position `start` on. Returns the next position."""
+    at = start
+    for at in Budget(tx).take(range(start, len(steps))):
+        tx.put(ApplyStep(id=id, n=_number(at), step=msgspec.msgpack.encode(steps[at])))
+    return at + 1
+
+
+def _number(position: int) -> str:
+    return f"{position:08d}"
+
+
+def activate(
+    tx: Transaction, origin: Origin, id: str, count: int, now: datetime
+) -> batches.Started:
+    """Start to apply `count` staged steps. Raises StateConflict."""
+    require_none(tx)
+    if tx.count(ApplyStep, id) != count:
+        raise StateConflict("storing the configuration took over an hour: apply it again")
+    return batches.start(tx, origin, Apply(id=id, generation=_generation(tx)), now)
+
+
+def running_job(view: View) -> str | None:
+    """Return the job of the large apply that is in progress, if any."""
+    lock = view.get(OperationLock, LOCK)
+    return lock.operation if lock else None
 
 
 def require_none(view: View) -> None:
     """Raise StateConflict while a large apply is in progress."""
-    if in_progress(view) is not None:
+    if running_job(view) is not None or earlier_applies.in_progress(view) is not None:
         raise StateConflict("another configuration is being applied: try again in a moment")
 
 
-def in_progress(view: View) -> SetUpChange | None:
-    """Return the large apply that is in progress, if any."""
-    return next(view.scan(SetUpChange), None)
+def delete_abandoned(tx: Transaction, now: datetime) -> bool:
+    """Delete one batch of old steps that were never activated. Returns whether it found any."""
+    if earlier_applies.delete_abandoned(tx, now - ABANDONED_AFTER):
+        return True
+    oldest = next(tx.scan(ApplyStep), None)
+    if oldest is None or oldest.id >= new_id("", now - ABANDONED_AFTER) or running_job(tx):
+        return False
+    _delete_steps(tx, Budget(tx), oldest.id)
+    return True
 
 
-def activate(tx: Transaction, row: SetUpChange) -> None:
-    """Mark a staged configuration as in progress. Raises StateConflict if another one is."""
-    require_none(tx)
-    tx.put(row)
-
-
-def read(view: View, row: SetUpChange, box: Box) -> dict[str, Parts]:
-    """Decrypt and decode a staged configuration."""
-    wanted: dict[str, Parts] = {kind.word: {} for kind in KINDS}
-    for part in view.scan(SetUpPart, row.id):
-        for kind, name, value in msgspec.msgpack.decode(box.open(part.data)):
-            wanted[kind][tuple(name)] = value
-    return wanted
-
-
-def apply_batch(
-    tx: Transaction,
-    id: str,
-    node: str,
-    origin: Origin,
-    wanted: dict[str, Parts],
-    box: Box,
-    now: datetime,
-) -> list[Change]:
-    """Apply the next batch. The last batch deletes the staged chunks. Raises Invalid."""
-    row = tx.get(SetUpChange, id)
-    if row is None:
-        return []
-    applied = hub_config.apply_lazily(tx, origin, wanted, box, now, prune=row.prune)
-    found = list(islice(applied, STEP))
-    if len(found) < STEP:
-        delete_staged(tx, id)
-    else:
-        tx.put(msgspec.structs.replace(row, node=node, moved_at=now))
-    return found
-
-
-def delete_staged(tx: Transaction, id: str) -> None:
-    """Delete a staged configuration and its progress row."""
-    row = tx.get(SetUpChange, id)
-    if row is not None:
+def _delete_steps(tx: Transaction, budget: Budget, id: str) -> bool:
+    """Returns whether more remain."""
+    for row in budget.take(tx.scan(ApplyStep, id)):
         tx.delete(row)
-    for part in list(tx.scan(SetUpPart, id)):
-        tx.delete(part)
-
-
-def origin_of(view: View, row: SetUpChange) -> Origin:
-    """Return the audit origin of the user who started the apply."""
-    user = view.get(User, row.username) if row.username else None
-    return Origin(actor=Actor(user=user), operator=True)
+    return budget.has_more

@@ -36,11 +36,13 @@ from hexhub.schema import (
     Membership,
     Organization,
     Package,
+    Policy,
     Publisher as PublisherRow,
     PublishingRules,
     Quota as QuotaRow,
     ReservedName,
     Retention as RetentionRow,
+    Rule,
     User,
 )
 
@@ -65,6 +67,8 @@ class Kind:
     """Values that are equivalent to the item's absence."""
     is_broken: Callable[[View, Name], bool] = lambda view, name: False
     """Whether an item must be written again although its value is unchanged."""
+    near: Callable[[View, Name], Iterable[tuple[Name, Any]]] | None = None
+    """Lists a few items, among them the named one if it exists. For kinds with many items."""
 
 
 def _issuers(view: View) -> Iterator[tuple[Name, Any]]:
@@ -85,8 +89,8 @@ def _remove_issuer(tx: Transaction, origin: Origin, name: Name, now: datetime) -
     issuers.remove(tx, origin, name[0], now)
 
 
-def _organizations(view: View) -> Iterator[tuple[Name, Any]]:
-    for row in view.scan(Organization):
+def _organizations(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
+    for row in view.scan(Organization, *prefix):
         yield (row.name,), None
 
 
@@ -113,9 +117,20 @@ def _members(view: View) -> Iterator[tuple[Name, Any]]:
         if given is not None:
             yield (row.organization, row.username), given
     for expected in view.scan(ExpectedMember):
-        name = (expected.organization, expected.who)
-        if member_name(view, name) == name and view.get(User, expected.who) is None:
-            yield name, expected.role
+        yield from _pending(view, expected)
+
+
+def _member(view: View, name: Name) -> Iterator[tuple[Name, Any]]:
+    if view.get(Membership, *name) and (given := memberships.manual_role(view, *name)):
+        yield name, given
+    if expected := view.get(ExpectedMember, *name):
+        yield from _pending(view, expected)
+
+
+def _pending(view: View, expected: ExpectedMember) -> Iterator[tuple[Name, Any]]:
+    name = (expected.organization, expected.who)
+    if member_name(view, name) == name and view.get(User, expected.who) is None:
+        yield name, expected.role
 
 
 def resolve_members(view: View, wanted: Parts) -> Parts:
@@ -138,11 +153,12 @@ def member_name(view: View, name: Name) -> Name:
 
 def _put_member(tx: Transaction, origin: Origin, name: Name, value: Any, now: datetime) -> None:
     where, who = name
-    if tx.get(User, who) is None:
+    user = tx.get(User, who)
+    if user is None:
         _expect(tx, origin, where, who, value, now)
         return
-    for expected in pending_members.all_of(tx, where):
-        if member_name(tx, (where, expected.who)) == name:  # there was no seat left
+    for alias in (who, *user.verified_addresses):
+        if expected := tx.get(ExpectedMember, where, alias):  # there was no seat left
             tx.delete(expected)
     if memberships.manual_role(tx, where, who) is None:
         organizations.add_member(tx, origin, where, who, value, now)
@@ -195,8 +211,8 @@ def _put_quota(tx: Transaction, origin: Origin, name: Name, value: Any, now: dat
     quotas.put(tx, origin, name[0], value.get("bytes"), value.get("packages"), now)
 
 
-def _rules(view: View) -> Iterator[tuple[Name, Any]]:
-    for row in release_rules.list_all(view):
+def _rules(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
+    for row in view.scan(Rule, *prefix):
         yield (row.repository, row.id), release_rules.format_rule(row)
 
 
@@ -208,15 +224,14 @@ def _remove_rule(tx: Transaction, origin: Origin, name: Name, now: datetime) -> 
     release_rules.remove(tx, origin, name[1], now, name[0])
 
 
-def _reserved(view: View) -> Iterator[tuple[Name, Any]]:
-    for row in view.scan(ReservedName):
+def _reserved(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
+    for row in view.scan(ReservedName, *prefix):
         yield (row.pattern,), None
 
 
-def _policies(view: View) -> Iterator[tuple[Name, Any]]:
-    for row in _organizations(view):
-        for policy in policies.all_of(view, row[0][0]):
-            yield (policy.organization, policy.name), policy_value(policies.serialize(policy))
+def _policies(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
+    for policy in view.scan(Policy, *prefix):
+        yield (policy.organization, policy.name), policy_value(policies.serialize(policy))
 
 
 def policy_value(given: dict[str, Any]) -> dict[str, Any]:
@@ -236,8 +251,8 @@ def _drop_empty(value: Any) -> Any:
     return [_drop_empty(item) for item in value] if isinstance(value, list) else value
 
 
-def _publishers(view: View) -> Iterator[tuple[Name, Any]]:
-    for row in view.scan(PublisherRow):
+def _publishers(view: View, *prefix: str) -> Iterator[tuple[Name, Any]]:
+    for row in view.scan(PublisherRow, *prefix):
         value = _value_of(row)
         yield (row.repository, row.package, identity(value)), value
 
@@ -475,7 +490,13 @@ KINDS = (
         _put_issuer,
         _remove_issuer,
     ),
-    Kind("organization", _organizations, lambda tx, origin, name, value, now: None, None),
+    Kind(
+        "organization",
+        _organizations,
+        lambda tx, origin, name, value, now: None,
+        None,
+        near=lambda view, name: _organizations(view, *name),
+    ),
     Kind(
         "seats",
         _seats,
@@ -489,6 +510,7 @@ KINDS = (
         _members,
         _put_member,
         _remove_member,
+        near=_member,
     ),
     Kind(GROUP, _groups, _put_group, _remove_group),
     Kind(
@@ -502,15 +524,24 @@ KINDS = (
         _reserved,
         lambda tx, origin, name, value, now: upstream_names.reserve(tx, origin, name[0], now),
         lambda tx, origin, name, now: upstream_names.release(tx, origin, name[0], now),
+        near=lambda view, name: _reserved(view, *name),
     ),
-    Kind("rule", _rules, _put_rule, _remove_rule),
+    Kind("rule", _rules, _put_rule, _remove_rule, near=lambda view, name: _rules(view, *name)),
     Kind(
         "policy",
         _policies,
         lambda tx, origin, name, value, now: policies.put(tx, origin, name[0], name[1], value, now),
         lambda tx, origin, name, now: policies.delete(tx, origin, name[0], name[1], now),
+        near=lambda view, name: _policies(view, *name),
     ),
-    Kind("publisher", _publishers, _put_publisher, _remove_publisher, is_broken=_lost_access),
+    Kind(
+        "publisher",
+        _publishers,
+        _put_publisher,
+        _remove_publisher,
+        is_broken=_lost_access,
+        near=lambda view, name: _publishers(view, *name[:2]),
+    ),
     _publishing("secret_scan", None),
     _publishing("approvals", 0),
     _publishing("secret_scan_ignore", []),
@@ -524,6 +555,9 @@ KINDS = (
         _put_trusted_only,
         lambda tx, origin, name, now: _put_trusted_only(tx, origin, name, False, now),
         defaults=(False,),
+        near=lambda view, name: (
+            [(name, True)] if publishing_rules.trusted_only(view, *name) else []
+        ),
     ),
     _retention(of_package=True),
     _retention(),

@@ -10,55 +10,42 @@ from __future__ import annotations
 import hashlib
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass
 from datetime import datetime, timedelta
-from typing import Any
+from typing import Any, NoReturn
 
 import msgspec
 
-from cluster import KeyInvalid, Transaction, View
+from cluster import Transaction, View
 from hexhub.domain.core import validation
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.hub_config import config_items, webhooks_items
-from hexhub.domain.hub_config.config_items import KINDS, Kind, Name, Parts
+from hexhub.domain.hub_config import config_items, steps, webhooks_items
+from hexhub.domain.hub_config.config_items import KINDS, Name, Parts
+from hexhub.domain.hub_config.steps import Change, CurrentItems, Prune, Put, Step
 from hexhub.domain.hub_config.webhooks_items import HOOK, Box
 from hexhub.domain.rules import release_rules
 from hexhub.domain.trusted_publishing.ci_claims import GITHUB
-from hexhub.domain.webhooks import webhooks
-from hexhub.errors import Errors, Invalid, NotFound
+from hexhub.errors import Invalid
 from hexhub.formats.hub_config_file import HubFile, Organization, Package, Publishing
-from hexhub.schema import PUBLIC, AppliedPart
+from hexhub.schema import PUBLIC, AppliedPart, Hook
 
 CHANGES_MAX = 500
-"""The limit for one transaction, which blocks other requests while it runs."""
-
-
-@dataclass(frozen=True, slots=True)
-class Change:
-    """One line of a plan. `sign`: `+` created, `~` changed, `-` deleted."""
-
-    sign: str
-    kind: str
-    name: Name
-    before: Any = None
-    after: Any = None
-
-
-BOOKKEEPING = Change("=", "", ())
-"""A write that only changes which items are managed. Transactions count it; plans omit it."""
-LAST_ADMIN = "admin (kept as the last administrator, and no longer managed)"
+SIZE_MAX = 256 * 1024
+"""The limits for an apply in one transaction: its steps and its bytes."""
 
 
 class TooManyChanges(Invalid):
-    """The changes exceed the limit of one transaction."""
+    """The changes exceed a limit."""
+
+    def __init__(self, most: int) -> None:
+        super().__init__({"files": f"contain more than {most} changes: apply some of them first"})
 
 
 class PlanRollback(Exception):
-    """Rolls back a dry-run transaction, and carries the changes that it would have made."""
+    """Rolls back a dry-run transaction, and carries its steps and the changes that they made."""
 
-    def __init__(self, changes: list[Change]) -> None:
+    def __init__(self, steps: list[Step], changes: list[Change]) -> None:
         super().__init__()
+        self.steps = steps
         self.changes = changes
 
 
@@ -187,13 +174,13 @@ def _protections(name: str, of: Organization, now: datetime) -> Iterator[tuple[s
     for field, value in config_items.to_builtins(of.publishing or Publishing()).items():
         yield config_items.kind_of(field), (name,), value
     if of.retention is not None:
-        with _named("retention", (name,)):
+        with steps.naming_errors("retention", (name,)):
             yield "retention", (name,), config_items.retention_value(of.retention, now)
     for accepted in of.accepted_advisories or ():
         yield config_items.ACCEPTED_ADVISORY, *config_items.acceptance(name, accepted)
     for package, given in (of.packages or {}).items():
         settings = config_items.to_builtins(given)
-        with _named("package", (name, package)):
+        with steps.naming_errors("package", (name, package)):
             validation.check({"name": validation.package_name(package)})
             if given.retention is not None:
                 settings["retention"] = config_items.retention_value(given.retention, now)
@@ -209,28 +196,23 @@ def apply(
     now: datetime,
     *,
     prune: bool,
-    plan: bool,
-    most: int = CHANGES_MAX,
 ) -> list[Change]:
     """Apply the wanted items; with `prune`, delete the managed items that are not among them.
 
-    Raises Invalid naming the item, TooManyChanges beyond `most` writes, and PlanRollback
-    for a `plan`.
+    Raises Invalid naming the item, and TooManyChanges if they do not fit in one transaction.
     """
     found = []
-    for writes, change in enumerate(apply_lazily(tx, origin, wanted, box, now, prune=prune), 1):
-        if change is not BOOKKEEPING:
+    for count, (_, change) in enumerate(_run(tx, origin, wanted, box, now, prune=prune), 1):
+        if count > CHANGES_MAX or tx.size > SIZE_MAX:
+            raise TooManyChanges(CHANGES_MAX)
+        if change is not None:
             found.append(change)
-        if (len(found) if plan else writes) > most:
-            raise TooManyChanges(
-                {"files": f"contain more than {most} changes: apply some of them first"}
-            )
-    if plan:
-        raise PlanRollback(found)
+    if tx.size > SIZE_MAX and tx.writes():
+        raise TooManyChanges(CHANGES_MAX)
     return found
 
 
-def apply_lazily(
+def dry_run(
     tx: Transaction,
     origin: Origin,
     wanted: dict[str, Parts],
@@ -238,62 +220,77 @@ def apply_lazily(
     now: datetime,
     *,
     prune: bool,
-) -> Iterator[Change]:
-    """Write the wanted configuration items one at a time, yielding each change.
+    most: int,
+) -> NoReturn:
+    """Like `apply`, for up to `most` changes, but raise PlanRollback at the end."""
+    planned, changes = [], []
+    for step, change in _run(tx, origin, wanted, box, now, prune=prune):
+        planned.append(step)
+        if change is not None:
+            changes.append(change)
+        if len(changes) > most:
+            raise TooManyChanges(most)
+    raise PlanRollback(planned, changes)
 
-    The caller may stop after any change and resume later.
-    """
-    count = 0
-    hooks_ = webhooks_items.resolve_all(tx, wanted[HOOK], box, now)
+
+def _run(
+    tx: Transaction,
+    origin: Origin,
+    wanted: dict[str, Parts],
+    box: Box,
+    now: datetime,
+    *,
+    prune: bool,
+) -> Iterator[tuple[Step, Change | None]]:
+    """Find and run one step at a time, because each may depend on those before it."""
+    hooks = webhooks_items.resolve_all(tx, wanted[HOOK], box, now)
     wanted = wanted | {"member": config_items.resolve_members(tx, wanted["member"])}
-    wanted = wanted | {HOOK: {name: value for name, (value, _) in hooks_.items()}}
+    wanted = wanted | {HOOK: {name: value for name, (value, _) in hooks.items()}}
+    current = CurrentItems(tx, whole=True)
+    for put in _puts(tx, wanted, {name: row for name, (_, row) in hooks.items()}, current, now):
+        change = put.run(tx, origin, current, now)
+        yield put, change
+        if change is not None:
+            now += timedelta(microseconds=1)  # a publisher's ID is its creation time
+    current = CurrentItems(tx, whole=True)
+    for step in _prunes(tx, wanted) if prune else ():
+        yield step, step.run(tx, origin, current, now)
+        now += timedelta(microseconds=1)
+
+
+def _puts(
+    view: View,
+    wanted: dict[str, Parts],
+    hooks: dict[Name, Hook],
+    current: CurrentItems,
+    now: datetime,
+) -> Iterator[Put]:
+    """Yield a step for each wanted item that differs or is not managed yet."""
     with_admin = {name[0] for name, role in wanted["member"].items() if role == "admin"}
-    managed = {(row.kind, row.name) for row in tx.scan(AppliedPart)}
+    managed = {(row.kind, row.name) for row in view.scan(AppliedPart)}
     for kind in KINDS:
         items = wanted[kind.word]
-        existing = dict(kind.there(tx)) if items else {}
         for name, value in sorted(items.items(), key=_administrators_first):
-            adopted = (kind.word, name) not in managed
-            if adopted:
-                tx.put(_applied(kind, name, now))
-            same = (existing[name] == value) if name in existing else (value in kind.defaults)
-            if same and not kind.is_broken(tx, name):
-                if adopted:
-                    yield BOOKKEEPING
+            same = steps.has_value(view, kind, current.including(kind, name), name, value)
+            if same and (kind.word, name) in managed:
                 continue
-            # A publisher's ID is its creation time.
-            moment = now + timedelta(microseconds=count)
-            count += 1
-            previous = name
-            with _named(kind.word, name):
-                if kind.word == "organization":
-                    config_items.create_organization(
-                        tx, origin, name[0], name[0] in with_admin, moment
-                    )
-                elif kind.word == HOOK:
-                    webhooks.save(tx, origin, hooks_[name][1], moment)
-                else:
-                    kind.put(tx, origin, name, value, moment)
-                if kind.word == "publisher":
-                    previous = _replace_publisher(tx, origin, kind, name, items, moment)
-            sign = "~" if previous in existing else "+"
-            yield Change(sign, kind.word, name, existing.get(previous), value)
-    if prune:
-        yield from _prune(tx, origin, wanted, now + timedelta(microseconds=count))
+            is_edit = kind.word == "publisher" and not same
+            yield Put(
+                kind=kind.word,
+                name=name,
+                value=value,
+                has_admin=kind.word == "organization" and name[0] in with_admin,
+                replaces=_edited_publisher(view, name, items, now) if is_edit else None,
+                hook=hooks[name] if kind.word == HOOK else None,
+            )
 
 
-def _replace_publisher(
-    tx: Transaction, origin: Origin, kind: Kind, name: Name, wanted: Parts, now: datetime
-) -> Name:
-    """Remove the managed publisher that `name` is an edit of. Returns its name, or else `name`."""
-    assert kind.remove is not None
-    for old in config_items.edited_publishers(tx, name, wanted[name]):
-        row = tx.get(AppliedPart, _applied(kind, old, now).id)
-        if row is not None and old not in wanted:
-            tx.delete(row)
-            kind.remove(tx, origin, old, now)
+def _edited_publisher(view: View, name: Name, wanted: Parts, now: datetime) -> Name | None:
+    """Return the managed publisher that `name` is an edit of, if any."""
+    for old in config_items.edited_publishers(view, name, wanted[name]):
+        if old not in wanted and view.get(AppliedPart, steps.managed_row("publisher", old, now).id):
             return old
-    return name
+    return None
 
 
 def _administrators_first(part: tuple[Name, Any]) -> tuple[bool, Name]:
@@ -301,61 +298,27 @@ def _administrators_first(part: tuple[Name, Any]) -> tuple[bool, Name]:
     return part[1] != "admin", part[0]
 
 
-@contextmanager
-def _named(kind: str, name: Name) -> Iterator[None]:
-    """Add the item's name to an error."""
-    try:
-        yield
-    except (Invalid, NotFound, KeyInvalid) as error:
-        errors: Errors = {"": str(error)}
-        if isinstance(error, Invalid):
-            errors = error.errors
-        raise Invalid({title(kind, name)[:300]: errors}) from None
-
-
-def title(kind: str, name: Name) -> str:
-    """Return an item's display name, such as `member acme mara`, without a publisher's claims."""
-    return " ".join(filter(None, (kind, *(name[:2] if kind == "publisher" else name))))
-
-
 def serialize_change(change: Change) -> dict[str, Any]:
     """Serialize a change for the CLI and the API."""
     return {
         "sign": change.sign,
-        "part": title(change.kind, change.name),
+        "part": steps.title(change.kind, change.name),
         "before": change.before,
         "after": change.after,
     }
 
 
-def _prune(
-    tx: Transaction, origin: Origin, wanted: dict[str, Parts], now: datetime
-) -> Iterator[Change]:
-    """Delete the managed items that are no longer wanted."""
-    managed: dict[str, list[AppliedPart]] = defaultdict(list)
-    for row in sorted(tx.scan(AppliedPart), key=lambda row: row.name):
-        managed[row.kind].append(row)
+def _prunes(view: View, wanted: dict[str, Parts]) -> Iterator[Prune]:
+    """Yield a step for each managed item that is no longer wanted."""
+    managed: dict[str, list[Name]] = defaultdict(list)
+    for row in view.scan(AppliedPart):
+        managed[row.kind].append(row.name)
     with_members = {name[0] for name in wanted["member"]}
     for kind in reversed(KINDS):
-        if kind.remove is None or not managed[kind.word]:
-            continue
-        existing, is_member = dict(kind.there(tx)), kind.word == "member"
-        for row in managed[kind.word]:
-            name = config_items.member_name(tx, row.name) if is_member else row.name
-            if name in wanted[kind.word]:
-                continue
-            tx.delete(row)
-            if name not in existing:
-                yield BOOKKEEPING
-            elif is_member and name[0] not in with_members and config_items.is_last_admin(tx, name):
-                # Organizations are never pruned, and each needs an administrator.
-                yield Change("~", kind.word, name, existing.pop(name), LAST_ADMIN)
-            else:
-                with _named(kind.word, name):
-                    kind.remove(tx, origin, name, now)
-                yield Change("-", kind.word, name, existing.pop(name))
-
-
-def _applied(kind: Kind, name: Name, now: datetime) -> AppliedPart:
-    digest = hashlib.sha256("\0".join((kind.word, *name)).encode()).hexdigest()
-    return AppliedPart(id=digest, kind=kind.word, name=name, applied_at=now)
+        is_member = kind.word == "member"
+        for name in sorted(managed[kind.word]) if kind.remove else ():
+            if (config_items.member_name(view, name) if is_member else name) not in wanted[
+                kind.word
+            ]:
+                keep = is_member and name[0] not in with_members
+                yield Prune(kind=kind.word, name=name, keep_last_admin=keep)

@@ -2,8 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import TypeVar
+
 from aiohttp.web import StreamResponse
 
+from cluster import View
+from hexhub.derived import table_scans
 from hexhub.domain.accounts import organizations, permissions
 from hexhub.domain.catalog import packages
 from hexhub.domain.core import audit
@@ -16,11 +21,16 @@ from hexhub.sites.api import access
 from hexhub.sites.api.paging import page
 from hexhub.sites.api.pipeline import api, repository
 
+T = TypeVar("T")
+
 routes = Routes(api)
 
 
-def _respond(call: Call, records: list[AuditRecord]) -> StreamResponse:
-    """Render audit records without their dates, IP addresses and key names."""
+async def _respond(
+    call: Call, read: Callable[[View, T, int], list[AuditRecord]], subject: T
+) -> StreamResponse:
+    """Render a page of audit records without their dates, IP addresses and key names."""
+    records = await table_scans.read_in_thread(call.hub.store, read, subject, page(call))
     return responses.plain(
         call,
         [
@@ -36,8 +46,7 @@ async def of_user(call: Call) -> StreamResponse:
     user = call.actor.user
     if user is None:
         raise NotFound
-    with call.hub.store.view() as view:
-        return _respond(call, audit.of_user(view, user.username, page(call)))
+    return await _respond(call, audit.of_user, user.username)
 
 
 @routes.get("/orgs/{organization}/audit-logs", allow=access.READER)
@@ -47,7 +56,7 @@ async def of_organization(call: Call) -> StreamResponse:
         name = call.path["organization"]
         permissions.require_access(view, call.actor, name)
         organization = organizations.find(view, name)
-        return _respond(call, audit.of_organization(view, organization, page(call)))
+    return await _respond(call, audit.of_organization, organization)
 
 
 @routes.get("/packages/{name}/audit-logs", allow=access.READER)
@@ -56,4 +65,4 @@ async def of_package(call: Call) -> StreamResponse:
     """List a package's audit records, which are public for a public package."""
     with call.hub.store.view() as view:
         package = packages.find(view, call.actor, repository(call), call.path["name"])
-        return _respond(call, audit.of_package(view, package, page(call)))
+    return await _respond(call, audit.of_package, package)

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from datetime import UTC, datetime, time, timedelta
+from functools import partial
 
 from aiohttp.web import StreamResponse
 
 from cluster import View
+from hexhub.derived import time_slices
 from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import packages
 from hexhub.errors import NotFound
@@ -16,7 +17,7 @@ from hexhub.http.call import Call
 from hexhub.http.response_cache.terms import CacheTerms
 from hexhub.http.routes import Routes
 from hexhub.schema import PUBLIC, Package
-from hexhub.search.query import Query
+from hexhub.search import PackageSummary, Query
 from hexhub.sites.api import access, paging, render, upstream
 from hexhub.sites.api.pipeline import api, repository
 
@@ -58,12 +59,9 @@ async def index(call: Call) -> StreamResponse:
     if repositories == [PUBLIC] and (hub.mirror is None or not text):
         _allow_caching(call, "")
     start = (page - 1) * per_page
-    with hub.store.view() as view:
-        parts = [
-            hub.registry.package_objects.get(each.key, f"listed {call.format} {today}", encoded)
-            for each in found[start : start + per_page]
-            if (encoded := _list_encoder(call, view, each.key)) is not None
-        ]
+    listed = found[start : start + per_page]
+    entries = await time_slices.read(hub.store, listed, partial(_list_entry, call))
+    parts = [each for each in entries if each is not None]
     if "repository" not in call.path:
         others = await upstream.fill_search_page(call, len(found), page, per_page)
         parts += [negotiation.encode(each, call.format) for each in others]
@@ -71,17 +69,20 @@ async def index(call: Call) -> StreamResponse:
     return responses.encoded(call, shown, cache=cache_scope(call, repositories[0]))
 
 
-def _list_encoder(call: Call, view: View, key: tuple[str, str]) -> Callable[[], bytes] | None:
-    """Return a function that encodes a list entry, or None if the package was just deleted."""
-    package = view.get(Package, *key)
+def _list_entry(call: Call, view: View, listed: PackageSummary) -> bytes | None:
+    """Return an encoded list entry, or None if the package was just deleted."""
+    package, today = view.get(Package, *listed.key), call.now.date()
     if package is None:
         return None
 
     def encoded() -> bytes:
-        value = render.package_index(call.hub, view, package, call.now.date())
+        value = render.package_index(call.hub, view, package, today)
         return negotiation.encode(value, call.format)
 
-    return encoded
+    entry: bytes = call.hub.registry.package_objects.get(
+        listed.key, f"listed {call.format} {today}", encoded
+    )
+    return entry
 
 
 @routes.get("/packages/{name}", allow=access.READER)

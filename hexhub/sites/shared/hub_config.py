@@ -4,7 +4,10 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterable
+from contextlib import suppress
+from dataclasses import dataclass
 from datetime import datetime
+from functools import partial
 
 import structlog
 
@@ -12,19 +15,22 @@ from cluster import ClusterError, TooLarge, Transaction
 from hexhub.derived import table_scans
 from hexhub.domain.core import encryption
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.hub_config import batches, config_items, hub_config
+from hexhub.domain.hub_config import batches, config_items, earlier_applies, hub_config
 from hexhub.domain.hub_config.config_items import Parts
-from hexhub.domain.hub_config.hub_config import Change, PlanRollback, TooManyChanges
-from hexhub.errors import HubError, Invalid
+from hexhub.domain.hub_config.hub_config import PlanRollback, TooManyChanges
+from hexhub.domain.hub_config.steps import Change, Step
+from hexhub.domain.operations.batches import Started
+from hexhub.errors import HubError, Invalid, Malformed, StateConflict
 from hexhub.formats.hub_config_file import HubFile
 from hexhub.hub import Hub
-from hexhub.schema import AppliedPart, SetUpChange
+from hexhub.schema import ApplyStep, SetUpPart
 from hexhub.sites.shared.webhooks import WebhookCipher
 from hexhub.task_runner import Task
 from hexhub.tasks import sso_group_roles
 
 Precondition = Callable[[Transaction], object]
 POLL_INTERVAL_S = 1.0
+PRECONDITION_SIZE_MAX = 64 * 1024
 
 
 async def apply(
@@ -41,30 +47,10 @@ async def apply(
 
     `first` runs in the same transaction and can abort it. Raises Invalid, StateConflict.
     """
-    wanted, box = (
-        await asyncio.to_thread(hub_config.collect_items, files, now, prune=prune),
-        WebhookCipher(hub),
-    )
-
-    def work(tx: Transaction) -> list[Change]:
-        encryption.require_current(tx, hub.keys.root)
-        first(tx)
-        if not plan:
-            batches.require_none(tx)
-        return hub_config.apply(tx, origin, wanted, box, now, prune=prune, plan=plan)
-
-    try:
-        changes = await hub.store.transact_in_thread(work)
-        await hub.store.wait_for_revocation()
-        if any(each.kind == config_items.GROUP for each in changes):
-            await sso_group_roles.apply_to_all(hub.store, now)
-    except PlanRollback as planned:
-        changes = planned.changes
-    except (TooManyChanges, TooLarge):
-        changes = await _dry_run(hub, origin, wanted, now, prune=prune)
-        if not plan:
-            await _apply_large(hub, origin, wanted, now, len(changes), prune=prune, first=first)
-    return changes, hub_config.version(await export_config(hub))
+    wanted = await asyncio.to_thread(hub_config.collect_items, files, now, prune=prune)
+    request = _Request(hub, origin, wanted, now, prune, first)
+    changes = (await request.dry_run()).changes if plan else await request.apply()
+    return changes, await asyncio.to_thread(hub_config.version, await export_config(hub))
 
 
 async def export_config(hub: Hub) -> HubFile:
@@ -72,106 +58,124 @@ async def export_config(hub: Hub) -> HubFile:
     return await table_scans.read_in_thread(hub.store, hub_config.export_config)
 
 
-async def _dry_run(
-    hub: Hub, origin: Origin, wanted: dict[str, Parts], now: datetime, *, prune: bool
-) -> list[Change]:
-    """Dry-run a large configuration in full, so that it does not fail validation halfway."""
-    most = batches.CHANGES_MAX
-    try:
-        return await hub.store.transact_in_thread(
-            hub_config.apply,
-            origin,
-            wanted,
-            WebhookCipher(hub),
-            now,
-            prune=prune,
-            plan=True,
-            most=most,
-        )
-    except PlanRollback as planned:
-        return planned.changes
+@dataclass(frozen=True, slots=True)
+class _Request:
+    hub: Hub
+    origin: Origin
+    wanted: dict[str, Parts]
+    now: datetime
+    prune: bool
+    first: Precondition
 
+    async def apply(self) -> list[Change]:
+        store = self.hub.store
+        try:
+            changes = await store.transact_in_thread(self._apply_whole)
+        except TooManyChanges:
+            planned = await self.dry_run()
+            changes = planned.changes
+            await self._apply_in_batches(planned.steps)
+        await store.wait_for_revocation()
+        if any(each.kind == config_items.GROUP for each in changes):
+            await sso_group_roles.apply_to_all(store, self.hub.now())
+        return changes
 
-async def _apply_large(
-    hub: Hub,
-    origin: Origin,
-    wanted: dict[str, Parts],
-    now: datetime,
-    count: int,
-    *,
-    prune: bool,
-    first: Precondition,
-) -> None:
-    id, box = hub.new_token(), WebhookCipher(hub)
-    for n, data in enumerate(batches.encode_parts(wanted)):
-        await hub.store.transact(
-            encryption.guarded(hub.keys.root, batches.stage_part), id, n, box.seal(data), now
-        )
-    user = origin.actor.user
-    row = SetUpChange(
-        id=id,
-        changes=count,
-        prune=prune,
-        username=user.username if user else None,
-        node=hub.node.settings.name,
-        moved_at=hub.now(),
-    )
+    async def dry_run(self) -> PlanRollback:
+        """Run the whole apply, so that a large one does not fail validation halfway."""
+        try:
+            await self.hub.store.transact_in_thread(self._plan)
+        except PlanRollback as planned:
+            return planned
+        raise AssertionError("a dry run always rolls back")
 
-    def switch_on(tx: Transaction) -> None:
-        first(tx)
-        batches.activate(tx, row)
+    def _check(self, tx: Transaction) -> None:
+        encryption.require_current(tx, self.hub.keys.root)
+        self.first(tx)
+        if tx.size > PRECONDITION_SIZE_MAX:  # If-Match reads the whole configuration
+            tx.widen_reads()
 
-    await hub.store.transact_in_thread(encryption.guarded(hub.keys.root, switch_on))
-    await _apply_batches(hub, row, origin, wanted)
+    def _apply_whole(self, tx: Transaction) -> list[Change]:
+        self._check(tx)
+        batches.require_none(tx)
+        box = WebhookCipher(self.hub)
+        return hub_config.apply(tx, self.origin, self.wanted, box, self.now, prune=self.prune)
 
+    def _plan(self, tx: Transaction) -> None:
+        self._check(tx)
+        box, most = WebhookCipher(self.hub), batches.CHANGES_MAX
+        hub_config.dry_run(tx, self.origin, self.wanted, box, self.now, prune=self.prune, most=most)
 
-async def _apply_batches(
-    hub: Hub, row: SetUpChange, origin: Origin, wanted: dict[str, Parts]
-) -> None:
-    """Apply an activated change in batches. On Invalid, completed batches stay applied."""
-    node, box = hub.node.settings.name, WebhookCipher(hub)
-    with hub.store.view() as view:  # Bookkeeping takes steps too.
-        writes = view.count(AppliedPart) + sum(map(len, wanted.values()))
-    try:
-        for _ in range(writes // batches.STEP + 2):
-            made = await hub.store.transact_in_thread(
-                encryption.guarded(hub.keys.root, batches.apply_batch),
-                row.id,
-                node,
-                origin,
-                wanted,
-                box,
-                hub.now(),
-            )
-            if len(made) < batches.STEP:
-                break
-    except Invalid as error:
-        structlog.get_logger().error("configuration partially applied", reason=str(error))
-        await hub.store.transact(batches.delete_staged, row.id)
-        raise
-    await hub.store.revoke(batches.delete_staged, row.id)
-    await sso_group_roles.apply_to_all(hub.store, hub.now())
+    async def _apply_in_batches(self, steps: list[Step]) -> None:
+        hub = self.hub
+        id, staged = batches.new_id(hub.new_token(), hub.now()), 0
+        while staged < len(steps):
+            staged = await hub.store.transact_in_thread(batches.stage, id, steps, staged)
+
+        def activate(tx: Transaction, now: datetime) -> Started:
+            self._check(tx)
+            return batches.activate(tx, self.origin, id, len(steps), now)
+
+        # Not `operations.run`: it would wait for another apply, which outdates these steps.
+        started = await hub.store.transact_in_thread(activate, hub.now())
+        if started.job is not None:
+            await hub.jobs.operations.finish(started.job)
 
 
 async def resume(hub: Hub, *, at_start: bool = False) -> None:
-    """Resume a large configuration change after the node applying it has stopped."""
-    with hub.store.view() as view:
-        row = batches.in_progress(view)
-        if row is None:
-            return
-        own = at_start and row.node == hub.node.settings.name
-        if not own and hub.now() - row.moved_at < batches.IDLE:
-            return
-        wanted = batches.read(view, row, WebhookCipher(hub))
-        origin = batches.origin_of(view, row)
+    """Take over a stalled apply of an earlier release. At startup, also finish one of this release.
+
+    At other times, `tasks/operations.py` does the latter.
+    """
     try:
-        await _apply_batches(hub, row, origin, wanted)
+        await _take_over(hub, at_start=at_start)
+        with hub.store.view() as view:
+            job = batches.running_job(view)
+        if at_start and job is not None:
+            await hub.jobs.operations.finish(job)
+            await sso_group_roles.apply_to_all(hub.store, hub.now())
     except (HubError, ClusterError) as error:
         if not at_start:
             raise
         structlog.get_logger().warning("failed to resume configuration change", reason=str(error))
 
 
+async def _take_over(hub: Hub, *, at_start: bool) -> None:
+    with hub.store.view() as view:
+        row = earlier_applies.in_progress(view)
+        if row is None:
+            return
+        own = at_start and row.node == hub.node.settings.name
+        if not own and hub.now() - row.moved_at < earlier_applies.IDLE:
+            return
+        encryption.require_current(view, hub.keys.root)
+        origin = earlier_applies.origin_of(view, row)
+    delete = partial(earlier_applies.delete, row=row)
+    try:
+        box = WebhookCipher(hub)
+        wanted = await table_scans.read_in_thread(hub.store, earlier_applies.read, row, box)
+        await _Request(hub, origin, wanted, hub.now(), row.prune, delete).apply()
+    except (Invalid, Malformed, TooLarge) as error:
+        structlog.get_logger().error("configuration partially applied", reason=str(error))
+        with suppress(StateConflict):  # it failed in a batch, and is already deleted
+            await hub.store.transact_in_thread(earlier_applies.delete, row)
+    await sso_group_roles.apply_to_all(hub.store, hub.now())
+
+
 def task(hub: Hub) -> Task:
-    """Build the leader's background task that resumes interrupted configuration changes."""
-    return Task("hub_config_resume", lambda: resume(hub), POLL_INTERVAL_S, leader_only=True)
+    """Build the leader's background task that cleans up after interrupted applies."""
+    was_running = False
+
+    async def step() -> None:
+        nonlocal was_running
+        await resume(hub)
+        store, now = hub.store, hub.now()
+        with store.view() as view:
+            is_running = batches.running_job(view) is not None
+            has_staged = any(view.scan(ApplyStep)) or any(view.scan(SetUpPart))
+        if was_running and not is_running:  # its caller may have stopped before this step
+            await sso_group_roles.apply_to_all(store, now)
+        was_running = is_running
+        while has_staged:
+            has_staged = await store.transact(batches.delete_abandoned, now)
+
+    return Task("hub_config_resume", step, POLL_INTERVAL_S, leader_only=True)

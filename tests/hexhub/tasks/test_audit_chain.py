@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from cluster import Transaction
 from hexhub.domain.core import audit
 from hexhub.errors import Malformed
 from hexhub.tasks import audit_chain
@@ -74,3 +75,17 @@ async def test_sealers_at_work_at_the_same_time_make_one_chain(hub: TestHub, mar
 async def test_a_sealed_log_has_nothing_more_to_seal(hub: TestHub, mara: Person) -> None:
     assert await audit_chain.seal_waiting(hub.hub.store) > 0
     assert await audit_chain.seal_waiting(hub.hub.store) == 0
+
+
+@pytest.mark.parametrize("lengths", [[20_000] * 60, [40_000, 40_000, 1_000_000, 10]])
+async def test_large_records_do_not_stall_the_chain(hub, lengths, monkeypatch):
+    store, sizes = hub.hub.store, []
+    for length in lengths:
+        params = {"ids": ["x" * length]}
+        await store.transact(audit.record, audit.OPERATOR, "advisory.import", params, hub.hub.now())
+    monkeypatch.setattr(store, "on_proposal", lambda name, size: sizes.append(size))
+    await audit_chain.seal_waiting(store)
+    lines = await exported(hub)
+    assert [len(line["params"]["ids"][0]) for line in lines[-len(lengths) :]] == lengths
+    assert audit.verify(iter(lines)) == len(lines)
+    assert max(sizes) < max(Transaction.SIZE_MAX / 4, max(lengths) + 1000)

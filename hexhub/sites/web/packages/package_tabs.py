@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterator
 from typing import TYPE_CHECKING, Any, TypeAlias
 from urllib.parse import urlsplit
 
+from hexhub.derived import table_scans
 from hexhub.domain.accounts import approvals_eligibility, permissions
 from hexhub.domain.catalog import downloads, owners, publishing_rules
 from hexhub.domain.core import audit, provenance
@@ -134,8 +135,10 @@ async def _activity(
     def wanted(record: AuditRecord) -> bool:
         return manages or package_activity.is_for_readers(record, package)
 
-    with call.hub.store.view() as view:
-        records = history.read(call, lambda page: audit.of_package(view, package, page, wanted))
+    def read(view: View) -> history.History:
+        return history.read(call, lambda page: audit.of_package(view, package, page, wanted))
+
+    records = await table_scans.read_in_thread(call.hub.store, read)
     acts = [package_activity.describe_record(each, to_managers=manages) for each in records.rows]
     return {"records": records, "acts": acts}
 

@@ -97,9 +97,11 @@ def test_a_template_in_a_name_is_no_template() -> None:
 
 
 NOT_CHANGES = {
-    "batches.delete_staged": "old rows",
-    "batches.stage_part": "changes nothing yet",
+    "batches.delete_abandoned": "old rows",
+    "batches.stage": "changes nothing yet",
     "batches.activate": "follows with changes",
+    "earlier_applies.delete": "a part of a change",
+    "earlier_applies.delete_abandoned": "old rows",
     "applied_files.record_applied": "follows from changes",
     "audit.seal": "gives records their places",
     "authorization_codes.create": "a step of signing in",

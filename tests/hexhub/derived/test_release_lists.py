@@ -1,0 +1,65 @@
+"""A cached release list always equals the table."""
+
+import random
+
+import msgspec
+import pytest
+
+from cluster import Change
+from hexhub.derived import release_lists
+from hexhub.domain.catalog import packages
+from hexhub.schema import PUBLIC, Package, Release, Requirement
+from tests.hexhub.packages import package
+
+VERSIONS = [f"1.{minor}.0{pre}" for minor in (0, 2, 10) for pre in ("", "-rc.2", "-rc.10")]
+
+
+@pytest.fixture
+async def template(hub, mara, monkeypatch):
+    monkeypatch.setattr(release_lists, "CACHED_FROM", 1)
+    assert (await mara.publish(package("core"))).status == 201
+    with hub.hub.store.view() as view:
+        return view.get(Release, PUBLIC, "core", "1.0.0")
+
+
+def random_release(rng, template):
+    needs = Requirement(repository=PUBLIC, package=rng.choice("abc"), app="a", requirement="~> 1.0")
+    return msgspec.structs.replace(
+        template,
+        version=rng.choice(VERSIONS),
+        build_tools=(rng.choice(("mix", "gleam", "rebar3")),),
+        requirements=(needs,),
+        docs_checksum=rng.choice((None, bytes(32))),
+    )
+
+
+async def test_a_list_follows_every_change(hub, template):
+    rng, store = random.Random(1), hub.hub.store
+    for _ in range(60):
+        changes = [(rng.random() < 0.6, random_release(rng, template)) for _ in range(3)]
+        await store.transact(
+            lambda tx, changes: [(tx.put if put else tx.delete)(row) for put, row in changes],
+            changes,
+        )
+        with store.view() as view:
+            found = hub.hub.releases.get(view, PUBLIC, "core")
+            expected = packages.releases(view, view.get(Package, PUBLIC, "core"))
+        assert found.all == expected
+        assert found.with_docs.latest == packages.latest(each for each in expected if each.has_docs)
+        assert set(found.build_tools) == {tool for each in expected for tool in each.build_tools}
+        assert set(found.required) == {name for each in expected for name in each.required}
+
+
+async def test_a_list_that_lags_reports_its_own_revision(hub, template):
+    store, listeners = hub.hub.store, []
+    lists = release_lists.ReleaseLists(type("Delayed", (), {"subscribe": listeners.append}))
+    with store.view() as view:
+        lists.get(view, PUBLIC, "core")
+        before = view.revision(Release, PUBLIC, "core")
+    changed = msgspec.structs.replace(template, size=1)
+    await store.transact(lambda tx: tx.put(changed))
+    with store.view() as view:
+        assert lists.revision(view, PUBLIC, "core") == before
+        listeners[0](Change(view.applied, None))
+        assert lists.get(view, PUBLIC, "core").all == [changed]
+        assert lists.revision(view, PUBLIC, "core") == view.revision(Release, PUBLIC, "core")
