@@ -100,6 +100,10 @@ def _printers(
         "cluster snapshot": lambda: cluster.show_snapshot(value, as_json),
         "compact": lambda: compact.show_compaction(value, as_json),
         "org delete": lambda: removals.show_org_deletion(value, as_json, arguments["organization"]),
+        "package move": lambda: removals.show_move(
+            value, as_json, f"{arguments['repository']}/{arguments['name']}"
+        ),
+        "package remove": lambda: removals.show_removal(value, as_json),
         "retention run": lambda: retention.show_run(value, as_json),
         "retention set": lambda: retention.show_change(value, as_json, "dry_run" in arguments),
         "secret repair": lambda: secret.show_repair(value, as_json),

@@ -12,6 +12,9 @@ from hexhub.cli.org import org
 from hexhub.cli.package import package
 from hexhub.formats.control_characters import for_terminal
 
+TIMEOUT_S = 3600.0
+"""These operations take longer as the data grows."""
+
 reason_option = click.option("--reason", help="The reason, for the owners and the audit log.")
 
 
@@ -48,7 +51,15 @@ def package_remove(
         return
     if version:
         path += f"/releases/{quote_segment(version)}"
-    value = options.request("POST", f"{path}/remove", body={"reason": reason})
+    value = options.request("POST", f"{path}/remove", body={"reason": reason}, timeout_s=TIMEOUT_S)
+    show_removal(value, as_json)
+
+
+def show_removal(value: dict[str, Any], as_json: bool) -> None:
+    """Print the result of `package remove`."""
+    what = f"{value['repository']}/{value['name']}"
+    if "version" in value:
+        what = f"version {value['version']} of {what}"
     show(value, as_json, f"Removed {what}; it stays reserved")
 
 
@@ -59,7 +70,13 @@ def package_remove(
 @click.pass_obj
 def package_move(options: Options, package_name: str, target: str, as_json: bool) -> None:
     """Move a package to hexpm or an organization's repository."""
-    value = options.request("POST", f"{_path(package_name)}/move", body={"to": target})
+    path = f"{_path(package_name)}/move"
+    value = options.request("POST", path, body={"to": target}, timeout_s=TIMEOUT_S)
+    show_move(value, as_json, package_name)
+
+
+def show_move(value: dict[str, Any], as_json: bool, package_name: str) -> None:
+    """Print the result of `package move`."""
     lines = [f"{package_name} is now {value['repository']}/{value['name']}"]
     titles = {"owners": "Owners", "publishers": "Trusted publishers", "dropped": "Not moved"}
     lines += [
@@ -105,7 +122,8 @@ def org_delete(
         f"the organization {name} with its packages, keys and policies", as_json
     ):
         return
-    value = options.request("POST", f"/orgs/{quote_segment(name)}/remove", body={"reason": reason})
+    path = f"/orgs/{quote_segment(name)}/remove"
+    value = options.request("POST", path, body={"reason": reason}, timeout_s=TIMEOUT_S)
     show_org_deletion(value, as_json, name)
 
 

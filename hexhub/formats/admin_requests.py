@@ -83,6 +83,8 @@ ROUTES = {
     "GET /retention/{repository}": Behavior(job="retention show"),
     "PUT /retention/{repository}": Behavior(job="retention set"),
     "POST /retention/{repository}/run": Behavior(job="retention run", stoppable=True),
+    "POST /repos/{repository}/packages/{name}/move": Behavior(job="package move"),
+    "POST /repos/{repository}/packages/{name}/remove": Behavior(job="package remove"),
     "POST /orgs/{organization}/remove": Behavior(job="org delete"),
     "POST /secrets/scan": Behavior(idempotent=True),  # starts its own job, with the same key
     "POST /jobs/{id}/stop": Behavior(idempotent=True),

@@ -67,7 +67,10 @@ class Retirement(Value, kw_only=True):
     "releases", key=("repository", "package", "version"), indexes={"requires": ("required",)}
 )
 class Release(Record, kw_only=True):
-    """One published version of a package. `outer_checksum` names its tarball in storage."""
+    """One published version of a package. `outer_checksum` names its tarball in storage.
+
+    A release without a `Package` row is being moved or removed, and must not be served.
+    """
 
     repository: str
     package: str
@@ -86,6 +89,8 @@ class Release(Record, kw_only=True):
     """None for imported releases, and for those that predate provenance."""
     brought_back: bool = False
     """Whether the release was restored, which exempts it from retention policies."""
+    superseded: tuple[bytes, ...] = ()
+    """The last replaced tarballs and docs, which a removal erases. These are not references."""
     created_at: datetime
     updated_at: datetime
 

@@ -36,6 +36,7 @@ create virtual table if not exists items using fts5 (
   tokenize = "unicode61 remove_diacritics 2 tokenchars '_'", prefix = '2 3'
 );
 create table if not exists places (source integer primary key, first integer, last integer);
+create table if not exists erased (at integer);
 """
 
 
@@ -126,6 +127,22 @@ class Index:
         """Remove a package's documentation."""
         with self._connection:
             self._remove(repository, package)
+
+    def erase_deleted(self, removals: int) -> None:
+        """Rewrite the files without deleted text, once for each value of `removals`. Slow.
+
+        FTS5 only marks deleted entries, and SQLite leaves them in free pages and in its log.
+        """
+        connection = self._connection
+        if (removals,) == connection.execute("select coalesce(max(at), 0) from erased").fetchone():
+            return
+        with connection:
+            connection.execute("insert into items (items) values ('optimize')")
+        connection.execute("vacuum")
+        connection.execute("pragma wal_checkpoint(truncate)")
+        with connection:
+            connection.execute("delete from erased")
+            connection.execute("insert into erased values (?)", (removals,))
 
     def _remove(self, repository: str, package: str) -> None:
         row = self._connection.execute(

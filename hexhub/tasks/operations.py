@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec
 import msgspec
 import structlog
 
-from cluster import ClusterError, TooLarge, Transaction
+from cluster import ClusterError, Conflict, TooLarge, Transaction
 from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import batches, jobs
@@ -54,7 +54,7 @@ class Stuck(Unavailable):
 
 class Operations:
     def __init__(self, store: Store, node: str, now: Callable[[], datetime]) -> None:
-        self._store = store
+        self.store = store
         self._node = node
         self._now = now
         self._awaited: Counter[str] = Counter()
@@ -75,7 +75,7 @@ class Operations:
         finished: set[str] = set()
         while True:
             try:
-                started = await self._store.transact_in_thread(start, *args, **kwargs)
+                started = await self.store.transact_in_thread(start, *args, **kwargs)
                 break
             except Locked as locked:
                 if locked.operation in finished:
@@ -99,11 +99,11 @@ class Operations:
             command = progress and self._job(progress.job.id)
             if command and command.stop:
                 with suppress(HubError, ClusterError):
-                    await self._store.transact(jobs.stop, OPERATOR, id, self._now())
+                    await self.store.transact(jobs.stop, OPERATOR, id, self._now())
             raise
         if error is not None:
             raise error
-        with self._store.view() as view:
+        with self.store.view() as view:
             job = jobs.find(view, id)
         if job.state != "done":
             raise StateConflict(f"{job.kind} of {job.about} did not finish: {job.said}")
@@ -134,13 +134,13 @@ class Operations:
 
     async def _run_batch(self, row: PendingOperation, cache: dict[str, Any]) -> Exception | None:
         """Run one batch. Returns an error that it recovered from. Raises Stuck, ClusterError."""
-        store, failure = self._store, None
+        store, failure = self.store, None
         try:
             await store.transact_in_thread(
                 batches.run_batch, row.id, self._node, cache, self._now()
             )
         except Exception as error:
-            if isinstance(error, ClusterError) and not isinstance(error, TooLarge):
+            if isinstance(error, ClusterError) and not isinstance(error, Conflict | TooLarge):
                 raise
             if not isinstance(error, HubError | ClusterError):
                 structlog.get_logger().exception("operation failed", kind=row.kind, job=row.id)
@@ -155,11 +155,11 @@ class Operations:
         return failure
 
     def _find(self, id: str) -> PendingOperation | None:
-        with self._store.view() as view:
+        with self.store.view() as view:
             return view.get(PendingOperation, id)
 
     def _job(self, id: str) -> Job | None:
-        with self._store.view() as view:
+        with self.store.view() as view:
             return view.get(Job, id)
 
     async def resume(self) -> None:
@@ -186,7 +186,7 @@ class Operations:
 
     def _idle(self) -> set[str]:
         """The operations whose row is unchanged since the previous call."""
-        with self._store.view() as view:
+        with self.store.view() as view:
             rows = {row.id: row for row in view.scan(PendingOperation)}
         before, self._seen = self._seen, rows
         return {id for id, row in rows.items() if before.get(id) == row and not self._awaited[id]}
@@ -195,7 +195,7 @@ class Operations:
         """Return the task that resumes interrupted operations."""
 
         async def step() -> None:
-            with self._store.view() as view:
+            with self.store.view() as view:
                 # A leader of an earlier release resumes nothing.
                 is_responsible = node.leading or not cluster_version.all_members_run(view, "0.4.0")
             if is_responsible and not node.former_member:

@@ -1,43 +1,69 @@
 """Erases the objects of releases that an administrator removed, on every node and in the bucket.
 
-Each node watches the removals table and deletes its own copies. At startup it rechecks every
-removal, since it may have missed some.
+Each node watches the removals table and deletes its own copies. It saves the log index that it has
+reached, so a restart repeats no removal and misses none.
 """
 
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Callable
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
+import msgspec
 import structlog
 
 from cluster import Change
 from hexhub.derived import table_scans
 from hexhub.errors import CannotStart
-from hexhub.schema import Removed
+from hexhub.schema import OperationLock, Removed
 from hexhub.storage.backends import replica_cache_of
 from hexhub.storage.ownership import DeletionRefused
 from hexhub.task_runner import Batch, Task
 
 if TYPE_CHECKING:
-    from cluster import Store
+    from pathlib import Path
+
+    from cluster import Store, View
     from hexhub.storage import Storage
     from hexhub.storage.unpacked import PackCache
 
 LOOK_EVERY_S = 600.0
 
 
+class _Position(msgspec.Struct, frozen=True):
+    """Removals up to `index` in the log of `cluster` are erased, except the `pending` objects."""
+
+    cluster: str = ""
+    index: int = 0
+    pending: frozenset[bytes] = frozenset()
+    """Objects that something else references, or that could not be erased."""
+
+
 class Eraser:
-    def __init__(self, store: Store, storage: Storage, unpacked: PackCache | None = None) -> None:
+    def __init__(
+        self,
+        store: Store,
+        storage: Storage,
+        unpacked: PackCache | None = None,
+        *,
+        path: Path | None = None,
+        cluster_id: Callable[[], str] = str,
+    ) -> None:
+        """`path` is the file for the position. If it is lost, every removal is erased again."""
         self._unpacked = unpacked
         self._store = store
+        self._cluster_id = cluster_id
         self._storage = storage
-        self._done: set[bytes] = set()
+        self._path = path
+        self._position: _Position | None = None
         self._wake = asyncio.Event()
-        store.subscribe(self._changed)
+        self._store.subscribe(self._changed)
 
     def _changed(self, change: Change) -> None:
-        if change.keys is None or any(record is Removed for record, _ in change.keys):
+        # The end of a move deletes the last copies of releases, which reference objects too.
+        if change.keys is None or any(each in (Removed, OperationLock) for each, _ in change.keys):
             self._wake.set()
 
     async def erase_removed(self) -> int:
@@ -45,12 +71,48 @@ class Eraser:
 
         Raises CannotStart at the end when a bucket keeps older versions of some.
         """
-        with self._store.view() as view:
-            wanted = {checksum for row in view.scan(Removed) for checksum in row.objects}
-        wanted -= self._done
-        if wanted:
-            await self._store.barrier()  # stale tables lack the newest references
-            wanted -= await table_scans.referenced_objects(self._store)
+        start = await table_scans.read_in_thread(
+            self._store, self._next_position, self._cluster_id()
+        )
+        pending = set(start.pending)
+        try:
+            return await self._erase(pending)
+        finally:
+            reached = msgspec.structs.replace(start, pending=frozenset(pending))
+            if start.pending or self._position is None:
+                await asyncio.to_thread(self._save, reached)
+            self._position = reached
+
+    def _next_position(self, view: View, cluster: str) -> _Position:
+        """Add the objects of the removals since the last run to the pending ones."""
+        last = self._position or self._load()
+        if last.cluster != cluster or last.index > view.applied:
+            last = _Position()
+        pending = set(last.pending)
+        if view.revision(Removed)[1] > last.index:
+            for row in view.scan(Removed):
+                if view.revision(Removed, row.repository, row.package, row.version)[1] > last.index:
+                    pending.update(row.objects)
+        return _Position(cluster, view.applied, frozenset(pending))
+
+    def _load(self) -> _Position:
+        with suppress(OSError, msgspec.DecodeError):
+            if self._path is not None:
+                return msgspec.msgpack.decode(self._path.read_bytes(), type=_Position)
+        return _Position()
+
+    def _save(self, position: _Position) -> None:
+        with suppress(OSError):  # an older or damaged file only repeats work
+            if self._path is not None:
+                self._path.parent.mkdir(exist_ok=True)
+                self._path.write_bytes(msgspec.msgpack.encode(position))
+
+    async def _erase(self, pending: set[bytes]) -> int:
+        """Erase the unreferenced objects, and remove those from `pending`."""
+        if not pending:
+            return 0
+        await self._store.barrier()  # stale tables lack the newest references
+        wanted = pending - await table_scans.referenced_objects(self._store)
         await self._erase_cached(wanted)
         refused = None
         with Batch() as batch:
@@ -66,7 +128,7 @@ class Eraser:
                     except CannotStart as error:
                         refused = error
                     else:
-                        self._done.add(checksum)
+                        pending.remove(checksum)
         if refused is not None:
             raise refused
         return len(wanted)

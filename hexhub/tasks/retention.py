@@ -2,28 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Iterator
-from datetime import datetime, timedelta
-from itertools import count
+from collections.abc import Callable
+from datetime import datetime
 from typing import TYPE_CHECKING, TypeAlias
 
 import structlog
 
 from cluster import ClusterError, Conflict, TooLarge
 from hexhub.derived import table_scans
-from hexhub.domain.lifecycle import retention
-from hexhub.schema import Package, Retention
+from hexhub.domain.lifecycle import retention, retention_runs
+from hexhub.schema import ExpiredRelease, Package, Retention
 from hexhub.task_runner import Batch, Task
 
 if TYPE_CHECKING:
     from cluster import Store, View
+    from hexhub.tasks.operations import Operations
 
 LOOK_EVERY_S = 3600.0
 
 Gone: TypeAlias = dict[str, list[str]]
 """Versions by package."""
-BATCH = 250
-"""Releases per transaction."""
 
 
 async def preview(store: Store, row: Retention, now: datetime) -> Gone:
@@ -49,60 +47,52 @@ async def purge(store: Store, now: datetime) -> int:
     return total
 
 
-async def _expire(
-    store: Store, row: Retention, package: str, versions: list[str], moments: Iterator[datetime]
-) -> AsyncIterator[list[str]]:
-    """Expire versions of one package, and yield those of each committed batch."""
-    start, size = 0, BATCH
-    selection: retention.Selection | None = None
-    while batch := versions[start : start + size]:
-        try:
-            expired, selection = await store.transact_in_thread(
-                retention.expire, row, package, batch, selection, next(moments)
-            )
-        except TooLarge:
-            if len(batch) == 1:
-                raise
-            size = len(batch) // 2
-            continue
-        start += len(batch)
-        if expired:
-            yield expired
+async def apply(operations: Operations, row: Retention, now: datetime) -> Gone:
+    """Expire the releases that the policy deletes, and notify the owners.
 
-
-async def apply(store: Store, row: Retention, now: datetime) -> Gone:
-    """Expire the previewed versions and notify the owners.
-
-    A failing package does not hold up the others; its ClusterError is raised at the end.
+    A failing package does not hold up the others; its error is raised at the end.
     """
-    gone: Gone = {}
-    # Each batch gets its own timestamp, so that the package's `updated_at` changes with it.
-    moments = (now + timedelta(microseconds=offset) for offset in count())
+    store = operations.store
+    previewed = await preview(store, row, now)
+    names, size = list(previewed), retention_runs.PACKAGES_MAX
     failure: ClusterError | None = None
-    for package, versions in (await preview(store, row, now)).items():
+    for start in range(0, len(names) or 1, size):
+        packages = tuple(names[start : start + size])
+        run = retention_runs.RetentionRun(
+            policy=row,
+            packages=packages,
+            expected=sum(len(previewed[name]) for name in packages),
+            complete=failure is None and start + size >= len(names),
+        )
         try:
-            async for expired in _expire(store, row, package, versions, moments):
-                gone.setdefault(package, []).extend(expired)
-        except ClusterError as error:
+            await operations.run(retention_runs.start, run, now)
+        except (Conflict, TooLarge) as error:
             failure = error
-            if not isinstance(error, Conflict | TooLarge):
-                break  # The store is unavailable for every package.
-    await store.transact(retention.record_run, row, gone, now, complete=failure is None)
     if failure is not None:
         raise failure
-    return gone
+
+    def expired(view: View) -> Gone:
+        found = {
+            name: [
+                each for each in versions if view.get(ExpiredRelease, row.repository, name, each)
+            ]
+            for name, versions in previewed.items()
+        }
+        return {name: versions for name, versions in found.items() if versions}
+
+    return await table_scans.read_in_thread(store, expired)
 
 
-def task(store: Store, now: Callable[[], datetime]) -> Task:
+def task(operations: Operations, now: Callable[[], datetime]) -> Task:
     """Return the task that applies the retention policies that are due."""
 
     async def step() -> None:
-        with store.view() as view:
+        with operations.store.view() as view:
             due = [row for row in view.scan(Retention) if retention.is_due(row, now())]
         with Batch() as batch:
             for row in due:
                 with batch.item(f"{row.repository}/{row.package}"):
-                    expired = await apply(store, row, now())
+                    expired = await apply(operations, row, now())
                     structlog.get_logger().info(
                         "retention policy applied",
                         repository=row.repository,

@@ -20,12 +20,15 @@ from hexhub.domain.cascade.table_lifecycles import (
     OfPackage,
     Refuse,
 )
+from hexhub.domain.core.budget import Budget
+from hexhub.domain.operations.batches import Batch
 from hexhub.errors import Invalid
 from hexhub.schema import (
     PUBLIC,
     ExpiredRelease,
     Package,
     PublishingRules,
+    Release,
     Retention,
     StagedRelease,
     schema,
@@ -38,11 +41,35 @@ _LEFT_BY_OLD_REVERTS = (PublishingRules, Retention, StagedRelease, ExpiredReleas
 
 def delete(tx: Transaction, row: Record, now: datetime) -> None:
     """Delete a row and apply the declared action to each of its children."""
+    for link, child in _child_rows(tx, row):
+        _apply(tx, link.delete, child, Context(now))
+    tx.delete(row)
+
+
+def delete_children(tx: Transaction, parent: Record, now: datetime, budget: Budget) -> int:
+    """Cascade one batch of a deleted row's children. Returns their number."""
+    count = 0
+    for link, child in budget.take(_child_rows(tx, parent)):
+        _apply(tx, link.delete, child, Context(now))
+        count += 1
+    return count
+
+
+def _child_rows(view: View, row: Record) -> Iterator[tuple[ChildOf, Record]]:
     for table, link in _children(type(row)):
         values = (link.prefix + part for part in _key(row))
-        for child in _select(tx, table, dict(zip(link.fields, values, strict=True))):
-            _apply(tx, link.delete, child, Context(now))
-    tx.delete(row)
+        for child in _select(view, table, dict(zip(link.fields, values, strict=True))):
+            yield link, child
+
+
+def check_move(view: View, repository: str, name: str, target: str) -> None:
+    """Raise Invalid if a table refuses to move this package."""
+    for table, link in _package_tables():
+        if isinstance(link.move, Refuse) and any(
+            any(_select(view, table, {"repository": each, link.name_field: name}))
+            for each in (repository, target)
+        ):
+            raise Invalid({"name": link.move.message})
 
 
 def cascade_package(
@@ -53,19 +80,53 @@ def cascade_package(
     now: datetime,
     target: str = "",
 ) -> None:
-    """Apply an event to the rows of a package name. The caller writes the `Package` row.
+    """Apply an event to the settings of a package name, such as its owners.
 
-    Raises Invalid if a table refuses the event.
+    The caller writes the `Package` row, and continues with `cascade_versions`.
     """
     for table, link in _package_tables():
-        action = getattr(link, event)
-        if action is Effect.KEEP:
-            continue
-        rows = _select(tx, table, {"repository": repository, link.name_field: name})
-        if isinstance(action, Refuse):
-            rows += _select(tx, table, {"repository": target, link.name_field: name})
-        for row in rows:
-            _apply(tx, action, row, Context(now, target))
+        if not _has_versions(table) and (action := getattr(link, event)) is not Effect.KEEP:
+            for row in list(_select(tx, table, {"repository": repository, link.name_field: name})):
+                _apply(tx, action, row, Context(now, target))
+
+
+def cascade_versions(
+    tx: Transaction, event: PackageEvent, repository: str, name: str, batch: Batch, target: str = ""
+) -> None:
+    """Apply an event to one batch of the rows that belong to a package's versions.
+
+    Every action deletes its row, so the next batch needs no position. The caller copies the rows
+    that are declared as COPY.
+    """
+    context = Context(batch.now, target)
+    for table, link in _version_tables(event):
+        for row in batch.take(tx.scan(table, repository, name)):
+            # After a move, the release may already have been deleted in the target.
+            is_obsolete = event == "move" and tx.get(Release, target, *_key(row)[1:3]) is None
+            _apply(tx, link.remove if is_obsolete else getattr(link, event), row, context)
+            batch.done += 1
+        if batch.has_more:
+            return
+
+
+def count_versions(view: View, event: PackageEvent, repository: str, name: str) -> int:
+    """The number of rows that `cascade_versions` will process. This adds no conflict check."""
+    return sum(view.revision(table, repository, name)[0] for table, _ in _version_tables(event))
+
+
+def _has_versions(table: type[Record]) -> bool:
+    return schema.of(table).key[:3] == ("repository", "package", "version")
+
+
+@cache
+def _version_tables(event: PackageEvent) -> list[tuple[type[Record], OfPackage]]:
+    return [
+        (table, link)
+        for table, link in _package_tables()
+        if _has_versions(table)
+        and (action := getattr(link, event)) not in (Effect.KEEP, Effect.COPY)
+        and not isinstance(action, Refuse)
+    ]
 
 
 def clear_unowned_name(tx: Transaction, repository: str, name: str, now: datetime) -> None:
@@ -83,8 +144,7 @@ def clear_unowned_name(tx: Transaction, repository: str, name: str, now: datetim
 
 
 def _apply(tx: Transaction, action: Action, row: Record, context: Context) -> None:
-    if isinstance(action, Refuse):
-        raise Invalid({"name": action.message})
+    assert not isinstance(action, Refuse), "check_move has refused the move"
     if not isinstance(action, Effect):
         action(tx, row, context)
     elif action is Effect.DELETE:
@@ -92,10 +152,6 @@ def _apply(tx: Transaction, action: Action, row: Record, context: Context) -> No
     elif action is Effect.MOVE:
         tx.delete(row)
         tx.put(msgspec.structs.replace(row, repository=context.target))
-    elif action is Effect.COPY:
-        copy = msgspec.structs.replace(row, repository=context.target)
-        if tx.get(type(row), *_key(copy)) is None:
-            tx.put(copy)
 
 
 @cache
@@ -122,10 +178,10 @@ def _key(row: Record) -> tuple[str, ...]:
     return tuple(getattr(row, field) for field in schema.of(type(row)).key)
 
 
-def _select(view: View, record: type[Record], where: Mapping[str, str]) -> list[Record]:
+def _select(view: View, record: type[Record], where: Mapping[str, str]) -> Iterator[Record]:
     """The rows with these field values."""
     rows = _narrowest_scan(view, record, where)
-    return [row for row in rows if all(getattr(row, field) == where[field] for field in where)]
+    return (row for row in rows if all(getattr(row, field) == where[field] for field in where))
 
 
 def _narrowest_scan(view: View, record: type[Record], where: Mapping[str, str]) -> Iterator[Record]:

@@ -97,7 +97,7 @@ def _reserve_version(tx: Transaction, row: s.ExpiredRelease, context: Context) -
             package=row.package,
             version=row.version,
             reason="expired by a retention policy",
-            objects=objects.checksums_of(row),
+            objects=objects.erasable_checksums(row),
             removed_at=context.now,
         )
     )
@@ -135,6 +135,18 @@ def _move_publishers(tx: Transaction, row: s.Publisher, context: Context) -> Non
     publishers.move(tx, row.repository, row.package, context.target, context.now)
 
 
+def _delete_alone(tx: Transaction, row: s.Release, context: Context) -> None:
+    """The children of a release belong to its package too, and follow their own declaration."""
+    tx.delete(row)
+
+
+def _move_scan(tx: Transaction, row: s.SecretScan, context: Context) -> None:
+    """The release may have been replaced and scanned again in the target."""
+    tx.delete(row)
+    if tx.get(s.SecretScan, context.target, row.package, row.version) is None:
+        tx.put(msgspec.structs.replace(row, repository=context.target))
+
+
 def _delete_day(tx: Transaction, row: s.Downloads, context: Context) -> None:
     downloads.delete_day(tx, row)
 
@@ -162,12 +174,6 @@ def _delete_lock(tx: Transaction, row: s.ProjectLock, context: Context) -> None:
 OF_USER = ChildOf(s.User, ("username",))
 OF_ORGANIZATION = ChildOf(s.Organization, ("organization",))
 OF_REPOSITORY = ChildOf(s.Organization, ("repository",))
-OF_RELEASE = (
-    ChildOf(s.Release, ("repository", "package", "version")),
-    ChildOf(s.ExpiredRelease, ("repository", "package", "version")),
-    # After a private revert, the remaining rows belong to expired releases.
-    OfPackage(revert_public=DELETE, revert_private=KEEP, remove=DELETE, move=MOVE),
-)
 OWNED_BY_USER = ChildOf(s.User, ("owner",), prefix="user:")
 EXPIRES = Standalone("deleted by a background task after it expires")
 CONFIGURATION = Standalone("deleted by an administrator")
@@ -204,7 +210,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.ScimMember: (ChildOf(s.ScimUser, ("user",)), ChildOf(s.ScimGroup, ("group",))),
     s.ScimAccount: (OF_USER,),
     # Organizations
-    s.Organization: (Standalone("deleted by removals.remove_organization"),),
+    s.Organization: (Standalone("deleted by organization_removal.remove"),),
     s.Membership: (OF_USER, OF_ORGANIZATION),
     s.FormerMember: (OF_USER, OF_ORGANIZATION),
     s.ExpectedMember: (OF_ORGANIZATION,),
@@ -217,7 +223,15 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.Delivery: (ChildOf(s.Hook, ("organization", "hook"), delete=KEEP),),
     # Packages. Owners move before trusted publishers, which act for an owner.
     s.Package: (OF_REPOSITORY,),
-    s.Release: (OfPackage(revert_public=DELETE, revert_private=DELETE, remove=DELETE, move=MOVE),),
+    # A move copies the releases before the package switches, and deletes the originals afterward.
+    s.Release: (
+        OfPackage(
+            revert_public=_delete_alone,
+            revert_private=_delete_alone,
+            remove=_delete_alone,
+            move=_delete_alone,
+        ),
+    ),
     s.Downloads: (
         ChildOf(s.Release, ("repository", "package", "version"), delete=_delete_day),
         ChildOf(s.ExpiredRelease, ("repository", "package", "version"), delete=_delete_day),
@@ -228,7 +242,12 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.DownloadTotal: (
         OfPackage(revert_public=DELETE, revert_private=KEEP, remove=DELETE, move=DELETE),
     ),
-    s.SecretScan: OF_RELEASE,
+    s.SecretScan: (
+        ChildOf(s.Release, ("repository", "package", "version")),
+        ChildOf(s.ExpiredRelease, ("repository", "package", "version")),
+        # After a private revert, the remaining rows belong to expired releases.
+        OfPackage(revert_public=DELETE, revert_private=KEEP, remove=DELETE, move=_move_scan),
+    ),
     s.Owner: (
         OF_USER,
         ChildOf(s.Organization, ("username",)),

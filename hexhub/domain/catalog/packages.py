@@ -30,6 +30,13 @@ def find(view: View, actor: Actor, repository: str, name: str) -> Package:
     return package
 
 
+def get_release(view: View, repository: str, name: str, version: str) -> Release | None:
+    """A published release. The releases of a name without a package are being moved or removed."""
+    if view.get(Package, repository, name) is None:
+        return None
+    return view.get(Release, repository, name, version)
+
+
 def with_changes(package: Package, now: datetime, **changes: Any) -> Package:
     """Return a copy of the package with `changes` and a new `updated_at`.
 

@@ -23,8 +23,10 @@ PACKAGES_MAX = 1_000_000
 
 def count_usage(view: View, repository: str) -> tuple[int, int]:
     """Recount a repository's total tarball size and number of packages."""
-    size = sum(release.size for release in view.scan(Release, repository))
-    return size, view.count(Package, repository)
+    names = {package.name for package in view.scan(Package, repository)}
+    return sum(row.size for row in view.scan(Release, repository) if row.package in names), len(
+        names
+    )
 
 
 def put(

@@ -23,15 +23,24 @@ class Budget:
         self._tx = tx
         self._size = BATCH_SIZE if size is None else size
         self._end: int | None = None
+        self._deferred = 0
         self.has_more = False
         """Whether `take` withheld an item, so that another batch is needed."""
 
     def take(self, items: Iterable[T]) -> Iterator[T]:
         """Yield items while the transaction has room. Calls may be nested or repeated."""
         for item in items:
-            if self._end is None:
-                self._end = self._tx.size + self._size
-            elif self._tx.size >= self._end:
+            if not self.reserve():
                 self.has_more = True
                 return
             yield item
+
+    def add(self, size: int) -> None:
+        """Count bytes that the transaction will write after its last item."""
+        self._deferred += size
+
+    def reserve(self) -> bool:
+        """Whether there is room for another item. The first call starts the count."""
+        if self._end is None:
+            self._end = self._tx.size + self._size
+        return self._tx.size + self._deferred < self._end

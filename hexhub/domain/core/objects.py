@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+import msgspec
+
 from cluster import Record, View
 from hexhub.schema import CachedFile, ExpiredRelease, Release, StagedRelease
 
@@ -14,6 +16,8 @@ REFERENCING_TABLES: tuple[type[Record], ...] = (
     CachedFile,
 )
 """The records that refer to objects."""
+SUPERSEDED_MAX = 16
+"""Older objects are left to garbage collection."""
 
 
 def checksums_of(record: Record | None) -> tuple[bytes, ...]:
@@ -26,6 +30,21 @@ def checksums_of(record: Record | None) -> tuple[bytes, ...]:
     if isinstance(record, CachedFile):
         return (record.checksum,)
     return ()
+
+
+def erasable_checksums(row: Release | StagedRelease | ExpiredRelease) -> tuple[bytes, ...]:
+    """The objects to erase with a release, including those that await garbage collection."""
+    release = row if isinstance(row, Release) else row.release
+    return (*checksums_of(release), *release.superseded)
+
+
+def superseding(release: Release, earlier: Release | None) -> Release:
+    """Return `release` with a record of the objects of `earlier` that it no longer references."""
+    if earlier is None:
+        return release
+    known = dict.fromkeys((*release.superseded, *erasable_checksums(earlier)))
+    unused = [checksum for checksum in known if checksum not in checksums_of(release)]
+    return msgspec.structs.replace(release, superseded=tuple(unused[:SUPERSEDED_MAX]))
 
 
 def describe(record: Record, checksum: bytes) -> str:

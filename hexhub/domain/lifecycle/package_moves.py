@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime
+from typing import Literal
 
-import msgspec
+from msgspec.structs import replace
 
 from cluster import Transaction, View
 from hexhub.domain.accounts import grants, organizations
@@ -14,8 +15,9 @@ from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import owners, packages, publishing_rules, quotas
 from hexhub.domain.core import audit, audit_params
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.operations import batches, locks
 from hexhub.domain.trusted_publishing import publishers
-from hexhub.errors import Invalid, NotFound
+from hexhub.errors import Invalid, NotFound, StateConflict
 from hexhub.schema import (
     PUBLIC,
     Owner,
@@ -38,20 +40,117 @@ class MovedGrants:
 
 def move(
     tx: Transaction, origin: Origin, repository: str, name: str, target: str, now: datetime
-) -> MovedGrants:
-    """Move a package to another repository. Raises NotFound, Invalid.
+) -> batches.Started:
+    """Move a package to another repository. The result is MovedGrants. Raises NotFound, Invalid.
 
     No other package may depend on it, since it would not be found any more, and it may not depend
     on packages that its new readers cannot see. Only grants that are effective both before and
     after the move follow it.
     """
+    operation = MovePackage(repository=repository, name=name, target=target)
+    locks.require_free(tx, *operation.locks)  # an earlier move changes what `_check` finds
+    _check(tx, repository, name, target, now)
+    return batches.start(tx, origin, operation, now)
+
+
+class MovePackage(batches.Operation, frozen=True, kw_only=True):
+    """Moves a package in phases. Clients see only the repository that has the `Package` row.
+
+    copy:    copy the releases to the target, then move the `Package` row in one transaction
+    reserve: copy the reserved versions, before the target accepts releases
+    finish:  delete the original releases, and move the download counts and scan results
+    undo:    delete the copies, if the move fails or is stopped while it copies
+    """
+
+    kind = "package.move"
+
+    repository: str
+    name: str
+    target: str
+    phase: Literal["copy", "reserve", "finish", "undo"] = "copy"
+    after: str = ""
+    """The last version that this phase has copied."""
+    grants: MovedGrants | None = None
+
+    @property
+    def about(self) -> str:
+        return f"{self.repository}/{self.name} to {self.target}"
+
+    @property
+    def locks(self) -> tuple[str, ...]:
+        both = self.repository, self.target
+        closed = {"reserve": both, "finish": (self.repository,)}.get(self.phase, (self.target,))
+        return (
+            *(locks.package(each, self.name) for each in both),
+            *(locks.publishing(each, self.name) for each in closed),
+        )
+
+    def count_items(self, view: View) -> int:
+        key = self.repository, self.name
+        return view.revision(Release, *key)[0] + cascade.count_versions(view, "move", *key)
+
+    def abort(self) -> MovePackage | None:
+        return replace(self, phase="undo") if self.phase == "copy" else None
+
+    def advance(self, tx: Transaction, batch: batches.Batch) -> MovePackage | batches.Done:
+        if self.phase == "undo":
+            if tx.get(Package, self.target, self.name) is None:  # the rows can only be copies
+                cascade.cascade_versions(tx, "remove", self.target, self.name, batch)
+            return self if batch.has_more else batches.Done()
+        state = self._copy_releases(tx, batch) if self.phase == "copy" else self
+        if state.phase == "reserve":
+            state = state._copy_reservations(tx, batch)
+        if state.phase == "finish":
+            for release in batch.take_releases(tx.scan(Release, self.repository, self.name)):
+                tx.delete(release)
+                batch.done += 1
+            cascade.cascade_versions(tx, "move", self.repository, self.name, batch, self.target)
+        return state if batch.has_more else batches.Done("The package is moved.", state.grants)
+
+    def _copy_releases(self, tx: Transaction, batch: batches.Batch) -> MovePackage:
+        key, after = (self.repository, self.name), self.after
+        if tx.get(Package, *key) is None:
+            raise StateConflict(f"{self.repository}/{self.name} was removed during the move")
+        for release in batch.take_releases(tx.scan(Release, *key, after=(*key, after))):
+            tx.put(replace(release, repository=self.target))
+            after = release.version
+            batch.done += 1
+        if self.after and not batch.has_more:
+            self._update_copies(tx, batch)
+        if batch.has_more:
+            return replace(self, after=after)
+        if self.after:
+            _check(tx, *key, self.target, batch.now)
+        grants = _switch(tx, batch.origin, *key, self.target, batch.now)
+        return replace(self, phase="reserve", after="", grants=grants)
+
+    def _update_copies(self, tx: Transaction, batch: batches.Batch) -> None:
+        """Repeat the changes that the package received while it was copied."""
+        originals = tx.scan(Release, self.repository, self.name)
+        wanted = {row.version: replace(row, repository=self.target) for row in originals}
+        copies = {row.version: row for row in tx.scan(Release, self.target, self.name)}
+        outdated = (each for each in wanted | copies if wanted.get(each) != copies.get(each))
+        for version in batch.take(outdated):
+            if version in wanted:
+                tx.put(wanted[version])
+            else:
+                cascade.delete(tx, copies[version], batch.now)
+
+    def _copy_reservations(self, tx: Transaction, batch: batches.Batch) -> MovePackage:
+        key, after = (self.repository, self.name), self.after
+        for row in batch.take_releases(tx.scan(Removed, *key, after=(*key, after))):
+            if tx.get(Removed, self.target, self.name, row.version) is None:
+                tx.put(replace(row, repository=self.target))
+            after = row.version
+        return replace(self, after=after) if batch.has_more else replace(self, phase="finish")
+
+
+def _switch(
+    tx: Transaction, origin: Origin, repository: str, name: str, target: str, now: datetime
+) -> MovedGrants:
+    """The visible part of a move: the package, its settings and its grants."""
     package = tx.get(Package, repository, name)
-    if package is None:
-        raise NotFound
-    if target != PUBLIC:
-        organizations.find(tx, target)
-    cascade.clear_unowned_name(tx, target, name, now)
-    _check(tx, repository, name, target)
+    assert package is not None
     dropped = [
         *_drop_publishers(tx, origin, package, target, now),
         *_drop_owners(tx, package, target),
@@ -62,6 +161,10 @@ def move(
     quotas.charge(tx, target, size=size, packages=1)
     tx.delete(package)
     tx.put(moved)
+    # Indexes and project checks watch releases, and must look at both repositories again.
+    if (first := next(tx.scan(Release, repository, name), None)) is not None:
+        tx.delete(first)
+        tx.put(replace(first, repository=target))
     if target == PUBLIC and all(row.level != owners.FULL for row in owners.all_of(tx, package)):
         tx.put(Owner(repository=PUBLIC, package=name, username=repository))
     cascade.cascade_package(tx, "move", repository, name, now, target)
@@ -105,7 +208,7 @@ def _drop_publishers(
             dropped.append(f"publisher {label}")
         elif ended := [each for each in row.fetches if job_keys.fetch_problem(tx, row, each)]:
             fetches = tuple(each for each in row.fetches if each not in ended)
-            tx.put(msgspec.structs.replace(stored, fetches=fetches))
+            tx.put(replace(stored, fetches=fetches))
             dropped += [f"access of publisher {label} to {each}" for each in ended]
     return dropped
 
@@ -122,25 +225,41 @@ def _may_follow(view: View, row: Publisher, target: str) -> bool:
     return is_member or (row.privileged and user.admin)
 
 
-def _check(view: View, repository: str, name: str, target: str) -> None:
-    if view.get(Package, target, name) is not None:
+def _check(tx: Transaction, repository: str, name: str, target: str, now: datetime) -> None:
+    """Raise NotFound or Invalid unless the package can move now."""
+    if tx.get(Package, repository, name) is None:
+        raise NotFound
+    for each in {repository, target} - {PUBLIC}:
+        organizations.find(tx, each)
+    cascade.clear_unowned_name(tx, target, name, now)
+    if tx.get(Package, target, name) is not None:
         raise Invalid({"name": "has already been taken"})
-    if view.get(Removed, target, name, "") is not None:
+    if tx.get(Removed, target, name, "") is not None:
         raise Invalid({"name": "is reserved"})
-    for removed in view.scan(Removed, target, name):
-        if view.get(Release, repository, name, removed.version) is not None:
+    releases = list(tx.scan(Release, repository, name))
+    versions = {release.version for release in releases}
+    for removed in tx.scan(Removed, target, name):
+        if removed.version in versions:
             raise Invalid({"version": f"{removed.version} is reserved in {target}"})
+    _check_dependencies(tx, releases, repository, name, target)
+    cascade.check_move(tx, repository, name, target)
+    quotas.check(tx, target, size=sum(release.size for release in releases), new_package=True)
+
+
+def _check_dependencies(
+    view: View, releases: list[Release], repository: str, name: str, target: str
+) -> None:
     dependants = {
         f"{each.repository}/{each.package}"
         for each in view.find(Release, "requires", f"{repository}/{name}")
-        if (each.repository, each.package) != (repository, name)
+        if each.package != name or each.repository not in (repository, target)
     }
     if dependants:
         listed = ", ".join(sorted(dependants)[:10])
         raise Invalid({"name": f"other packages depend on it: {listed}"})
     unseen = {
         f"{one.repository}/{one.package}"
-        for release in view.scan(Release, repository, name)
+        for release in releases
         for one in release.requirements
         if one.repository not in (PUBLIC, target)
     }

@@ -1,4 +1,4 @@
-"""Permanent removal of releases, packages and organizations by an administrator.
+"""Permanent removal of releases and packages by an administrator.
 
 A removed name or version stays reserved. Each removal records the objects that every node then
 deletes (tasks/removed_objects.py). It counts as a revocation, so it waits for read replicas and
@@ -7,45 +7,52 @@ reports the unreachable members.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime
+from itertools import chain, islice
+from typing import TypeAlias
 
-from cluster import Record, Transaction, View
-from hexhub.domain.accounts import organizations
+import msgspec
+
+from cluster import Transaction, View
 from hexhub.domain.cascade import cascade
-from hexhub.domain.catalog import quotas
+from hexhub.domain.catalog import packages, quotas
 from hexhub.domain.core import audit, audit_params, mail_queue, objects, validation
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.operations import batches, locks
 from hexhub.domain.publishing import releases
 from hexhub.domain.rules import upstream_names
-from hexhub.errors import Invalid, NotFound
+from hexhub.errors import NotFound
 from hexhub.schema import (
-    PUBLIC,
+    AuditRecord,
     ExpiredRelease,
-    FormerUser,
-    Key,
     Membership,
-    Owner,
     Package,
-    Policy,
+    PackageMeta,
     Release,
     Removed,
     StagedRelease,
 )
 
 REASON_LENGTH_MAX = 1_000
+CHECKSUM_SIZE = 34
+"""The encoded size of a checksum, in bytes."""
+ADMINISTRATORS_MAX = 50
+"""The number of an organization's administrators who are emailed about a removal."""
+
+StoredRelease: TypeAlias = Release | StagedRelease | ExpiredRelease
 
 
 def stored_releases(
-    view: View, repository: str, *name_and_version: str
-) -> list[Release | StagedRelease | ExpiredRelease]:
-    """The releases of a repository, package or version in every state."""
-    return [
-        *view.scan(Release, repository, *name_and_version),
-        *view.scan(StagedRelease, repository, *name_and_version),
-        *view.scan(ExpiredRelease, repository, *name_and_version),
-    ]
+    view: View, repository: str, name: str, *version: str
+) -> Iterator[StoredRelease]:
+    """The releases of a package or version in every state."""
+    if view.get(Package, repository, name) is not None:
+        yield from view.scan(Release, repository, name, *version)
+    elif locks.is_held(view, _removal_lock(repository, name)):
+        return
+    yield from view.scan(StagedRelease, repository, name, *version)
+    yield from view.scan(ExpiredRelease, repository, name, *version)
 
 
 def remove_release(
@@ -56,59 +63,163 @@ def remove_release(
     version: str,
     reason: object,
     now: datetime,
-) -> None:
+) -> batches.Started:
     """Remove a published, staged or expired version. Raises NotFound, Invalid.
 
     Removing the last published release removes the package.
     """
-    package, text = _package(tx, repository, name, now), _reason(reason)
-    rows = stored_releases(tx, repository, name, str(releases.parse_version(version)))
+    package, text = _package(tx, repository, name, now), parse_reason(reason)
+    rows = list(stored_releases(tx, repository, name, str(releases.parse_version(version))))
     if not rows:
         raise NotFound
     if isinstance(rows[0], Release):
         release = rows[0]
-        if tx.count(Release, repository, name) == 1:
-            remove_package(tx, origin, repository, name, reason, now)
-            return
+        if all(row.version == release.version for row in tx.scan(Release, repository, name)):
+            return remove_package(tx, origin, repository, name, reason, now)
         quotas.charge(tx, repository, size=-release.size)
     else:
         release = rows[0].release
+    _notify_owners(tx, package, release.version, text, administrators(tx, repository), now)
     for row in rows:
         cascade.delete(tx, row, now)
-    tx.put(_removed(repository, name, release.version, text, now, rows))
+    if tx.get(Package, repository, name) is not None:
+        package = packages.with_changes(package, now, meta=_remaining_meta(tx, package, release))
+        tx.put(package)
+    _reserve(tx, repository, name, release.version, text, rows, now)
     tx.mark_revocation()
     params = audit_params.release(package, release) | {"reason": text}
     audit.record(tx, origin, "release.remove", params, now, package=package)
-    _notify_owners(tx, package, release.version, text, now)
+    return batches.Started()
+
+
+def _remaining_meta(view: View, package: Package, removed: Release) -> PackageMeta:
+    """The metadata of the last published release that remains. Only the audit log stores it.
+
+    The licenses never change, because that could lift a license rule.
+    """
+    remaining = {row.version for row in view.scan(Release, package.repository, package.name)}
+    is_source = False
+    for record in view.find(AuditRecord, "package", audit.subject(package), reverse=True):
+        if record.action != "release.publish":
+            continue
+        version = record.params["release"]["version"]
+        is_source = is_source or version == removed.version
+        if version not in remaining:
+            continue
+        if not is_source:
+            return package.meta
+        if "meta" in record.params["package"]:
+            meta = msgspec.convert(record.params["package"]["meta"], PackageMeta)
+            return msgspec.structs.replace(meta, licenses=package.meta.licenses)
+        break
+    return PackageMeta(licenses=package.meta.licenses) if is_source else package.meta
 
 
 def remove_package(
     tx: Transaction, origin: Origin, repository: str, name: str, reason: object, now: datetime
+) -> batches.Started:
+    """Remove a package with everything that belongs to it. Raises NotFound, Invalid.
+
+    This never waits for another operation, which ends when it finds the package missing.
+    """
+    package, text = _package(tx, repository, name, now), parse_reason(reason)
+    withdraw(tx, origin, package, text, administrators(tx, repository), now)
+    operation = RemovePackage(repository=repository, name=name, reason=text)
+    return batches.start(tx, origin, operation, now)
+
+
+def withdraw(
+    tx: Transaction,
+    origin: Origin,
+    package: Package,
+    reason: str,
+    administrators: Sequence[str],
+    now: datetime,
 ) -> None:
-    """Remove a package with everything that belongs to it. Raises NotFound, Invalid."""
-    package, text = _package(tx, repository, name, now), _reason(reason)
-    _notify_owners(tx, package, "", text, now)
-    rows = stored_releases(tx, repository, name)
-    size = sum(row.size for row in rows if isinstance(row, Release))
-    quotas.charge(tx, repository, size=-size, packages=-tx.count(Package, repository, name))
+    """The visible part of a removal: reserve the name, and delete the package and its settings."""
+    repository, name = package.repository, package.name
+    _notify_owners(tx, package, "", reason, administrators, now)
+    if tx.get(Package, repository, name) is not None:
+        size = sum(row.size for row in tx.scan(Release, repository, name))
+        quotas.charge(tx, repository, size=-size, packages=-1)
     upstream_names.remember_deleted(tx, package, now)
     cascade.cascade_package(tx, "remove", repository, name, now)
     tx.delete(package)
-    tx.put(_removed(repository, name, "", text, now, rows))
+    _reserve(tx, repository, name, "", reason, (), now)
     tx.mark_revocation()
-    params = {"package": audit_params.package(package), "reason": text}
+    params = {"package": audit_params.package(package), "reason": reason}
     audit.record(tx, origin, "package.remove", params, now, package=package)
 
 
+class RemovePackage(batches.Operation, frozen=True, kw_only=True):
+    """Deletes the releases and download counts of a withdrawn package."""
+
+    kind = "package.remove"
+
+    repository: str
+    name: str
+    reason: str
+    is_first_batch: bool = True
+
+    @property
+    def about(self) -> str:
+        return f"{self.repository}/{self.name}"
+
+    @property
+    def locks(self) -> tuple[str, ...]:
+        return (_removal_lock(self.repository, self.name),)
+
+    def count_items(self, view: View) -> int:
+        return cascade.count_versions(view, "remove", self.repository, self.name)
+
+    def advance(self, tx: Transaction, batch: batches.Batch) -> RemovePackage | batches.Done:
+        self.delete_rows(
+            tx, batch, batch.take_releases(tx.scan(Release, self.repository, self.name))
+        )
+        if batch.has_more:
+            return msgspec.structs.replace(self, is_first_batch=False)
+        return batches.Done("The package is removed.")
+
+    def delete_rows(
+        self, tx: Transaction, batch: batches.Batch, published: Iterable[Release]
+    ) -> None:
+        """Delete one batch of rows, starting with `published`, and record their objects."""
+        key = self.repository, self.name
+        unpublished = chain[StoredRelease](
+            tx.scan(StagedRelease, *key), tx.scan(ExpiredRelease, *key)
+        )
+        deleted: list[StoredRelease] = []
+        for row in chain(published, batch.take(unpublished)):
+            tx.delete(row)
+            batch.add(CHECKSUM_SIZE * len(objects.erasable_checksums(row)))
+            deleted.append(row)
+        if deleted:
+            # One row for all objects would grow with the package, so each batch has its own.
+            version = "" if self.is_first_batch else deleted[0].version
+            _reserve(tx, *key, version, self.reason, deleted, batch.now)
+            batch.done += len(deleted)
+        if not batch.has_more:
+            cascade.cascade_versions(tx, "remove", *key, batch)
+
+
+def _removal_lock(repository: str, name: str) -> str:
+    return f"removal:{repository}/{name}"
+
+
 def _package(view: View, repository: str, name: str, now: datetime) -> Package:
+    if not any(stored_releases(view, repository, name)) and not view.get(Package, repository, name):
+        raise NotFound
+    return package_or_placeholder(view, repository, name, now)
+
+
+def package_or_placeholder(view: View, repository: str, name: str, now: datetime) -> Package:
     """The package, or an unsaved row for a name that has only staged or expired releases."""
     package = view.get(Package, repository, name)
-    if package is None and not stored_releases(view, repository, name):
-        raise NotFound
     return package or Package(repository=repository, name=name, created_at=now, updated_at=now)
 
 
-def _reason(reason: object) -> str:
+def parse_reason(reason: object) -> str:
+    """Validate the reason for a removal. Raises Invalid."""
     problem = validation.text(reason)
     if problem is None and len(str(reason)) > REASON_LENGTH_MAX:
         problem = f"should be at most {REASON_LENGTH_MAX} character(s)"
@@ -116,71 +227,47 @@ def _reason(reason: object) -> str:
     return str(reason)
 
 
-def _removed(
-    repository: str, name: str, version: str, reason: str, now: datetime, rows: Sequence[Record]
-) -> Removed:
-    return Removed(
-        repository=repository,
-        package=name,
-        version=version,
-        reason=reason,
-        objects=tuple(dict.fromkeys(each for row in rows for each in objects.checksums_of(row))),
-        removed_at=now,
+def _reserve(
+    tx: Transaction,
+    repository: str,
+    name: str,
+    version: str,
+    reason: str,
+    rows: Iterable[StoredRelease],
+    now: datetime,
+) -> None:
+    earlier = tx.get(Removed, repository, name, version)
+    checksums = chain(earlier.objects if earlier else (), *map(objects.erasable_checksums, rows))
+    tx.put(
+        Removed(
+            repository=repository,
+            package=name,
+            version=version,
+            reason=reason,
+            objects=tuple(dict.fromkeys(checksums)),
+            removed_at=now,
+        )
     )
+
+
+def administrators(view: View, repository: str) -> tuple[str, ...]:
+    """The users who receive an organization's email about removals."""
+    found = (row.username for row in view.scan(Membership, repository) if row.role == "admin")
+    return tuple(islice(found, ADMINISTRATORS_MAX))
 
 
 def _notify_owners(
-    tx: Transaction, package: Package, version: str, reason: str, now: datetime
+    tx: Transaction,
+    package: Package,
+    version: str,
+    reason: str,
+    administrators: Sequence[str],
+    now: datetime,
 ) -> None:
-    owners = [owner.username for owner in tx.scan(Owner, package.repository, package.name)]
+    """Email the owners or publishers. Without any, as with CI jobs, email the administrators."""
+    named = packages.notification_recipients(tx, package)
+    recipients = [name for name in named if name != package.repository]
+    if not named or package.repository in named:
+        recipients += administrators
     values = {"package": package.name, "version": version, "reason": reason}
-    mail_queue.queue_for_users(tx, owners, "package_removed", values, now)
-
-
-@dataclass(frozen=True, slots=True)
-class RemovalPreview:
-    """The data that is deleted together with an organization."""
-
-    packages: tuple[str, ...]
-    members: tuple[str, ...]
-    keys: int
-    policies: int
-    left_without_owner: tuple[str, ...]
-    """Public packages that only the organization owns: they must be transferred first."""
-
-
-def preview_removal(view: View, name: str) -> RemovalPreview:
-    """List the data that removing an organization would delete. Raises NotFound."""
-    organizations.find(view, name)
-    owned = [owner for owner in view.find(Owner, "user", name) if owner.repository == PUBLIC]
-    names = {package.name for package in view.scan(Package, name)}
-    names |= {row.package for row in view.scan(StagedRelease, name)}
-    names |= {row.package for row in view.scan(ExpiredRelease, name)}
-    return RemovalPreview(
-        packages=tuple(sorted(names)),
-        members=tuple(member.username for member in view.scan(Membership, name)),
-        keys=sum(1 for _ in view.find(Key, "owner", f"org:{name}")),
-        policies=view.count(Policy, name),
-        left_without_owner=tuple(
-            owner.package
-            for owner in owned
-            if view.count(Owner, owner.repository, owner.package) == 1
-        ),
-    )
-
-
-def remove_organization(
-    tx: Transaction, origin: Origin, name: str, reason: object, now: datetime
-) -> None:
-    """Remove an organization, once it has no packages. Raises NotFound, Invalid."""
-    organization, text = organizations.find(tx, name), _reason(reason)
-    preview = preview_removal(tx, name)
-    if preview.left_without_owner:
-        listed = ", ".join(preview.left_without_owner[:10])
-        raise Invalid({"organization": f"is the only owner of public packages: {listed}"})
-    if preview.packages:
-        raise Invalid({"organization": "still has packages"})
-    cascade.delete(tx, organization, now)
-    tx.put(FormerUser(username=name, deleted_at=now))
-    params = {"organization": audit_params.organization(organization), "reason": text}
-    audit.record(tx, origin, "organization.delete", params, now, organization=name)
+    mail_queue.queue_for_users(tx, recipients, "package_removed", values, now)

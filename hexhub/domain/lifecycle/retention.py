@@ -5,6 +5,7 @@ An expired release leaves the registry but keeps its files for a week. Its versi
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -18,6 +19,8 @@ from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import advisories, packages, quotas, resolver
 from hexhub.domain.core import audit, audit_params, mail_queue, objects
 from hexhub.domain.core.audit import OPERATOR, Origin, Params
+from hexhub.domain.core.budget import Budget
+from hexhub.domain.operations import batches
 from hexhub.domain.projects import release_usage
 from hexhub.domain.publishing import admission, secret_scans
 from hexhub.domain.rules import release_rules
@@ -26,7 +29,6 @@ from hexhub.formats.spelling import one_of, suggestion
 from hexhub.formats.version import is_stable, sort_key
 from hexhub.schema import (
     PUBLIC,
-    Downloads,
     ExpiredRelease,
     Owner,
     Package,
@@ -46,11 +48,6 @@ ONLY = ("prerelease", "all", KEEP_ALL)
 KEEP_MAX = 10_000
 _UNLIMITED = 10**9
 """The stored `keep` of a keep-all policy, so that members that do not know KEEP_ALL obey it too."""
-LISTED_MAX = 20
-"""Releases listed in an email."""
-PURGE_BATCH = 200
-PURGE_COUNTS_MAX = 2000
-"""Download counts after which a purge transaction takes no further release."""
 
 
 def get_policy(view: View, repository: str, package: str = "") -> Retention | None:
@@ -184,13 +181,16 @@ class Selection:
     """The unneeded versions of a package, which batches reuse while `inputs` are unchanged."""
 
     inputs: _Inputs
-    versions: frozenset[str]
+    versions: tuple[str, ...]
 
 
 def releases_to_expire(view: View, row: Retention, package: str, now: datetime) -> list[str]:
     """Return the versions of a package that the policy deletes, newest first."""
     unneeded = _unneeded(view, row, package, now)
-    return [each.version for each in _unused(view, row.repository, package, unneeded, now)]
+    if not unneeded:
+        return []
+    usage = release_usage.Usage(view, row.repository, package, now.date())
+    return [each.version for each in unneeded if not usage.includes(each.version)]
 
 
 def _unneeded(view: View, row: Retention, package: str, now: datetime) -> list[Release]:
@@ -214,13 +214,6 @@ def _unneeded(view: View, row: Retention, package: str, now: datetime) -> list[R
     except Malformed:
         return []  # An unreadable requirement could refer to any release.
     return [each for each in old if each.version not in needed]
-
-
-def _unused(
-    view: View, repository: str, package: str, releases: Sequence[Release], now: datetime
-) -> list[Release]:
-    used = release_usage.reasons(view, repository, package, releases, now.date())
-    return [each for each in releases if each.version not in used]
 
 
 def _requirements(view: View, repository: str, package: str) -> frozenset[str]:
@@ -252,7 +245,8 @@ def _select(
     )
     if previous is not None and previous.inputs == inputs:
         return previous
-    return Selection(inputs, frozenset(each.version for each in _unneeded(view, row, package, now)))
+    versions = sorted(each.version for each in _unneeded(view, row, package, now))
+    return Selection(inputs, tuple(versions))
 
 
 def _is_same(current: Retention | None, row: Retention) -> bool:
@@ -260,29 +254,23 @@ def _is_same(current: Retention | None, row: Retention) -> bool:
 
 
 def expire(
-    tx: Transaction,
-    row: Retention,
-    package: str,
-    versions: Sequence[str],
-    previous: Selection | None,
-    now: datetime,
-) -> tuple[list[str], Selection | None]:
-    """Expire one batch of previewed versions, except those that became protected since.
+    tx: Transaction, row: Retention, package: str, after: str, batch: batches.Batch
+) -> tuple[list[str], str]:
+    """Expire one batch of a package's unneeded and unused versions, in key order.
 
-    Returns the expired versions, and the `previous` of the next batch.
+    Returns the expired versions, and the `after` of the next batch.
     """
-    package_row = tx.get(Package, row.repository, package)
+    now, package_row = batch.now, tx.get(Package, row.repository, package)
     if package_row is None or not _is_same(effective(tx, row.repository, package), row):
-        return [], None
-    selection = _select(tx, row, package, previous, now)
-    unneeded = [
-        release
-        for version in versions
-        if version in selection.versions
-        and (release := tx.get(Release, row.repository, package, version))
-    ]
-    expired = _unused(tx, row.repository, package, unneeded, now)
-    for release in expired:
+        return [], after
+    selection = _select(tx, row, package, batch.cache.get("selection"), now)
+    usage = release_usage.Usage(tx, row.repository, package, now.date())
+    expired = []
+    for version in batch.take(selection.versions[bisect_right(selection.versions, after) :]):
+        after = version
+        release = tx.get(Release, row.repository, package, version)
+        if release is None or usage.includes(version):
+            continue
         tx.delete(release)
         quotas.charge(tx, row.repository, size=-release.size)
         tx.put(
@@ -296,35 +284,35 @@ def expire(
         )
         params = audit_params.release(package_row, release)
         audit.record(tx, OPERATOR, "release.expire", params, now, package=package_row)
+        expired.append(version)
     if expired:
         package_row = packages.with_changes(package_row, now)
         tx.put(package_row)
     inputs = replace(selection.inputs, package=package_row)
-    return [release.version for release in expired], replace(selection, inputs=inputs)
+    batch.cache["selection"] = replace(selection, inputs=inputs)
+    return expired, after
 
 
 def record_run(
     tx: Transaction,
     row: Retention,
-    expired: Mapping[str, Sequence[str]],
+    count: int,
+    listed: Sequence[str],
     now: datetime,
     *,
-    complete: bool = True,
+    complete: bool,
 ) -> None:
-    """Record a run and email the list of expired versions. An incomplete run stays due."""
+    """Record a run that expired `count` releases, and email some. An incomplete run stays due."""
     if complete and _is_same(get_policy(tx, row.repository, row.package), row):
         tx.put(msgspec.structs.replace(row, ran_at=now))
-    names = [
-        f"{package} {version}" for package, versions in expired.items() for version in versions
-    ]
-    if not names:
+    if not count:
         return
-    more = len(names) - LISTED_MAX
+    more = count - len(listed)
     owners = [owner.username for owner in tx.scan(Owner, row.repository, row.package)]
     values = {
         "repository": row.repository,
-        "count": str(len(names)),
-        "releases": ", ".join([*names[:LISTED_MAX], *([f"and {more} more"] if more > 0 else [])]),
+        "count": str(count),
+        "releases": ", ".join([*listed, *([f"and {more} more"] if more > 0 else [])]),
         "path": f"/orgs/{row.repository}/publishing"
         if row.repository != PUBLIC
         else f"/packages/{row.package}?show=manage",
@@ -374,12 +362,9 @@ def restore(
 def purge_expired(tx: Transaction, now: datetime) -> int:
     """Purge one batch of releases that were not restored in time. Call until it returns 0."""
     old = (row for row in tx.scan(ExpiredRelease) if now - row.expired_at > RESTORABLE_FOR)
-    purged = counts = 0
-    for row in list(islice(old, PURGE_BATCH)):
-        if counts > PURGE_COUNTS_MAX:
-            break
+    purged = 0
+    for row in Budget(tx).take(old):
         purged += 1
-        counts += tx.count(Downloads, row.repository, row.package, row.version)
         cascade.delete(tx, row, now)
         tx.put(
             Removed(
@@ -387,7 +372,7 @@ def purge_expired(tx: Transaction, now: datetime) -> int:
                 package=row.package,
                 version=row.version,
                 reason="expired by a retention policy",
-                objects=objects.checksums_of(row),
+                objects=objects.erasable_checksums(row),
                 removed_at=now,
             )
         )

@@ -7,10 +7,11 @@ rewrites that row, so any node may run it, and none is applied twice (`tasks/ope
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from itertools import count
-from typing import Any, ClassVar
+from typing import Any, ClassVar, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -27,6 +28,12 @@ from hexhub.schema import Author, Job, OperationLock, PendingOperation, User
 PROGRESS_INTERVAL = timedelta(seconds=0.5)
 """Starting any job reads all jobs, and would keep conflicting with more frequent updates."""
 STOPPED = "Stopped before completion."
+TOO_LARGE_FOR_OLD_MEMBERS = (
+    "This change is too large until every cluster member runs HexHub 0.4.0 or later. "
+    "Finish the upgrade, then try again."
+)
+
+T = TypeVar("T")
 
 _KINDS: dict[str, type[Operation]] = {}
 
@@ -35,20 +42,30 @@ class Batch(Budget):
     """The budget and context of one transaction. `now` increases with every batch."""
 
     def __init__(
-        self,
-        tx: Transaction,
-        origin: Origin,
-        now: datetime,
-        cache: dict[str, Any],
-        size: int | None = None,
+        self, tx: Transaction, origin: Origin, now: datetime, cache: dict[str, Any]
     ) -> None:
-        super().__init__(tx, size)
+        super().__init__(tx)
         self.origin = origin
         self.now = now
         self.cache = cache
         """Shared with the next batch on this node. It may hold values of a failed transaction."""
         self.done = 0
         """The number of items that this batch completed, for the job's progress."""
+
+    def take_releases(self, items: Iterable[T]) -> Iterator[T]:
+        """Like `take`, for the releases of a name without a package.
+
+        A 0.3.0 member would serve those between batches, so it gets all in one transaction.
+        """
+        if cluster_version.all_members_run(self._tx, "0.4.0"):
+            yield from self.take(items)
+            return
+        for item in items:
+            self.reserve()
+            # `size` overestimates, and must not refuse a change that 0.3.0 could commit.
+            if self._tx.size > 2 * Transaction.SIZE_MAX:
+                raise MemberTooOld(TOO_LARGE_FOR_OLD_MEMBERS)
+            yield item
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,8 +81,6 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     kind: ClassVar[str]
     unit: ClassVar[str] = "row"
-    needs_current_members: ClassVar[bool] = False
-    """Whether a 0.3.0 member would serve wrong results between batches."""
 
     def __init_subclass__(cls) -> None:
         _KINDS[cls.kind] = cls
@@ -77,7 +92,7 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     @property
     def locks(self) -> tuple[str, ...]:
-        """The locks held in this state. A later state may release some, but not add any."""
+        """The locks held in this state. A batch fails with Locked if it adds a held one."""
         return ()
 
     def advance(self, tx: Transaction, batch: Batch) -> Operation | Done:
@@ -85,7 +100,7 @@ class Operation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         raise NotImplementedError
 
     def count_items(self, view: View) -> int | None:
-        """The number of remaining items, if known. Called once, after the first batch."""
+        """The number of items, if known. Called once, before the first batch."""
         return None
 
     def abort(self) -> Operation | Done | None:
@@ -108,34 +123,28 @@ class Started:
 def start(tx: Transaction, origin: Origin, operation: Operation, now: datetime) -> Started:
     """Run the first batch, and store the operation if more remain. Raises Locked, MemberTooOld."""
     locks.require_free(tx, *operation.locks)
-    atomic = operation.needs_current_members and not cluster_version.all_members_run(tx, "0.4.0")
-    # `Transaction.size` overestimates, and must not refuse a change that 0.3.0 could commit.
-    batch = Batch(tx, origin, now, {}, 2 * Transaction.SIZE_MAX if atomic else None)
+    total = operation.count_items(tx)
+    batch = Batch(tx, origin, now, {})
     following = operation.advance(tx, batch)
-    if atomic and (not isinstance(following, Done) or _exceeds_limit(tx)):
-        raise MemberTooOld(
-            f"{operation.about} is too large for {operation.kind} until every cluster member runs "
-            "HexHub 0.4.0 or later. Finish the upgrade, then try again."
-        )
     if isinstance(following, Done):
-        return Started(result=msgspec.to_builtins(following.result))
-    ids = (f"{now:%Y%m%dT%H%M%S%f}-{number:04x}" for number in count())
-    remaining = following.count_items(tx)
-    row = PendingOperation(
-        id=next(id for id in ids if tx.get(Job, id) is None),
-        kind=operation.kind,
-        state=b"",
-        author=_author(origin),
-        done=batch.done,
-        total=None if remaining is None else batch.done + remaining,
-        started_at=now,
-        updated_at=now,
-    )
-    description = f"{operation.kind} of {operation.about}"
-    for name in following.locks:
-        tx.put(OperationLock(name=name, operation=row.id, description=description))
-    _save(tx, row, following, following, "")
-    return Started(job=row.id)
+        started = Started(result=msgspec.to_builtins(following.result))
+    else:
+        ids = (f"{now:%Y%m%dT%H%M%S%f}-{number:04x}" for number in count())
+        row = PendingOperation(
+            id=next(id for id in ids if tx.get(Job, id) is None),
+            kind=operation.kind,
+            state=b"",
+            author=_author(origin),
+            done=batch.done,
+            total=total,
+            started_at=now,
+            updated_at=now,
+        )
+        _save(tx, row, operation, following, "")
+        started = Started(job=row.id)
+    if not cluster_version.all_members_run(tx, "0.4.0") and _exceeds_limit(tx):
+        raise MemberTooOld(TOO_LARGE_FOR_OLD_MEMBERS)
+    return started
 
 
 def _exceeds_limit(tx: Transaction) -> bool:
@@ -192,10 +201,17 @@ def _save(
     following: Operation | Done,
     node: str,
 ) -> PendingOperation | None:
-    """Store the next state, release the locks that it no longer holds, and update the job."""
-    for name in previous.locks:
-        if isinstance(following, Done) or name not in following.locks:
-            tx.delete(OperationLock(name=name, operation=row.id, description=""))
+    """Store the next state, its locks and the job's progress."""
+    held = previous.locks if row.state else ()
+    needed = () if isinstance(following, Done) else following.locks
+    description = f"{row.kind} of {previous.about}"
+    for name in {*held} ^ {*needed}:
+        lock = OperationLock(name=name, operation=row.id, description=description)
+        if name in held:
+            tx.delete(lock)
+        else:
+            locks.require_free(tx, name)
+            tx.put(lock)
     stored = tx.get(Job, row.id)
     job = replace(
         stored or _new_job(row, previous),

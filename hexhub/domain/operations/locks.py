@@ -23,9 +23,9 @@ def package(repository: str, name: str) -> str:
     return f"package:{repository}/{name}"
 
 
-def vacant_name(repository: str, name: str) -> str:
-    """The lock of a name that has rows but no package, and that nobody may publish to."""
-    return f"vacant:{repository}/{name}"
+def publishing(repository: str, name: str) -> str:
+    """The lock that refuses new releases and docs while a name has rows of another package."""
+    return f"publishing:{repository}/{name}"
 
 
 def is_held(view: View, name: str) -> bool:

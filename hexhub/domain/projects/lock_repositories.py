@@ -6,8 +6,9 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from cluster import View
+from hexhub.domain.catalog import packages
 from hexhub.formats.lockfile import LockedRelease
-from hexhub.schema import PUBLIC, AllowedName, CachedFile, Package, Release, Removed
+from hexhub.schema import PUBLIC, AllowedName, CachedFile, Package, Removed
 
 
 def infer(view: View, locked: LockedRelease, organizations: Sequence[str]) -> LockedRelease:
@@ -17,12 +18,13 @@ def infer(view: View, locked: LockedRelease, organizations: Sequence[str]) -> Lo
     Matching by name lets the check report a removed release or a wrong checksum.
     """
     name, version = locked.name, locked.version
-    public = view.get(Release, PUBLIC, name, version)
+    public = packages.get_release(view, PUBLIC, name, version)
     if public is not None and locked.checksum in (None, public.outer_checksum.hex()):
         return locked
     with_version, with_name, clashes = [], [], False
     for each in organizations:
-        release, package = view.get(Release, each, name, version), view.get(Package, each, name)
+        release = packages.get_release(view, each, name, version)
+        package = view.get(Package, each, name)
         removed = view.get(Removed, each, name, version) or view.get(Removed, each, name, "")
         checksums = [release.outer_checksum] if release else removed.objects if removed else ()
         if locked.checksum and bytes.fromhex(locked.checksum) in checksums:

@@ -2,29 +2,38 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections import defaultdict
 from datetime import date, timedelta
 
 from cluster import View
-from hexhub.domain.projects import projects
-from hexhub.schema import PUBLIC, Downloads, Release
+from hexhub.schema import PUBLIC, Downloads, ProjectLock, ProjectRelease
 
 RECENT_DOWNLOAD = timedelta(days=90)
 
 
-def reasons(
-    view: View, repository: str, package: str, releases: Collection[Release], today: date
-) -> dict[str, str]:
-    """Return why each version is in use: a lock file or a recent download. Others are omitted."""
-    found = {
-        row.version: f"it is in the lock file of {lock.organization}/{lock.project}"
-        for lock, row in projects.locks_using(view, repository, package)
+class Usage:
+    """The use of one package. It reads only the lock files of the versions that it is asked for."""
+
+    def __init__(self, view: View, repository: str, package: str, today: date) -> None:
+        self._view = view
+        self._repository = repository
+        self._package = package
+        self._today = today
+        self._locked: dict[str, list[ProjectRelease]] = defaultdict(list)
+        for row in view.find(ProjectRelease, "package", f"{repository}/{package}"):
+            self._locked[row.version].append(row)
+
+    def includes(self, version: str) -> bool:
+        """Whether a version was downloaded recently or is in a lock file."""
+        counted = self._view.scan(Downloads, self._repository, self._package, version, reverse=True)
+        newest = next(counted, None)
+        if newest is not None and self._today - date.fromisoformat(newest.day) <= RECENT_DOWNLOAD:
+            return True
+        return any(map(self._is_pinned, self._locked[version]))
+
+    def _is_pinned(self, row: ProjectRelease) -> bool:
+        lock = self._view.get(ProjectLock, row.organization, row.project, row.ref)
+        if lock is None or lock.upload != row.upload:
+            return False
         # A lock file cannot pin a private release that its uploader has no access to.
-        if repository in (PUBLIC, lock.organization, *lock.sees)
-    }
-    for release in releases:
-        counted = view.scan(Downloads, repository, package, release.version, reverse=True)
-        newest = next(iter(counted), None)
-        if newest is not None and today - date.fromisoformat(newest.day) <= RECENT_DOWNLOAD:
-            found[release.version] = f"it was downloaded on {newest.day}"
-    return found
+        return self._repository in (PUBLIC, lock.organization, *lock.sees)

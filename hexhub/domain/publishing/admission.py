@@ -15,6 +15,7 @@ from enum import Flag, auto
 from cluster import View
 from hexhub.domain.catalog import publishing_rules, quotas, resolver
 from hexhub.domain.core import provenance, validation
+from hexhub.domain.operations import locks
 from hexhub.domain.publishing import secret_scans
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import Forbidden, Invalid
@@ -90,7 +91,7 @@ class Submission:
 
 
 def check(view: View, submission: Submission) -> None:
-    """Apply every rule for the submission's action. Raises Forbidden, Invalid."""
+    """Apply every rule for the submission's action. Raises Forbidden, Invalid, Locked."""
     package = view.get(Package, submission.release.repository, submission.release.package)
     for rule, actions in CHECKS:
         if submission.action in actions:
@@ -139,6 +140,7 @@ def _check_not_reserved(view: View, submission: Submission, _: Package | None) -
     release = submission.release
     if view.get(Removed, release.repository, release.package, "") is not None:
         raise Invalid({"name": "is reserved"})
+    locks.require_free(view, locks.publishing(release.repository, release.package))
     key = (release.repository, release.package, release.version)
     expired = submission.action is not Action.RESTORE and view.get(ExpiredRelease, *key) is not None
     if expired or view.get(Removed, *key) is not None:

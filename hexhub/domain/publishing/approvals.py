@@ -17,12 +17,13 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.domain.accounts import approvals_eligibility, permissions
 from hexhub.domain.cascade import cascade
-from hexhub.domain.catalog import publishing_rules
+from hexhub.domain.catalog import packages, publishing_rules
 from hexhub.domain.core import (
     audit,
     audit_params,
     cluster_version,
     mail_queue,
+    objects,
     provenance,
     validation,
 )
@@ -133,7 +134,8 @@ def _stage(
     tx: Transaction, origin: Origin, event: str, row: StagedRelease, now: datetime
 ) -> Staged:
     """Store changed content without approvals, and bar its authors from approving it."""
-    replaced = tx.get(StagedRelease, row.repository, row.package, row.version) is not None
+    earlier = tx.get(StagedRelease, row.repository, row.package, row.version)
+    replaced = earlier is not None
     if not replaced and tx.count(StagedRelease, row.repository) >= STAGED_MAX:
         raise Invalid(
             {"approval": f"{row.repository} has reached the limit of {STAGED_MAX} staged releases"}
@@ -142,6 +144,7 @@ def _stage(
     source = provenance.for_actor(origin.actor)
     row = msgspec.structs.replace(
         row,
+        release=objects.superseding(row.release, earlier.release if earlier else None),
         approvals=(),
         closed_to=tuple(dict.fromkeys(authors)),
         started_by=row.started_by or (source.started_by if source else None),
@@ -399,7 +402,8 @@ def _for_maintainer(
     key = (repository, name, str(releases.parse_version(version)))
     permissions.require_owner(view, origin.actor, repository, name, "maintainer")
     row = view.get(StagedRelease, *key)
-    release = row.release if row is not None and not row.docs_only else view.get(Release, *key)
+    published = packages.get_release(view, *key)
+    release = row.release if row is not None and not row.docs_only else published
     if release is None:
         raise NotFound
     return release, row

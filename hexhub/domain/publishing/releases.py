@@ -11,9 +11,10 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import permissions
 from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import packages, publishing_rules, quotas
-from hexhub.domain.core import audit, audit_params, mail_queue, provenance, validation
+from hexhub.domain.core import audit, audit_params, mail_queue, objects, provenance, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.operations import batches, locks
 from hexhub.domain.publishing import admission
 from hexhub.domain.publishing.candidates import Candidate
 from hexhub.domain.rules import license_rules, upstream_names
@@ -93,6 +94,7 @@ def put(
             assert release.publisher is not None
             tx.put(Owner(repository=repository, package=name, username=release.publisher))
     earlier = tx.get(Release, repository, name, release.version)
+    release = objects.superseding(release, earlier)
     growth = release.size - (earlier.size if earlier else 0)
     quotas.charge(tx, repository, size=growth, packages=int(new))
     meta = license_rules.meta_after_release(tx, package, release.version, meta)
@@ -156,7 +158,7 @@ def revert(
     release = _get(tx, package, parsed)
     if not admission.is_mutable(package, release, now):
         raise Invalid({"inserted_at": "can only delete a release up to one hour after publication"})
-    others = [r for r in tx.scan(Release, repository, name) if r.version != release.version]
+    others = any(r.version != release.version for r in tx.scan(Release, repository, name))
     cascade.delete(tx, release, now)
     quotas.charge(tx, repository, size=-release.size, packages=0 if others else -1)
     audit.record(
@@ -173,12 +175,35 @@ def revert(
             {"name": "you cannot delete this package because other packages depend on it"}
         )
     upstream_names.remember_deleted(tx, package, now)
-    cascade.cascade_package(
-        tx, "revert_public" if repository == PUBLIC else "revert_private", repository, name, now
-    )
     tx.delete(package)
-    if repository != PUBLIC and package.trusted_only:
+    if repository == PUBLIC:
+        cascade.cascade_package(tx, "revert_public", repository, name, now)
+        batches.start(tx, origin, FreePublicName(name=name), now)
+        return
+    locks.require_free(tx, locks.package(repository, name))
+    cascade.cascade_package(tx, "revert_private", repository, name, now)
+    if package.trusted_only:
         publishing_rules.set_trusted_only(tx, repository, name, True, now)
+
+
+class FreePublicName(batches.Operation, frozen=True, kw_only=True):
+    """Deletes the expired releases and counts of a reverted package before it gets a new owner."""
+
+    kind = "package.revert"
+
+    name: str
+
+    @property
+    def about(self) -> str:
+        return f"{PUBLIC}/{self.name}"
+
+    @property
+    def locks(self) -> tuple[str, ...]:
+        return locks.package(PUBLIC, self.name), locks.publishing(PUBLIC, self.name)
+
+    def advance(self, tx: Transaction, batch: batches.Batch) -> FreePublicName | batches.Done:
+        cascade.cascade_versions(tx, "revert_public", PUBLIC, self.name, batch)
+        return self if batch.has_more else batches.Done("The name is available again.")
 
 
 def retire(
@@ -203,12 +228,52 @@ def retire_all(
     *,
     replace: bool,
     now: datetime,
-) -> None:
+) -> batches.Started:
     """Retire every release that is not retired yet, or all of them (`replace`)."""
     _writable(tx, origin, repository, name)
-    for release in list(tx.scan(Release, repository, name)):
-        if release.retirement is None or replace:
-            retire(tx, origin, repository, name, release.version, retirement, now)
+    operation = RetireAll(repository=repository, name=name, retirement=retirement, replace=replace)
+    return batches.start(tx, origin, operation, now)
+
+
+class RetireAll(batches.Operation, frozen=True, kw_only=True):
+    """Retires the releases of a package in key order, continuing `after` a version."""
+
+    kind = "package.retire"
+    unit = "release"
+
+    repository: str
+    name: str
+    retirement: Retirement
+    replace: bool
+    after: str = ""
+
+    @property
+    def about(self) -> str:
+        return f"{self.repository}/{self.name}"
+
+    @property
+    def locks(self) -> tuple[str, ...]:
+        return (locks.package(self.repository, self.name),)
+
+    def count_items(self, view: View) -> int:
+        return view.revision(Release, self.repository, self.name)[0]
+
+    def abort(self) -> batches.Done:
+        return batches.Done()
+
+    def advance(self, tx: Transaction, batch: batches.Batch) -> RetireAll | batches.Done:
+        key, after = (self.repository, self.name), self.after
+        package = tx.get(Package, *key)
+        if package is None:
+            return batches.Done("The package was removed.")
+        for release in batch.take(tx.scan(Release, *key, after=(*key, after))):
+            if release.retirement is None or self.replace:
+                _set_retirement(tx, batch.origin, package, release, self.retirement, batch.now)
+            after = release.version
+            batch.done += 1
+        if batch.has_more:
+            return msgspec.structs.replace(self, after=after)
+        return batches.Done("All releases are retired.")
 
 
 def unretire(
@@ -229,7 +294,17 @@ def _change_retirement(
 ) -> None:
     parsed = parse_version(version)
     package = _writable(tx, origin, repository, name)
-    release = _get(tx, package, parsed)
+    _set_retirement(tx, origin, package, _get(tx, package, parsed), retirement, now)
+
+
+def _set_retirement(
+    tx: Transaction,
+    origin: Origin,
+    package: Package,
+    release: Release,
+    retirement: Retirement | None,
+    now: datetime,
+) -> None:
     if release.retirement == retirement:
         return
     release = msgspec.structs.replace(release, retirement=retirement, updated_at=now)

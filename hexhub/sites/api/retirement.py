@@ -47,7 +47,7 @@ async def retire_all(call: Call) -> StreamResponse:
     with call.hub.store.view() as view:
         permissions.require_owner(view, call.actor, repository(call), name, "maintainer")
         packages.find(view, call.actor, repository(call), name)
-    await call.hub.store.transact(
+    await call.hub.jobs.operations.run(
         releases.retire_all,
         call.origin,
         repository(call),

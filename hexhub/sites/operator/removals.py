@@ -7,9 +7,10 @@ from dataclasses import asdict
 from aiohttp.web import StreamResponse
 
 from cluster import View
+from hexhub.derived import table_scans
 from hexhub.domain.catalog import downloads, owners, packages
-from hexhub.domain.lifecycle import package_moves, removals
-from hexhub.errors import Invalid, NotFound
+from hexhub.domain.lifecycle import organization_removal, package_moves, removals
+from hexhub.errors import NotFound
 from hexhub.formats.version import sort_key
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
@@ -55,11 +56,15 @@ async def show_package(call: Call) -> StreamResponse:
 @Spec(paginated=True)
 async def versions(call: Call) -> StreamResponse:
     """The published, staged and expired versions of a package, newest first."""
-    with call.hub.store.view() as view:
-        rows = removals.stored_releases(view, call.path["repository"], call.path["name"])
-    if not rows:
+    key = call.path["repository"], call.path["name"]
+
+    def read(view: View) -> list[str]:
+        found = {row.version for row in removals.stored_releases(view, *key)}
+        return sorted(found, key=sort_key, reverse=True)
+
+    if not (found := await table_scans.read_in_thread(call.hub.store, read)):
         raise NotFound
-    return list_response(call, sorted({row.version for row in rows}, key=sort_key, reverse=True))
+    return list_response(call, found)
 
 
 def _shown(view: View, package: Package, call: Call) -> dict[str, object]:
@@ -79,7 +84,7 @@ def _shown(view: View, package: Package, call: Call) -> dict[str, object]:
 async def remove_package(call: Call) -> StreamResponse:
     """Remove a package."""
     repository, name = call.path["repository"], call.path["name"]
-    await call.hub.store.transact(
+    await call.hub.jobs.operations.run(
         removals.remove_package,
         operator_origin(call),
         repository,
@@ -95,7 +100,7 @@ async def remove_package(call: Call) -> StreamResponse:
 async def move(call: Call) -> StreamResponse:
     """Move a package to another repository."""
     target = str(call.body.get("to"))
-    moved = await call.hub.store.transact(
+    moved = await call.hub.jobs.operations.run(
         package_moves.move,
         operator_origin(call),
         call.path["repository"],
@@ -103,7 +108,7 @@ async def move(call: Call) -> StreamResponse:
         target,
         call.now,
     )
-    return json_response({"repository": target, "name": call.path["name"]} | asdict(moved))
+    return json_response({"repository": target, "name": call.path["name"]} | moved)
 
 
 @routes.post(f"{PACKAGE}/releases/{{version}}/remove", allow=WRITE)
@@ -111,7 +116,7 @@ async def move(call: Call) -> StreamResponse:
 async def remove_release(call: Call) -> StreamResponse:
     """Remove a release."""
     path = call.path
-    await call.hub.store.transact(
+    await call.hub.jobs.operations.run(
         removals.remove_release,
         operator_origin(call),
         path["repository"],
@@ -126,25 +131,26 @@ async def remove_release(call: Call) -> StreamResponse:
 @routes.get("/orgs/{organization}/extent", allow=READ)
 async def preview_organization_removal(call: Call) -> StreamResponse:
     """What would be removed with an organization."""
-    with call.hub.store.view() as view:
-        return json_response(asdict(removals.preview_removal(view, call.path["organization"])))
+    return json_response(await _preview(call))
+
+
+async def _preview(call: Call) -> dict[str, object]:
+    name = call.path["organization"]
+    return asdict(
+        await table_scans.read_in_thread(call.hub.store, organization_removal.preview, name)
+    )
 
 
 @routes.post("/orgs/{organization}/remove", allow=WRITE)
 @Spec(body={"reason": str})
 async def remove_organization(call: Call) -> StreamResponse:
-    """Remove an organization: its packages one by one, then the organization itself."""
-    store, name, reason = call.hub.store, call.path["organization"], call.body.get("reason")
-    with store.view() as view:
-        there = removals.preview_removal(view, name)
-    if there.left_without_owner:
-        listed = ", ".join(there.left_without_owner[:10])
-        raise Invalid({"organization": f"is the only owner of public packages: {listed}"})
-    for each in there.packages:
-        await store.transact(
-            removals.remove_package, operator_origin(call), name, each, reason, call.now
-        )
-    await store.transact(
-        removals.remove_organization, operator_origin(call), name, reason, call.now
+    """Remove an organization with its packages, members and keys."""
+    removed = await _preview(call)
+    await call.hub.jobs.operations.run(
+        organization_removal.remove,
+        operator_origin(call),
+        call.path["organization"],
+        call.body.get("reason"),
+        call.now,
     )
-    return json_response(asdict(there))
+    return json_response(removed)

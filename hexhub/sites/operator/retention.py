@@ -105,7 +105,8 @@ async def run(call: Call) -> StreamResponse:
     store, where = call.hub.store, _place(call)
     with store.view() as view:
         row = retention.find(view, *where)
-    return json_response({"gone": await retention_task.apply(store, row, call.now)})
+    expired = await retention_task.apply(call.hub.jobs.operations, row, call.now)
+    return json_response({"gone": expired})
 
 
 @routes.post("/retention/{repository}/restore", allow=WRITE)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from aiohttp.web import StreamResponse
 
 from hexhub.domain.accounts import permissions
+from hexhub.domain.catalog import packages
 from hexhub.domain.publishing.admission import PACKAGE_WINDOW
 from hexhub.errors import NotFound
 from hexhub.formats import resource_path
@@ -131,7 +132,7 @@ def _release(call: Call, path: str) -> Release:
     if wanted is None or wanted.version is None or wanted.name is None:
         raise NotFound
     with call.hub.store.view() as view:
-        release = view.get(Release, repository(call), wanted.name, wanted.version)
+        release = packages.get_release(view, repository(call), wanted.name, wanted.version)
     if release is None:
         raise NotFound
     return release

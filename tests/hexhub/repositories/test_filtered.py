@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.lifecycle import removals
+from hexhub.domain.lifecycle import organization_removal
 from hexhub.domain.rules import release_rules
 from hexhub.errors import NotFound
 from hexhub.schema import PUBLIC
@@ -189,6 +189,6 @@ async def test_rules_go_with_their_organization(acme: TestHub, mara: Person) -> 
     await rule(acme, "deny", "*", repository="brief")
     await rule(acme, "deny", "core")
     hub = acme.hub
-    await hub.store.transact(removals.remove_organization, OPERATOR, "brief", "over", hub.now())
+    await hub.store.transact(organization_removal.remove, OPERATOR, "brief", "over", hub.now())
     with hub.store.view() as view:
         assert [each.repository for each in release_rules.list_all(view)] == ["acme"]

@@ -74,8 +74,8 @@ async def deny(hub, name, requirement):
 
 def in_use(hub):
     with hub.hub.store.view() as view:
-        releases = list(view.scan(Release, "acme", "core"))
-        return set(release_usage.reasons(view, "acme", "core", releases, hub.hub.now().date()))
+        usage = release_usage.Usage(view, "acme", "core", hub.hub.now().date())
+        return set(filter(usage.includes, (r.version for r in view.scan(Release, "acme", "core"))))
 
 
 async def test_git_clones_and_fetches_again(hub, mara, git, tmp_path):

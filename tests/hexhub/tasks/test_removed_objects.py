@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+from pathlib import Path
 
 import pytest
 
@@ -50,7 +51,37 @@ async def test_a_removed_tarball_is_erased(hub: TestHub, mara: Person) -> None:
     with pytest.raises(NotFound):
         await hub.hub.storage.open(checksum)
     assert await eraser.erase_removed() == 0
-    assert await Eraser(hub.hub.store, hub.hub.storage).erase_removed() == 1, "after a restart"
+
+
+async def test_restart_erases_only_the_removals_that_it_missed(
+    hub: TestHub, mara: Person, tmp_path: Path
+) -> None:
+    def restarted(cluster: str = "one") -> Eraser:
+        path = tmp_path / "derived" / "erased"
+        return Eraser(hub.hub.store, hub.hub.storage, path=path, cluster_id=lambda: cluster)
+
+    await published(hub, mara)
+    assert (await mara.publish(tarball("acorn", "1.1.0", {"a": b"a"}))).status == 201
+    release = ("hexpm", "acorn", "1.1.0", "leak", hub.hub.now())
+    await hub.hub.store.transact(removals.remove_release, OPERATOR, *release)
+    assert await restarted().erase_removed() == 1
+    assert await restarted().erase_removed() == 0
+    await remove(hub)
+    assert await restarted().erase_removed() == 1
+    assert await restarted("restored").erase_removed() == 2
+
+
+async def test_object_that_was_still_referenced_is_erased_after_a_restart(
+    hub: TestHub, mara: Person, tmp_path: Path
+) -> None:
+    await hub.organization("forest", mara)
+    await published(hub, mara)
+    await published(hub, mara, "forest")
+    await remove(hub)
+    store, storage, path = hub.hub.store, hub.hub.storage, tmp_path / "erased"
+    assert await Eraser(store, storage, path=path).erase_removed() == 0
+    assert (await mara.delete("/api/repos/forest/packages/acorn/releases/1.0.0")).status == 204
+    assert await Eraser(store, storage, path=path).erase_removed() == 1
 
 
 async def test_what_something_else_points_to_is_kept(hub: TestHub, mara: Person) -> None:

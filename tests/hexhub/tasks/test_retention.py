@@ -75,7 +75,7 @@ async def test_what_went_is_told_and_comes_back_within_a_week(hub: TestHub, mara
     assert not retention.is_due(row, hub.hub.now())
     hub.clock.ahead = timedelta(days=100)
     assert retention.is_due(row, hub.hub.now())
-    gone = await retention_task.apply(hub.hub.store, row, hub.hub.now())
+    gone = await retention_task.apply(hub.hub.jobs.operations, row, hub.hub.now())
     assert gone == {"core": ["1.0.0-dev.2", "1.0.0-dev.1"]}
     assert (await mara.get("/repos/acme/tarballs/core-1.0.0-dev.1.tar")).status == 404
     taken = await mara.publish(package("core", "1.0.0-dev.1"), repository="acme")
@@ -89,7 +89,7 @@ async def test_what_went_is_told_and_comes_back_within_a_week(hub: TestHub, mara
     back = await mara.post("/api/repos/acme/packages/core/releases/1.0.0-dev.1/restore", {})
     assert back.status == 200
     assert (await mara.get("/repos/acme/tarballs/core-1.0.0-dev.1.tar")).status == 200
-    assert await retention_task.apply(hub.hub.store, row, hub.hub.now()) == {}
+    assert await retention_task.apply(hub.hub.jobs.operations, row, hub.hub.now()) == {}
 
     later = hub.hub.now() + timedelta(days=8)
     assert await hub.hub.store.transact(retention.purge_expired, later) == 1

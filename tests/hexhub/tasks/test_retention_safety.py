@@ -9,9 +9,10 @@ from msgspec.structs import replace
 from cluster import Conflict
 from hexhub.config import load
 from hexhub.domain.catalog import resolver
-from hexhub.domain.core import mail_queue
+from hexhub.domain.core import budget, mail_queue
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import retention
+from hexhub.domain.operations import batches
 from hexhub.domain.rules import release_rules
 from hexhub.formats.version import Version, latest
 from hexhub.node import background_tasks
@@ -63,7 +64,7 @@ class Acme:
 
     async def run(self):
         policy = await rules(self.hub, keep=1, only="all")
-        return await retention_task.apply(self.store, policy, self.hub.hub.now())
+        return await retention_task.apply(self.hub.hub.jobs.operations, policy, self.hub.hub.now())
 
 
 @pytest.fixture
@@ -97,7 +98,7 @@ async def test_the_preview_equals_the_effect(hub, acme, monkeypatch):
         before = {name: acme.versions(name) for name in names}
         preview = await retention_task.preview(acme.store, policy, hub.hub.now())
         assert {name: acme.versions(name) for name in names} == before
-        assert await retention_task.apply(acme.store, policy, hub.hub.now()) == preview
+        assert await retention_task.apply(hub.hub.jobs.operations, policy, hub.hub.now()) == preview
         for name in names:
             assert before[name] - acme.versions(name) == set(preview.get(name, ()))
         for name, text in required:
@@ -124,13 +125,19 @@ async def test_a_staged_dependent_protects_the_stable_release(hub, acme):
 
 
 @pytest.mark.parametrize("change", ["dependent", "exemption", "policy", "rule", "retire", "revert"])
-async def test_a_change_between_batches_protects_a_previewed_release(hub, acme, change):
+async def test_a_change_between_batches_protects_a_previewed_release(
+    hub, acme, change, monkeypatch
+):
+    monkeypatch.setattr(budget, "BATCH_SIZE", 1)
     await acme.add("core", ["1.0.0", "1.1.0", "2.0.0"])
-    policy, now = await rules(hub, keep=1, only="all"), hub.hub.now()
-    expired, state = await acme.store.transact(
-        retention.expire, policy, "core", ["1.1.0"], None, now
-    )
-    assert (expired, state.versions) == (["1.1.0"], {"1.0.0", "1.1.0"})
+    policy, cache = await rules(hub, keep=1, only="all"), {}
+
+    def expire(tx, after):
+        batch = batches.Batch(tx, OPERATOR, hub.hub.now(), cache)
+        return retention.expire(tx, policy, "core", after, batch)
+
+    assert await acme.store.transact(expire, "") == (["1.0.0"], "1.0.0")
+    assert cache["selection"].versions == ("1.0.0", "1.1.0")
     newest = "/api/repos/acme/packages/core/releases/2.0.0"
     await {
         "dependent": lambda: acme.add("web", ["1.0.0"], {"core": "~> 1.0"}),
@@ -140,8 +147,8 @@ async def test_a_change_between_batches_protects_a_previewed_release(hub, acme, 
         "retire": lambda: acme.admin.post(f"{newest}/retire", {"reason": "security"}),
         "revert": lambda: acme.admin.delete(newest),
     }[change]()
-    await acme.store.transact(retention.expire, policy, "core", ["1.0.0"], state, now)
-    assert "1.0.0" in acme.versions("core")
+    await acme.store.transact(expire, "1.0.0")
+    assert "1.1.0" in acme.versions("core")
 
 
 @pytest.mark.parametrize(

@@ -144,11 +144,11 @@ async def remove(call: Call) -> StreamResponse:
     reason = form_text(call, "reason")
     try:
         if version:
-            await call.hub.store.transact(
+            await call.hub.jobs.operations.run(
                 removals.remove_release, call.origin, repository, name, version, reason, call.now
             )
         else:
-            await call.hub.store.transact(
+            await call.hub.jobs.operations.run(
                 removals.remove_package, call.origin, repository, name, reason, call.now
             )
     except Invalid as error:

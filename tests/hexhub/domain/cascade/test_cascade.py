@@ -6,7 +6,13 @@ from hexhub import schema as s
 from hexhub.domain.cascade.table_lifecycles import LIFECYCLES, ChildOf, OfPackage
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.lifecycle import accounts, package_moves, removals, retention
+from hexhub.domain.lifecycle import (
+    accounts,
+    organization_removal,
+    package_moves,
+    removals,
+    retention,
+)
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.errors import Invalid, NotFound
 from tests.hexhub.orphans import orphans
@@ -134,9 +140,8 @@ async def test_organization_deletion_erases_unpublished_releases(hub, mara):
     for key in rows(hub, s.Key):
         await put(hub, s.KeyUse(lookup=key.lookup, used_at=hub.hub.now(), ip="", user_agent=""))
     with hub.hub.store.view() as view:
-        assert removals.preview_removal(view, "acme").packages == ("core",)
-    await operate(hub, removals.remove_package, "acme", "core", "closed")
-    await operate(hub, removals.remove_organization, "acme", "closed")
+        assert organization_removal.preview(view, "acme").packages == ("core",)
+    await operate(hub, organization_removal.remove, "acme", "closed")
     assert [len(row.objects) for row in rows(hub, s.Removed)] == [2]
     assert len(rows(hub, s.KeyUse)) == 1
 

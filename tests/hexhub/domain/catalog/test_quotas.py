@@ -8,7 +8,7 @@ import pytest
 
 from hexhub.domain.catalog import quotas
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.lifecycle import package_moves, removals
+from hexhub.domain.lifecycle import organization_removal, package_moves, removals
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import AuditRecord, Quota
 from tests.hexhub.hubs import Answer, Person, TestHub
@@ -87,7 +87,7 @@ async def test_removals_and_moves_are_counted_on_both_sides(hub: TestHub, mara: 
     assert held(hub, "hexpm") == (size, 1)
     await store.transact(removals.remove_package, OPERATOR, "hexpm", "decimal", "x", now())
     assert held(hub, "hexpm") == (0, 0)
-    await store.transact(removals.remove_organization, OPERATOR, "acme", "x", now())
+    await store.transact(organization_removal.remove, OPERATOR, "acme", "x", now())
     with store.view() as view:
         assert view.get(Quota, "acme") is None
 

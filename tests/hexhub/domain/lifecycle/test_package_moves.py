@@ -100,7 +100,7 @@ async def test_a_former_members_ownership_does_not_follow(hub: TestHub, mara: Pe
 
     moved = await store.transact(package_moves.move, OPERATOR, "forest", "acorn", "hexpm", now)
 
-    assert (moved.owners, moved.dropped) == (["forest"], ["owner olaf"])
+    assert (moved.result["owners"], moved.result["dropped"]) == (["forest"], ["owner olaf"])
     assert (await olaf.publish(tarball("acorn", "1.1.0", FILES))).status == 403
     assert (await mara.publish(tarball("acorn", "1.1.0", FILES))).status == 201
 
@@ -119,5 +119,5 @@ async def test_a_disabled_members_publisher_does_not_follow(hub: TestHub, mara: 
         package_moves.move, OPERATOR, "hexpm", "acorn", "forest", hub.hub.now()
     )
 
-    assert (moved.owners, moved.publishers) == (["mara"], ["mara/acorn"])
-    assert moved.dropped == ["publisher olaf/acorn", "owner olaf"]
+    assert (moved.result["owners"], moved.result["publishers"]) == (["mara"], ["mara/acorn"])
+    assert moved.result["dropped"] == ["publisher olaf/acorn", "owner olaf"]

@@ -6,7 +6,7 @@ import pytest
 
 from hexhub.domain.core import mail_queue
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.lifecycle import removals
+from hexhub.domain.lifecycle import organization_removal, removals
 from hexhub.errors import Invalid, NotFound
 from tests.hexhub.hubs import Answer, Person, TestHub
 from tests.support.packages import tarball
@@ -74,13 +74,10 @@ async def test_an_organization_goes_with_everything_of_it(hub: TestHub, mara: Pe
     await publish(mara, "1.0.0", "forest")
     store, now = hub.hub.store, hub.hub.now()
     with store.view() as view:
-        there = removals.preview_removal(view, "forest")
+        there = organization_removal.preview(view, "forest")
     assert (there.packages, there.members, there.keys) == (("acorn",), ("mara",), 1)
-    with pytest.raises(Invalid, match="still has packages"):
-        await store.transact(removals.remove_organization, OPERATOR, "forest", "closed", now)
 
-    await remove_package(hub, "forest")
-    await store.transact(removals.remove_organization, OPERATOR, "forest", "closed", now)
+    await store.transact(organization_removal.remove, OPERATOR, "forest", "closed", now)
 
     assert (await mara.get("/api/orgs/forest")).status == 404
     assert (await forest.get("/api/orgs")).status == 401
@@ -98,5 +95,5 @@ async def test_an_organization_that_alone_owns_a_public_package_stays(
 
     with pytest.raises(Invalid, match="only owner of public packages: acorn"):
         await hub.hub.store.transact(
-            removals.remove_organization, OPERATOR, "forest", "closed", hub.hub.now()
+            organization_removal.remove, OPERATOR, "forest", "closed", hub.hub.now()
         )

@@ -9,7 +9,7 @@ import pytest
 from hexhub.domain.accounts import memberships, organizations, users
 from hexhub.domain.accounts.memberships import HUB
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.lifecycle import accounts, removals
+from hexhub.domain.lifecycle import accounts, organization_removal
 from hexhub.domain.sso import group_roles
 from hexhub.domain.sso.group_roles import OIDC, SCIM
 from hexhub.errors import Invalid, InvalidAsText, NotFound
@@ -241,7 +241,7 @@ async def test_nothing_of_groups_outlives_account_and_organization(acme):
     await apply(acme, name="olga")
     await change(acme, accounts.delete, "nils")
     assert rows(acme, GroupRole) == rows(acme, UserGroups) == []
-    await change(acme, removals.remove_organization, "acme", "closed")
+    await change(acme, organization_removal.remove, "acme", "closed")
     for record in (GroupRole, FormerMember, GroupMapping, Membership, Organization):
         assert rows(acme, record) == []
     await apply(acme, "developers", name="olga")

@@ -1,0 +1,280 @@
+"""Moves, removals and retirements that take many batches, observed between the batches."""
+
+from contextlib import suppress
+from datetime import date, timedelta
+
+import pytest
+from msgspec.structs import replace
+
+from cluster import Transaction, View
+from hexhub import schema as s
+from hexhub.domain.catalog import downloads, quotas
+from hexhub.domain.core import budget, objects
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import organization_removal, package_moves, removals
+from hexhub.domain.operations import batches, jobs
+from hexhub.domain.publishing import releases
+from hexhub.errors import Invalid, MemberTooOld, NotFound, StateConflict
+from hexhub.formats import registry
+from tests.hexhub.orphans import orphans
+from tests.hexhub.packages import docs, package
+
+VERSIONS = {f"1.0.{number}" for number in range(12)}
+DAYS = [str(date(2020, 1, 1) + timedelta(days=number)) for number in range(4)]
+DOWNLOADS = len(VERSIONS) * len(DAYS)
+
+
+class Scene:
+    """mara administers acme and zenith. acme/core has releases with docs and downloads."""
+
+    def __init__(self, hub, mara):
+        self.hub, self.mara, self.store = hub, mara, hub.hub.store
+
+    def rows(self, table, *prefix):
+        with self.store.view() as view:
+            return list(view.scan(table, *prefix))
+
+    async def put(self, *rows):
+        await self.store.transact(lambda tx: [tx.put(row) for row in rows])
+
+    async def start(self, function, *arguments):
+        return (await self.store.transact(function, OPERATOR, *arguments, self.hub.hub.now())).job
+
+    async def run(self, function, *arguments):
+        hub = self.hub.hub
+        return await hub.jobs.operations.run(function, OPERATOR, *arguments, hub.now())
+
+    async def step(self, job):
+        """Run one batch. Returns whether more remain."""
+        return await self.store.transact(batches.run_batch, job, "a", {}, self.hub.hub.now())
+
+    async def finish(self, job):
+        return await self.hub.hub.jobs.operations.finish(job)
+
+    async def start_move(self):
+        job = await self.start(package_moves.move, "acme", "core", "zenith")
+        assert self.rows(s.Release, "zenith"), "the move is copying"
+        assert not self.rows(s.Package, "zenith")
+        return job
+
+    async def switch(self, job):
+        while not self.rows(s.Package, "zenith"):
+            assert await self.step(job)
+
+    async def publish(self, repository, version, text=""):
+        return await self.mara.publish(package("core", version, text), repository=repository)
+
+    async def served(self, repository):
+        """The versions in the registry. Every other route must agree on whether there are any."""
+        base = f"/repos/{repository}"
+        entry = await self.mara.get(f"{base}/packages/core")
+        paths = (
+            f"{base}/tarballs/core-1.0.1.tar",
+            f"{base}/docs/core-1.0.1.tar.gz",
+            f"/api{base}/packages/core",
+            f"/api{base}/packages/core/releases/1.0.1",
+            f"/api{base}/packages/core/releases/1.0.1/docs",
+        )
+        for path in paths:
+            assert ((await self.mara.get(path)).status < 400) == (entry.status == 200), path
+        for name in ("names", "versions"):
+            listed = await self.mara.get(f"{base}/{name}")
+            assert (listed.status == 200 and b"core" in self.payload(listed)) == (
+                entry.status == 200
+            )
+        if entry.status != 200:
+            return set()
+        return {each.version for each in registry.decode_package(self.payload(entry)).releases}
+
+    def payload(self, response):
+        key = self.hub.hub.keys.registry.private.public_key()
+        return registry.unseal(response.body, key, size_max=1 << 20)
+
+    def downloads(self, repository):
+        return sum(row.count for row in self.rows(s.Downloads, repository))
+
+
+@pytest.fixture
+async def scene(hub, monkeypatch):
+    mara = await hub.user("mara")
+    scene = Scene(hub, mara)
+    for name in ("acme", "zenith"):
+        await hub.organization(name, mara)
+    await scene.publish("acme", "1.0.0")
+    await mara.post("/api/repos/acme/packages/core/releases/1.0.0/docs", data=docs())
+    (first,) = scene.rows(s.Release)
+    key = {"repository": "acme", "package": "core"}
+    await scene.put(
+        *(replace(first, version=version) for version in VERSIONS),
+        *(s.Downloads(**key, version=each, day=day, count=1) for each in VERSIONS for day in DAYS),
+        *(s.Removed(**key, version=f"0.0.{n}", removed_at=hub.hub.now()) for n in range(12)),
+    )
+    for name in ("acme", "zenith"):
+        await scene.store.transact(quotas.put, OPERATOR, name, 1 << 30, 5, hub.hub.now())
+    monkeypatch.setattr(budget, "BATCH_SIZE", 1000)
+    # Downloads by the test itself would change the counts.
+    monkeypatch.setattr(hub.hub.counters, "downloads", lambda *_, **__: None)
+    yield scene
+    assert scene.rows(s.PendingOperation) == scene.rows(s.OperationLock) == []
+    with scene.store.view() as view:
+        assert orphans(view) == []
+        for quota in view.scan(s.Quota):
+            used = quotas.count_usage(view, quota.repository)
+            assert (quota.used_bytes, quota.used_packages) == used
+
+
+async def test_moving_package_is_complete_and_in_exactly_one_place(scene):
+    job, places = await scene.start_move(), []
+    while await scene.step(job):
+        found = await scene.served("acme"), await scene.served("zenith")
+        assert found in [(VERSIONS, set()), (set(), VERSIONS)]
+        places.append("acme" if found[0] else "zenith")
+        assert (await scene.publish("zenith", "0.0.9")).status in (409, 422)
+    assert places == sorted(places)
+    assert set(places) == {"acme", "zenith"}
+    assert (scene.downloads("acme"), scene.downloads("zenith")) == (0, DOWNLOADS)
+    assert len(scene.rows(s.Removed, "zenith")) == 12
+
+
+async def test_changes_during_the_copy_arrive_in_the_target(scene):
+    job, path = await scene.start_move(), "/api/repos/acme/packages/core/releases"
+    assert {"1.0.0", "1.0.1"} <= {row.version for row in scene.rows(s.Release, "zenith")}
+    assert (await scene.publish("acme", "0.5.0")).status == 201
+    assert (await scene.mara.delete(f"{path}/1.0.0")).status == 204
+    assert (await scene.mara.post(f"{path}/1.0.1/retire", {"reason": "security"})).status == 204
+    refused = await scene.publish("zenith", "2.0.0")
+    assert (refused.status, job in refused.value["message"]) == (409, True)
+    assert await scene.finish(job) == {"owners": [], "publishers": [], "dropped": []}
+    assert await scene.served("zenith") == VERSIONS - {"1.0.0"} | {"0.5.0"}
+    assert scene.rows(s.Release, "zenith", "core", "1.0.1")[0].retirement is not None
+
+
+async def test_target_is_usable_while_its_download_counts_arrive(scene):
+    job = await scene.start_move()
+    await scene.switch(job)
+    while (await scene.publish("zenith", "2.0.0")).status == 409:
+        assert await scene.step(job)
+    assert scene.downloads("zenith") == 0
+    assert (await scene.publish("acme", "2.0.0")).status == 409
+    await scene.store.transact(downloads.add, {("zenith", "core", "1.0.1", DAYS[0]): 5})
+    await scene.run(removals.remove_release, "zenith", "core", "1.0.2", "leak")
+    await scene.finish(job)
+    assert scene.downloads("zenith") == DOWNLOADS + 5 - len(DAYS)
+    assert (await scene.publish("acme", "2.0.0")).status == 201
+
+
+@pytest.mark.parametrize("obstacle", ["stop", "quota", "target deleted"])
+async def test_move_that_cannot_finish_leaves_the_source_unchanged(scene, obstacle):
+    job, now = await scene.start_move(), scene.hub.hub.now()
+    if obstacle == "stop":
+        await scene.store.transact(jobs.stop, OPERATOR, job, now)
+    elif obstacle == "quota":
+        await scene.store.transact(quotas.put, OPERATOR, "zenith", None, 0, now)
+    else:
+        await scene.run(organization_removal.remove, "zenith", "closed")
+    with pytest.raises((StateConflict, Invalid, NotFound)):
+        await scene.finish(job)
+    assert await scene.served("acme") == VERSIONS
+    assert scene.downloads("acme") == DOWNLOADS
+    assert scene.rows(s.Release, "zenith") == scene.rows(s.Removed, "zenith") == []
+
+
+@pytest.mark.parametrize("repository", ["acme", "zenith"])
+async def test_removal_does_not_wait_for_a_move(scene, repository):
+    job = await scene.start_move()
+    if repository == "zenith":
+        await scene.switch(job)
+    await scene.run(removals.remove_package, repository, "core", "malware")
+    assert await scene.served("acme") == await scene.served("zenith") == set()
+    with suppress(StateConflict):
+        await scene.finish(job)
+    assert scene.rows(s.Release) == scene.rows(s.Downloads) == []
+
+
+async def test_second_move_runs_after_the_first(scene):
+    await scene.start_move()
+    await scene.run(package_moves.move, "zenith", "core", "acme")
+    assert (await scene.served("acme"), scene.downloads("acme")) == (VERSIONS, DOWNLOADS)
+
+
+async def test_move_respects_the_targets_quota(scene):
+    await scene.store.transact(quotas.put, OPERATOR, "zenith", 100, None, scene.hub.hub.now())
+    with pytest.raises(Invalid, match="would exceed its quota"):
+        await scene.run(package_moves.move, "acme", "core", "zenith")
+    assert scene.rows(s.Job) == []
+
+
+async def test_removed_package_disappears_with_the_first_batch(scene):
+    await scene.put(
+        *(replace(row, docs_checksum=row.version.encode()) for row in scene.rows(s.Release)[2:])
+    )
+    stored = {each for row in scene.rows(s.Release) for each in objects.checksums_of(row)}
+    job = await scene.start(removals.remove_package, "acme", "core", "malware")
+    assert scene.rows(s.Release)
+    assert (await scene.publish("acme", "2.0.0")).errors == {"name": "is reserved"}
+    while await scene.served("acme") == set() and await scene.step(job):
+        pass
+    assert scene.rows(s.Release) == scene.rows(s.Downloads) == []
+    assert {each for row in scene.rows(s.Removed) for each in row.objects} == stored
+
+
+async def test_retire_all_records_each_release_once(scene):
+    response = await scene.mara.post("/api/repos/acme/packages/core/retire", {"reason": "security"})
+    assert response.status == 204
+    assert all(row.retirement for row in scene.rows(s.Release))
+    records = [row for row in scene.rows(s.AuditRecord) if row.action == "release.retire"]
+    assert sorted(row.params["release"]["version"] for row in records) == sorted(VERSIONS)
+    assert {row.user for row in records} == {"mara"}
+    assert [(job.state, job.done) for job in scene.rows(s.Job)] == [("done", len(VERSIONS))]
+
+
+async def test_deleted_organization_loses_all_access_with_the_first_batch(scene):
+    key = await scene.hub.key("acme", "api", "repositories", organization=True)
+    assert (await scene.mara.publish(package("web"), repository="acme")).status == 201
+    (row,) = [row for row in scene.rows(s.Key) if row.owner == "org:acme"]
+    await scene.put(*(replace(row, lookup=f"{n:032x}", name=f"old {n}") for n in range(30)))
+    job = await scene.start(organization_removal.remove, "acme", "closed")
+    assert scene.rows(s.Package, "acme")
+    while True:
+        assert (await key.get("/api/orgs")).status == 401
+        assert (await scene.mara.get("/repos/acme/packages/web")).status >= 400
+        assert (await scene.mara.publish(package("new"), repository="acme")).status == 404
+        for path in ("/api/orgs", "/api/packages", "/api/users/me"):
+            assert (await scene.mara.get(path)).status == 200
+        if not await scene.step(job):
+            break
+    assert [row.owner for row in scene.rows(s.Key)] == ["user:mara"]
+    actions = [row.action for row in scene.rows(s.AuditRecord)]
+    assert (actions.count("package.remove"), actions.count("organization.delete")) == (2, 1)
+
+
+async def test_reverted_public_name_is_closed_until_its_rows_are_deleted(scene):
+    await scene.publish(None, "2.0.0")
+    (release,), now = scene.rows(s.Release, "hexpm"), scene.hub.hub.now()
+    key = {"repository": "hexpm", "package": "core"}
+    await scene.put(
+        *(s.ExpiredRelease(**key, version=v, release=release, expired_at=now) for v in VERSIONS)
+    )
+    await scene.store.transact(releases.revert, OPERATOR, "hexpm", "core", "2.0.0", now)
+    assert (await scene.publish(None, "3.0.0")).status == 409
+    await scene.finish(scene.rows(s.Job)[0].id)
+    assert (await scene.publish(None, "1.0.9")).errors == {"version": "is reserved"}
+
+
+async def test_older_member_never_sees_releases_without_a_package(scene, monkeypatch):
+    monkeypatch.setattr(View, "schema_number", 3)
+    job = await scene.start(package_moves.move, "acme", "core", "zenith")
+    assert {row.repository for row in scene.rows(s.Release)} == {"zenith"}
+    await scene.finish(job)
+    assert scene.downloads("zenith") == DOWNLOADS
+    job = await scene.start(removals.remove_package, "zenith", "core", "malware")
+    assert scene.rows(s.Release) == []
+    await scene.finish(job)
+
+
+async def test_move_that_an_older_member_could_not_commit_names_the_upgrade(scene, monkeypatch):
+    monkeypatch.setattr(View, "schema_number", 3)
+    monkeypatch.setattr(Transaction, "SIZE_MAX", 4000)
+    with pytest.raises(MemberTooOld, match="Finish the upgrade"):
+        await scene.run(package_moves.move, "acme", "core", "zenith")
+    assert await scene.served("acme") == VERSIONS
