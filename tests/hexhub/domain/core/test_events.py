@@ -132,7 +132,12 @@ NOT_CHANGES = {
     "approvals_eligibility.cancel": "a part of a change",
     "cascade.cascade_package": "a part of a change",
     "cascade.clear_unowned_name": "a part of a change",
+    "cascade.cascade_versions": "a part of a change",
     "cascade.delete": "a part of a change",
+    "cascade.delete_children": "a part of a change",
+    "releases.FreePublicName": "follows from a change",
+    "removals.RemovePackage": "follows from a change",
+    "retention_runs.start": "each expired release has a record",
     "mail_queue.delete_old": "old rows",
     "mail_queue.queue": "follows from a change",
     "mail_queue.queue_for_owner": "follows from a change",
@@ -206,7 +211,7 @@ Function = tuple[set[str], bool]
 
 
 def functions() -> dict[str, Function]:
-    """Those that take a transaction, as `module.name`."""
+    """Those that take a transaction, and batched operations, as `module.name`."""
     found = {}
     for path in (SOURCE / "domain").rglob("*.py"):
         for node in ast.parse(path.read_text("utf-8")).body:
@@ -214,10 +219,14 @@ def functions() -> dict[str, Function]:
                 argument.arg == "tx" for argument in node.args.args
             ):
                 found[f"{path.stem}.{node.name}"] = _calls(node, path.stem)
+            elif isinstance(node, ast.ClassDef) and "batches.Operation" in map(
+                ast.unparse, node.bases
+            ):
+                found[f"{path.stem}.{node.name}"] = _calls(node, path.stem)
     return found
 
 
-def _calls(function: ast.FunctionDef, module: str) -> Function:
+def _calls(function: ast.FunctionDef | ast.ClassDef, module: str) -> Function:
     called, writes = set(), False
     for node in ast.walk(function):
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name):
