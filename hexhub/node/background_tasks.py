@@ -9,7 +9,7 @@ from hexhub import __version__
 from hexhub.config import Config
 from hexhub.hub import Hub
 from hexhub.limits.rate_limit_sync import LimitExchange
-from hexhub.node import empty_hub, hub_config_watcher, startup_message, storage_tasks
+from hexhub.node import empty_hub, hub_config_watcher, saved_lists, startup_message, storage_tasks
 from hexhub.sites.shared import cluster_join_audit, hub_config
 from hexhub.task_runner import Task
 from hexhub.tasks import (
@@ -39,10 +39,16 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
     yield download_totals.task(store, now)
     yield audit_chain.task(store)
     yield from table_integrity.tasks(hub.node, hub.reopen)
-    yield Eraser(store, hub.storage, hub.files.unpacked).task()
+    yield Eraser(
+        store,
+        hub.storage,
+        hub.files.unpacked,
+        path=config.data_dir / saved_lists.FOLDER / "erased",
+        cluster_id=lambda: hub.node.status().cluster,
+    ).task()
     yield expired_rows.task(store, now)
     yield expiring_keys.task(store, now)
-    yield retention.task(store, now)
+    yield retention.task(hub.jobs.operations, now)
     yield hub.jobs.operations.task(hub.node)
     yield hub.sender.task()
     yield hub.sender.cleanup_task()

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import structlog
 
-from cluster import Change, Record
+from cluster import Change, Record, View
 from hexhub.derived import table_scans
 from hexhub.derived.package_values import Name
 from hexhub.derived.release_lists import ReleaseLists
@@ -30,6 +30,7 @@ from hexhub.schema import (
     FormerName,
     Package,
     Release,
+    Removed,
     ReservedName,
 )
 from hexhub.search import sources
@@ -90,6 +91,8 @@ class DocsSearch:
         self._indexed: set[Name] = set()
         """Superset of the indexed packages, to avoid SQLite lookups for all others."""
         self._all = True
+        self._has_removals = True
+        """Whether the index files may contain text of a removed release."""
         self._wake = asyncio.Event()
         self._wake.set()
         self._waiting = 0
@@ -98,10 +101,12 @@ class DocsSearch:
 
     def _changed(self, change: Change) -> None:
         if change.keys is None:
-            self._all = True
+            self._all = self._has_removals = True
         else:
             changed = self._named(change.keys)
-            if not changed:
+            if any(record is Removed for record, _ in change.keys):
+                self._has_removals = True
+            elif not changed:
                 return
             self._stale |= changed
         self._idle.clear()
@@ -181,6 +186,20 @@ class DocsSearch:
                         await self._update(name, known.get(name))
                         self._failed.discard(name)
                 await asyncio.sleep(0)  # a batch without changes may never suspend
+            if self._has_removals:
+                await self._erase_removed()
+
+    async def _erase_removed(self) -> None:
+        self._has_removals = False
+        try:
+            _, at = await table_scans.read_in_thread(self._store, View.revision, Removed)
+            if self._stale:  # a removal that `at` includes may not be applied to the index yet
+                self._has_removals = True
+            elif at:
+                await self._run(lambda index: index.erase_deleted(at))
+        except BaseException:
+            self._has_removals = True
+            raise
 
     async def _mark_all_stale(self) -> None:
         self._indexed = set(await self._run(lambda index: index.sources()))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from cluster import View
-from hexhub.domain.catalog import advisories
+from hexhub.domain.catalog import advisories, packages
 from hexhub.formats import registry as wire, version
 from hexhub.schema import Advisory, Package, Release, Requirement
 
@@ -20,7 +20,7 @@ def package(
     if only is None:
         releases = sorted_releases(view, repository, name)
     else:
-        releases = [row for row in (view.get(Release, repository, name, only),) if row]
+        releases = [row for row in (packages.get_release(view, repository, name, only),) if row]
     if not releases:
         return None
     relevant = relevant_advisories(view, repository, name, releases)
@@ -55,6 +55,8 @@ def relevant_advisories(
 
 def sorted_releases(view: View, repository: str, name: str) -> list[Release]:
     """Releases by version, oldest first: the order that indexes in registry files refer to."""
+    if view.get(Package, repository, name) is None:
+        return []  # any rows are being moved or removed
     found = view.scan(Release, repository, name)
     return sorted(found, key=lambda release: version.sort_key(release.version))
 

@@ -8,7 +8,7 @@ import msgspec
 
 from cluster import Transaction
 from hexhub.domain.catalog import packages
-from hexhub.domain.core import audit, audit_params
+from hexhub.domain.core import audit, audit_params, objects
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import NotFound
 from hexhub.schema import Package, Release
@@ -31,6 +31,7 @@ def put(
         raise NotFound
     changed = msgspec.structs.replace(release, docs_checksum=checksum, updated_at=now)
     if release.docs_checksum != checksum:
+        changed = objects.superseding(changed, release)
         tx.put(changed)
         tx.put(packages.with_changes(package, now))
         action = "docs.publish" if checksum else "docs.revert"
