@@ -62,7 +62,7 @@ def test_next_leader_finishes_a_move(tmp_path):
 
         for _ in range(ATTEMPTS):
             killed, job = kill_leader_during_move(members, source, target)
-            assert (job["kind"], job["state"]) == ("package.move", "done")
+            assert (job["kind"], job["state"]) == ("package move", "done")
             killed.start()
             members.wait_until_healthy()
             if job["node"] != killed.name:

@@ -40,7 +40,7 @@ def test_only_a_move_that_failed_before_waits_for_the_upgrade(tmp_path):
         assert retired.status == 204
         new.command("org", "delete", "first", "--reason", "closed", "--yes")
         until(lambda: release_count(old, key, "first") == 0, "the old member sees the deletion")
-        assert "package.retire" in old.command("job", "list")
+        assert "package retire" in old.command("job", "list")
 
         upgrade(old, members)
         wait_for_migration(members)

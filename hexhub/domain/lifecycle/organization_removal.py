@@ -100,7 +100,7 @@ def remove(
 class RemoveOrganization(batches.Operation, frozen=True, kw_only=True):
     """Removes the packages of a deleted organization one by one, and then its other rows."""
 
-    kind = "organization.delete"
+    kind = "org delete"
 
     organization: Organization
     reason: str

@@ -62,7 +62,7 @@ class MovePackage(batches.Operation, frozen=True, kw_only=True):
     undo:    delete the copies, if the move fails or is stopped while it copies
     """
 
-    kind = "package.move"
+    kind = "package move"
 
     repository: str
     name: str

@@ -154,7 +154,7 @@ def withdraw(
 class RemovePackage(batches.Operation, frozen=True, kw_only=True):
     """Deletes the releases and download counts of a withdrawn package."""
 
-    kind = "package.remove"
+    kind = "package remove"
 
     repository: str
     name: str

@@ -21,7 +21,7 @@ PACKAGES_MAX = 500
 class RetentionRun(batches.Operation, frozen=True, kw_only=True):
     """Expires releases of `packages`, continuing `after` a version of the first one."""
 
-    kind = "retention.run"
+    kind = "retention run"
     unit = "release"
 
     policy: Retention

@@ -189,7 +189,7 @@ def revert(
 class FreePublicName(batches.Operation, frozen=True, kw_only=True):
     """Deletes the expired releases and counts of a reverted package before it gets a new owner."""
 
-    kind = "package.revert"
+    kind = "package revert"
 
     name: str
 
@@ -238,7 +238,7 @@ def retire_all(
 class RetireAll(batches.Operation, frozen=True, kw_only=True):
     """Retires the releases of a package in key order, continuing `after` a version."""
 
-    kind = "package.retire"
+    kind = "package retire"
     unit = "release"
 
     repository: str

@@ -76,7 +76,7 @@ async def acme(hub):
 
 
 async def test_the_preview_equals_the_effect(hub, acme, monkeypatch):
-    monkeypatch.setattr(retention_task, "BATCH", 3)
+    monkeypatch.setattr(budget, "BATCH_SIZE", 3000)
     rng, names, deleted = random.Random(1), [], 0
     pool = [f"{a}.{b}.0{pre}" for a in "12" for b in "012" for pre in ("", "-dev.1", "-rc.1")]
     for number in range(15):

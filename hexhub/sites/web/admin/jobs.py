@@ -30,12 +30,6 @@ KINDS = {
     "mirror.evict": "Remove packages from cache",
     "backup.create": "Create a backup",
     "backup.verify": "Verify a backup",
-    "organization.delete": "Delete an organization",
-    "package.move": "Move a package",
-    "package.remove": "Remove a package",
-    "package.retire": "Retire all releases",
-    "package.revert": "Revert a package",
-    "retention.run": "Apply a retention policy",
     "release.scan": "Scan releases for secrets",
     "storage.count": "Count stored objects",
 }
