@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from cluster import Transaction, View
 from hexhub import schema as s
+from hexhub.derived import release_lists
 from hexhub.domain.catalog import downloads, quotas
 from hexhub.domain.core import budget, objects
 from hexhub.domain.core.audit import OPERATOR
@@ -77,6 +78,9 @@ class Scene:
         )
         for path in paths:
             assert ((await self.mara.get(path)).status < 400) == (entry.status == 200), path
+        with self.store.view() as view:
+            cached = self.hub.hub.releases.get(view, repository, "core").with_docs.all
+        assert bool(cached) == (entry.status == 200)
         for name in ("names", "versions"):
             listed = await self.mara.get(f"{base}/{name}")
             assert (listed.status == 200 and b"core" in self.payload(listed)) == (
@@ -111,6 +115,7 @@ async def scene(hub, monkeypatch):
     )
     for name in ("acme", "zenith"):
         await scene.store.transact(quotas.put, OPERATOR, name, 1 << 30, 5, hub.hub.now())
+    monkeypatch.setattr(release_lists, "CACHED_FROM", 2)
     monkeypatch.setattr(budget, "BATCH_SIZE", 1000)
     # Downloads by the test itself would change the counts.
     monkeypatch.setattr(hub.hub.counters, "downloads", lambda *_, **__: None)
@@ -209,6 +214,7 @@ async def test_removed_package_disappears_with_the_first_batch(scene):
         *(replace(row, docs_checksum=row.version.encode()) for row in scene.rows(s.Release)[2:])
     )
     stored = {each for row in scene.rows(s.Release) for each in objects.checksums_of(row)}
+    assert await scene.served("acme") == VERSIONS
     job = await scene.start(removals.remove_package, "acme", "core", "malware")
     assert scene.rows(s.Release)
     assert (await scene.publish("acme", "2.0.0")).errors == {"name": "is reserved"}
