@@ -17,7 +17,7 @@ from cluster import Change
 from hexhub.domain.catalog import packages, registry
 from hexhub.domain.core import provenance
 from hexhub.formats.version import SortKey, sort_key
-from hexhub.schema import Release
+from hexhub.schema import Package, Release
 
 if TYPE_CHECKING:
     from cluster import Store, View
@@ -96,6 +96,9 @@ class ReleaseLists:
     def get(self, view: View, repository: str, name: str) -> ReleaseList:
         """Return a package's releases, including every change that this node has acknowledged."""
         key = repository, name
+        if view.get(Package, *key) is None:  # any rows are being moved or removed
+            self._entries.pop(key, None)
+            return ReleaseList([])
         entry = self._entries.get(key)
         if entry is not None and not entry.changed:
             return entry.releases
