@@ -54,16 +54,11 @@ async def apply(operations: Operations, row: Retention, now: datetime) -> Gone:
     """
     store = operations.store
     previewed = await preview(store, row, now)
-    names, size = list(previewed), retention_runs.PACKAGES_MAX
+    parts = retention_runs.split(previewed)
     failure: ClusterError | None = None
-    for start in range(0, len(names) or 1, size):
-        packages = tuple(names[start : start + size])
-        run = retention_runs.RetentionRun(
-            policy=row,
-            packages=packages,
-            expected=sum(len(previewed[name]) for name in packages),
-            complete=failure is None and start + size >= len(names),
-        )
+    for packages in parts:
+        complete = failure is None and packages is parts[-1]
+        run = retention_runs.RetentionRun(policy=row, packages=packages, complete=complete)
         try:
             await operations.run(retention_runs.start, run, now)
         except (Conflict, TooLarge) as error:

@@ -5,7 +5,6 @@ An expired release leaves the registry but keeps its files for a week. Its versi
 
 from __future__ import annotations
 
-from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -181,7 +180,7 @@ class Selection:
     """The unneeded versions of a package, which batches reuse while `inputs` are unchanged."""
 
     inputs: _Inputs
-    versions: tuple[str, ...]
+    versions: frozenset[str]
 
 
 def releases_to_expire(view: View, row: Retention, package: str, now: datetime) -> list[str]:
@@ -245,8 +244,7 @@ def _select(
     )
     if previous is not None and previous.inputs == inputs:
         return previous
-    versions = sorted(each.version for each in _unneeded(view, row, package, now))
-    return Selection(inputs, tuple(versions))
+    return Selection(inputs, frozenset(each.version for each in _unneeded(view, row, package, now)))
 
 
 def _is_same(current: Retention | None, row: Retention) -> bool:
@@ -254,22 +252,22 @@ def _is_same(current: Retention | None, row: Retention) -> bool:
 
 
 def expire(
-    tx: Transaction, row: Retention, package: str, after: str, batch: batches.Batch
-) -> tuple[list[str], str]:
-    """Expire one batch of a package's unneeded and unused versions, in key order.
+    tx: Transaction, row: Retention, package: str, versions: Sequence[str], batch: batches.Batch
+) -> tuple[list[str], Sequence[str]]:
+    """Expire one batch of previewed versions, except those that became protected since.
 
-    Returns the expired versions, and the `after` of the next batch.
+    Returns the expired versions, and those that remain for the next batch.
     """
     now, package_row = batch.now, tx.get(Package, row.repository, package)
     if package_row is None or not _is_same(effective(tx, row.repository, package), row):
-        return [], after
+        return [], ()
     selection = _select(tx, row, package, batch.cache.get("selection"), now)
     usage = release_usage.Usage(tx, row.repository, package, now.date())
-    expired = []
-    for version in batch.take(selection.versions[bisect_right(selection.versions, after) :]):
-        after = version
+    expired, taken = [], 0
+    for version in batch.take(versions):
+        taken += 1
         release = tx.get(Release, row.repository, package, version)
-        if release is None or usage.includes(version):
+        if release is None or version not in selection.versions or usage.includes(version):
             continue
         tx.delete(release)
         quotas.charge(tx, row.repository, size=-release.size)
@@ -290,7 +288,7 @@ def expire(
         tx.put(package_row)
     inputs = replace(selection.inputs, package=package_row)
     batch.cache["selection"] = replace(selection, inputs=inputs)
-    return expired, after
+    return expired, versions[taken:]
 
 
 def record_run(

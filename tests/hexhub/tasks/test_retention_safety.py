@@ -11,7 +11,7 @@ from hexhub.config import load
 from hexhub.domain.catalog import resolver
 from hexhub.domain.core import budget, mail_queue
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.lifecycle import retention
+from hexhub.domain.lifecycle import retention, retention_runs
 from hexhub.domain.operations import batches
 from hexhub.domain.rules import release_rules
 from hexhub.formats.version import Version, latest
@@ -132,12 +132,12 @@ async def test_a_change_between_batches_protects_a_previewed_release(
     await acme.add("core", ["1.0.0", "1.1.0", "2.0.0"])
     policy, cache = await rules(hub, keep=1, only="all"), {}
 
-    def expire(tx, after):
+    def expire(tx, versions):
         batch = batches.Batch(tx, OPERATOR, hub.hub.now(), cache)
-        return retention.expire(tx, policy, "core", after, batch)
+        return retention.expire(tx, policy, "core", versions, batch)
 
-    assert await acme.store.transact(expire, "") == (["1.0.0"], "1.0.0")
-    assert cache["selection"].versions == ("1.0.0", "1.1.0")
+    assert await acme.store.transact(expire, ["1.1.0", "1.0.0"]) == (["1.1.0"], ["1.0.0"])
+    assert cache["selection"].versions == {"1.0.0", "1.1.0"}
     newest = "/api/repos/acme/packages/core/releases/2.0.0"
     await {
         "dependent": lambda: acme.add("web", ["1.0.0"], {"core": "~> 1.0"}),
@@ -147,8 +147,8 @@ async def test_a_change_between_batches_protects_a_previewed_release(
         "retire": lambda: acme.admin.post(f"{newest}/retire", {"reason": "security"}),
         "revert": lambda: acme.admin.delete(newest),
     }[change]()
-    await acme.store.transact(expire, "1.0.0")
-    assert "1.1.0" in acme.versions("core")
+    await acme.store.transact(expire, ["1.0.0"])
+    assert "1.0.0" in acme.versions("core")
 
 
 @pytest.mark.parametrize(
@@ -183,6 +183,30 @@ async def test_a_failing_package_does_not_stop_the_others(acme, monkeypatch):
             each for each in mail_queue.newest(view, 9) if each.template == "releases_expired"
         ]
     assert mail.values["releases"] == "web 1.0.0"
+
+
+async def test_an_interrupted_run_resumes_and_sends_one_email(hub, acme, monkeypatch):
+    monkeypatch.setattr(budget, "BATCH_SIZE", 1)
+    await acme.add("core", ["1.0.0", "1.1.0", "1.2.0", "2.0.0"])
+    policy, now = await rules(hub, keep=1, only="all"), hub.hub.now()
+    (packages,) = retention_runs.split(await retention_task.preview(acme.store, policy, now))
+    run = retention_runs.RetentionRun(policy=policy, packages=packages)
+    await acme.store.transact(retention_runs.start, run, now)
+    assert len(acme.versions("core")) == 3
+    for _ in range(2):
+        await hub.hub.jobs.operations.resume()
+    assert acme.versions("core") == {"2.0.0"}
+    with acme.store.view() as view:
+        assert retention.get_policy(view, "acme").ran_at is not None
+        mails = [each for each in mail_queue.newest(view, 9) if each.template == "releases_expired"]
+    assert [mail.values["count"] for mail in mails] == ["3"]
+
+
+async def test_a_preview_that_is_too_large_for_one_operation_is_split(acme, monkeypatch):
+    monkeypatch.setattr(retention_runs, "PREVIEW_SIZE_MAX", 20)
+    for name in ("core", "web"):
+        await acme.add(name, ["1.0.0", "1.1.0", "1.2.0", "2.0.0"])
+    assert await acme.run() == {name: ["1.2.0", "1.1.0", "1.0.0"] for name in ("core", "web")}
 
 
 async def test_a_non_members_lock_file_protects_nothing(hub, acme):
