@@ -7,7 +7,7 @@ from datetime import timedelta
 import pytest
 
 from hexhub.domain.core.audit import OPERATOR
-from hexhub.domain.lifecycle import package_moves, removals
+from hexhub.domain.lifecycle import organization_removal, package_moves, removals
 from hexhub.domain.rules import upstream_names
 from hexhub.domain.rules.upstream_names import Conflict
 from hexhub.formats import registry as wire
@@ -103,7 +103,7 @@ async def test_exception_outlives_a_move_a_removal_and_its_organization(pair):
     for step in (
         (package_moves.move, "acme", "pine", "zenith"),
         (removals.remove_package, "zenith", "pine", "merged"),
-        (removals.remove_organization, "zenith", "closed"),
+        (organization_removal.remove, "zenith", "closed"),
     ):
         await operate(pair, *step)
         assert (await is_served(pair, "pine"), conflicts(pair)) == (True, []), step

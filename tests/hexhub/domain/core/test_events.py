@@ -215,12 +215,12 @@ def functions() -> dict[str, Function]:
     found = {}
     for path in (SOURCE / "domain").rglob("*.py"):
         for node in ast.parse(path.read_text("utf-8")).body:
-            if isinstance(node, ast.FunctionDef) and any(
-                argument.arg == "tx" for argument in node.args.args
-            ):
-                found[f"{path.stem}.{node.name}"] = _calls(node, path.stem)
-            elif isinstance(node, ast.ClassDef) and "batches.Operation" in map(
-                ast.unparse, node.bases
+            if (
+                isinstance(node, ast.FunctionDef)
+                and any(argument.arg == "tx" for argument in node.args.args)
+            ) or (
+                isinstance(node, ast.ClassDef)
+                and "batches.Operation" in map(ast.unparse, node.bases)
             ):
                 found[f"{path.stem}.{node.name}"] = _calls(node, path.stem)
     return found
