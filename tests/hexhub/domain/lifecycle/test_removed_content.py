@@ -55,11 +55,9 @@ async def test_search_database_files_lose_the_removed_text(hub, mara, tmp_path):
     await mara.publish(package("core"))
     page = docs_archive({"index.html": b"<title>Core</title><p>password hunter2hunter2</p>"})
     await mara.post("/api/packages/core/releases/1.0.0/docs", data=page)
-    index = hub.hub.search.docs.task()
-    await index.step()
-    assert is_on_disk()
+    await hub.settled(is_on_disk)
     await operate(hub, removals.remove_package, "hexpm", "core", "leak")
-    await index.step()
+    await hub.hub.search.docs.wait_until_indexed()
     assert not is_on_disk()
 
 
