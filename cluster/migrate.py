@@ -1,4 +1,4 @@
-"""Schema migrations: take a snapshot, then convert the stored rows atomically."""
+"""Schema migrations: take a snapshot, fill new indexes, then convert the rows atomically."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any
 
 import msgspec
 
-from cluster import log_entries
+from cluster import log_entries, state_machine
 from cluster.disk import State
 from cluster.errors import Conflict, SchemaTooNew
 from cluster.state_machine import Outcome
@@ -19,6 +19,7 @@ from cluster.view import Transaction
 
 PART_BYTES_MAX = 512 * 1024
 ATTEMPTS_MAX = 10
+BACKFILL_BYTES_MAX = 128 * 1024
 
 _encode_shape = msgspec.msgpack.Encoder(order="sorted").encode
 _decode_shape = msgspec.msgpack.Decoder(dict[str, dict[str, list[str]]]).decode
@@ -57,6 +58,7 @@ async def migrate(store: Store, state: State, snapshot: Callable[[], Awaitable[o
 
     The result becomes visible atomically. A crash before that leaves the old rows unchanged.
     Other members keep writing meanwhile, so it runs again if a table that it used has changed.
+    An index that was only added is filled beforehand, so a busy table cannot delay the migration.
     """
     schema = store.schema
     stored, shape = state.read_schema()
@@ -66,6 +68,8 @@ async def migrate(store: Store, state: State, snapshot: Callable[[], Awaitable[o
         return
     if stored:
         await snapshot()
+    for table in _reindexed_tables(stored, shape, schema, only_added=True):
+        await _backfill(store, state, table)
     for _ in range(ATTEMPTS_MAX):
         writes, unchanged = await asyncio.to_thread(_convert, state, schema)
         if await _propose(store, writes, unchanged, schema.number, wanted):
@@ -73,18 +77,68 @@ async def migrate(store: Store, state: State, snapshot: Callable[[], Awaitable[o
     raise Conflict(f"concurrent writes interrupted the migration to schema {schema.number}")
 
 
+def _reindexed_tables(
+    stored: int, shape: bytes, schema: Schema, *, only_added: bool
+) -> list[Table[Any]]:
+    """The tables that only gained indexes, or those with an index that changed or was removed."""
+    _, indexed = pending_steps(stored, shape, schema)
+    return [
+        table
+        for table in schema
+        if table.name in indexed
+        and only_added
+        == (_decode_shape(shape).get(table.name, {}).items() <= schema.shape[table.name].items())
+    ]
+
+
+async def _backfill(store: Store, state: State, table: Table[Any]) -> None:
+    """Add a table's missing index rows in small commits that change no record.
+
+    Every member runs the new schema by now and indexes the rows that it writes. A commit therefore
+    depends only on its own rows. The index is complete when a whole pass finds nothing to add.
+    """
+    for _ in range(ATTEMPTS_MAX):
+        start, complete = table.prefix, True
+        while commit := await asyncio.to_thread(_next_backfill, state, table, start):
+            await store.propose(commit, asyncio.get_running_loop().time() + DEADLINE_SECONDS)
+            start, complete = commit.writes[-1].key + b"\x00", False
+        if complete:
+            return
+    raise Conflict(f"concurrent writes interrupted the indexing of the table {table.name}")
+
+
+def _next_backfill(state: State, table: Table[Any], start: bytes) -> log_entries.Commit | None:
+    """The commit that indexes the next rows from `start` that lack an index row, if any."""
+    points, writes, size = [], [], 0
+    rows = state.read()
+    try:
+        for key, row in rows.scan(start, after(table.prefix)):
+            value = state_machine.record_of(row)
+            index_keys = table.index_keys_of(table.decode(value), key)
+            if {stored for stored, _ in state_machine.index_rows(key, row)} == set(index_keys):
+                continue
+            points.append(log_entries.Point(key, state_machine.changed_at(row)))
+            writes.append(log_entries.Write(key, value, index_keys))
+            size += 2 * len(key) + len(value) + sum(map(len, index_keys))
+            if size >= BACKFILL_BYTES_MAX:
+                break
+    finally:
+        rows.leave()
+    return log_entries.Commit(tuple(points), (), tuple(writes)) if writes else None
+
+
 def _convert(
     state: State, schema: Schema
 ) -> tuple[tuple[log_entries.Write, ...], tuple[log_entries.Range, ...]]:
     """The writes of the migration, and the revision of every table that it used."""
     stored, shape = state.read_schema()
-    numbers, indexed = pending_steps(stored, shape, schema)
+    numbers, _ = pending_steps(stored, shape, schema)
     with Transaction(state.read, schema) as tx:
         for number in numbers:
             schema.migrations[number](tx)
-        for table in schema:
-            if table.name in indexed:
-                _reindex(tx, table, _decode_shape(shape).get(table.name, {}))
+        for table in _reindexed_tables(stored, shape, schema, only_added=False):
+            for record in tx.scan(table.record):
+                tx.put(record)
         # Whole tables, because a list of all rows that were read may not fit into one entry.
         used = {key.partition(SEPARATOR)[0].partition(b".")[0].decode() for key in tx.used_keys()}
         return tx.writes(), tuple(
@@ -92,16 +146,6 @@ def _convert(
             for table in schema
             if table.name in used
         )
-
-
-def _reindex(tx: Transaction, table: Table[Any], before: dict[str, list[str]]) -> None:
-    """Rewrite a table's rows. If indexes were only added, rows that they omit stay unchanged."""
-    now = {name: list(index.attributes) for name, index in table.indexes.items()}
-    only_added = all(now.get(name) == attributes for name, attributes in before.items())
-    added = [index for name, index in table.indexes.items() if name not in before]
-    for record in tx.scan(table.record):
-        if not only_added or any(any(index.keys_of(record, b"")) for index in added):
-            tx.put(record)
 
 
 async def _propose(
