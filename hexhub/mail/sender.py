@@ -11,6 +11,7 @@ import email.utils
 import hashlib
 from collections.abc import Callable
 from datetime import datetime
+from email.errors import HeaderParseError
 from email.headerregistry import Address, BaseHeader, HeaderRegistry, UnstructuredHeader
 from email.message import EmailMessage
 from email.policy import EmailPolicy, Policy
@@ -187,7 +188,7 @@ def compose(
     domain = mail_server.email_domain(urlsplit(url).hostname or "localhost")
     message = EmailMessage(_POLICY)
     message["From"] = sender or Address("HexHub", "noreply", domain)
-    message["To"] = Address(addr_spec=mail.to)
+    message["To"] = _recipient(mail.to)
     message["Subject"] = written.subject
     message["Date"] = email.utils.format_datetime(now)
     # The ID is stable across retries so that servers can detect duplicates.
@@ -201,6 +202,15 @@ def compose(
     message.set_content(written.text)
     message.add_alternative(written.html, subtype="html")
     return message
+
+
+def _recipient(address: str) -> Address:
+    """Raises ValueError. Earlier releases accepted malformed addresses, which are still stored."""
+    try:
+        return Address(addr_spec=address)
+    except (HeaderParseError, AttributeError, IndexError, TypeError) as error:
+        # The standard library's parser also fails with these on some malformed input.
+        raise ValueError("the recipient's email address is malformed") from error
 
 
 def _log() -> structlog.typing.FilteringBoundLogger:

@@ -15,7 +15,12 @@ CONTROLS = "must not contain control characters"
 USERNAME = re.compile(r"[a-z0-9_\-.]+")
 PACKAGE_NAME = re.compile(r"[a-z][a-z0-9_]*")
 ORGANIZATION_NAME = re.compile(r"[a-z0-9_]+")
-ADDRESS = re.compile(r"[^\s@\x00-\x1f\x7f]+@[^\s@\x00-\x1f\x7f]+\.[^\s@\x00-\x1f\x7f]+")
+_ATOM = r'[^\s@\x00-\x1f\x7f.,:;"()<>\[\]\\]+'
+_QUOTED = r'"[^\s@\x00-\x1f\x7f"\\]+"'
+ADDRESS = re.compile(
+    rf"(?:{_ATOM}(?:\.{_ATOM})*|{_QUOTED})@(?:{_ATOM}(?:\.{_ATOM})+|\[[0-9.]{{7,15}}\])"
+)
+"""The `addr-spec` of RFC 5322 without its obsolete forms, and with a dot in the domain."""
 
 NAME_LENGTH_MAX = 128
 ADDRESS_LENGTH_MAX = 254
