@@ -29,6 +29,7 @@ from hexhub.schema import (
     Publisher,
     Release,
     ReservedName,
+    Revocations,
     Rule,
     Session,
     Setting,
@@ -45,7 +46,17 @@ Topic: TypeAlias = tuple[str, str]
 
 PACKAGE_TABLES: frozenset[type[Record]] = frozenset({Package, Release, Owner, Publisher})
 GLOBAL_TABLES: frozenset[type[Record]] = frozenset(
-    {Advisory, AllowedName, FormerName, Organization, ReservedName, Rule, Setting, User}
+    {
+        Advisory,
+        AllowedName,
+        FormerName,
+        Organization,
+        ReservedName,
+        Revocations,
+        Rule,
+        Setting,
+        User,
+    }
 )
 """Tables that rarely change but can affect any response. Unlisted tables invalidate nothing."""
 PER_ROW_TABLES: frozenset[type[Record]] = frozenset({Key, Membership, Session, Token})

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from datetime import UTC, datetime
 
 from cluster import Record
 from hexhub.schema.base import Value, schema
@@ -38,7 +38,11 @@ class Provenance(Value, kw_only=True):
     started_by_email: str | None = None
 
 
-@schema.table("keys", key=("lookup",), indexes={"owner": ("owner", "name"), "grant": ("grantor",)})
+@schema.table(
+    "keys",
+    key=("lookup",),
+    indexes={"owner": ("owner", "name"), "grant": ("grantor",), "active": ("owner", "expiry")},
+)
 class Key(Record, kw_only=True):
     """An API key. Only a keyed hash of the secret is stored, split into lookup and verifier.
 
@@ -59,6 +63,8 @@ class Key(Record, kw_only=True):
     """The CI job that the key was issued to (domain/trusted_publishing/publishers.py), if any."""
     publishers: tuple[str, ...] = ()
     """For a CI job's key, the publishers that matched, as `repository/package/id`."""
+    generation: int = 0
+    """The owner's `Revocations.generation` when the key was issued or last gained a permission."""
     revoke_at: datetime | None = None
     created_at: datetime
     updated_at: datetime
@@ -78,6 +84,51 @@ class Key(Record, kw_only=True):
         delegated = creator.startswith("user:") and creator != self.owner
         active = self.provenance is None and not self.revoked(self.updated_at)
         return creator if delegated and active else None
+
+    @property
+    def expiry(self) -> str | None:
+        """When the key expires, in sort order. None for a revoked key."""
+        if self.revoke_at is None:
+            return "never"
+        return None if self.revoked(self.updated_at) else self.format_expiry(self.revoke_at)
+
+    @staticmethod
+    def format_expiry(moment: datetime) -> str:
+        """Format a time for comparison with `expiry`."""
+        return moment.astimezone(UTC).isoformat(timespec="microseconds")
+
+
+class RevocationOrigin(Value, kw_only=True):
+    """The author of a revocation, for the audit records of the keys that it revokes."""
+
+    user: str | None = None
+    organization: str | None = None
+    operator: bool = False
+    credential: str | None = None
+    ip: str = ""
+    user_agent: str = ""
+
+
+class Revocation(Value, kw_only=True):
+    """A change to all credentials with a lower generation.
+
+    domain/accounts/effective_credentials.py defines each `kind` and its `resource`.
+    """
+
+    generation: int
+    kind: str
+    resource: str = ""
+    at: datetime
+    origin: RevocationOrigin | None = None
+
+
+@schema.table("revocations", key=("owner",))
+class Revocations(Record, kw_only=True):
+    """The revocations of an owner with many credentials, until each credential is rewritten."""
+
+    owner: str
+    generation: int = 0
+    pending: tuple[Revocation, ...] = ()
 
 
 @schema.table("key_uses", key=("lookup",))
@@ -170,6 +221,8 @@ class Token(Record, kw_only=True):
     key: str | None = None
     refresh_jti: str | None = None
     refresh_hash: str | None = None
+    generation: int = 0
+    """The owner's `Revocations.generation` when the token was issued."""
     created_at: datetime
     expires_at: datetime
     refresh_until: datetime | None = None

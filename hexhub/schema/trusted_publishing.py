@@ -24,7 +24,9 @@ class Issuer(Record, kw_only=True):
 
 
 @schema.table(
-    "publishers", key=("repository", "package", "id"), indexes={"job": ("issuer", "about")}
+    "publishers",
+    key=("repository", "package", "id"),
+    indexes={"job": ("issuer", "about"), "grant": ("grantor",)},
 )
 class Publisher(Record, kw_only=True):
     """A trusted publisher: the claims that a CI job's token must have to publish a package.
@@ -55,6 +57,12 @@ class Publisher(Record, kw_only=True):
         """The source repository, to look up a job's publishers. Empty for a generic issuer."""
         name = {"gitlab": "project_path", "generic": ""}.get(self.kind, "repository")
         return self.claims.get(name, "").casefold()
+
+    @property
+    def grantor(self) -> str | None:
+        """The creator as `user:NAME`, or `org` if only the audit log names that user."""
+        kind = self.created_by.partition(":")[0]
+        return {"user": self.created_by, "org": "org"}.get(kind)
 
 
 @schema.table("ci_logins", key=("issuer", "login"))

@@ -1,6 +1,7 @@
-"""Deletes expired sessions, tokens, codes, links and unapproved releases.
+"""Deletes expired keys, sessions, tokens, codes, links and unapproved releases.
 
-Clients exchange a key for a new token every half hour, so that table would otherwise grow forever.
+Clients exchange a key for a new token every half hour, and each CI job gets a key, so those tables
+would otherwise grow forever.
 """
 
 from __future__ import annotations
@@ -10,8 +11,11 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import TYPE_CHECKING
 
+from hexhub.derived import table_scans
+from hexhub.domain.accounts import grants
 from hexhub.domain.auth import expiry
 from hexhub.domain.publishing import approvals
+from hexhub.schema import Key
 from hexhub.task_runner import Batch, Task
 from hexhub.tasks.retention import purge
 
@@ -26,12 +30,16 @@ CHUNK = 500
 async def delete_expired(store: Store, now: datetime) -> int:
     """Delete expired credentials and return their number."""
     gone = 0
+    # Only an active key creates a grant, so no expired key is added to this set later.
+    retained = await table_scans.read_in_thread(store, grants.keys_behind_grants)
     for kind in expiry.KINDS:
         after, more = "", True
         while more:
             with store.view() as view:
                 rows = expiry.next_batch(view, kind, after, CHUNK)
             keys = [expiry.key_of(row) for row in rows if expiry.is_deletable(row, now)]
+            if kind is Key:
+                keys = [lookup for lookup in keys if lookup not in retained]
             if keys:
                 gone += await store.transact(expiry.delete_expired, kind, keys, now)
             more = len(rows) == CHUNK

@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from hexhub.derived import table_scans
+from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.publishing import secret_scans
 from hexhub.errors import HubError
 from hexhub.sandbox.secret_scan import Finding
-from hexhub.schema import Key, Release, SecretFinding, SecretScan
+from hexhub.schema import Release, SecretFinding, SecretScan
 from hexhub.storage.replica_cache import bulk_reads
 
 if TYPE_CHECKING:
@@ -43,7 +44,7 @@ async def with_live_keys(
         for file, candidates in scanned.candidates.items():
             for secret, line in candidates.items():
                 digest = secret_hash(secret)
-                key = view.get(Key, digest[:32])
+                key = effective_credentials.get_key(view, digest[:32])
                 if key and hmac.compare_digest(key.verifier, digest[32:]) and not key.revoked(now):
                     found.append(Finding(file, line, LIVE_KEY, f"{key.owner}/{key.name}"))
         return found[:LIVE_KEYS_MAX]

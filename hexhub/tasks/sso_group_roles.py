@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
@@ -12,7 +12,7 @@ from hexhub.domain.sso import group_roles
 from hexhub.domain.sso.group_roles import OIDC
 from hexhub.domain.sso.groups_claim import Groups
 from hexhub.limits.sso_failures import Failures
-from hexhub.schema import UserGroups
+from hexhub.schema import GroupMapping, Organization, UserGroups
 from hexhub.task_runner import Task
 
 if TYPE_CHECKING:
@@ -81,15 +81,33 @@ async def apply_to_all(store: Store, now: datetime) -> int:
     """Reapply the current mappings to all users. Returns the number of users changed."""
     changed = 0
     async for rows in table_scans.rows(store, UserGroups, pause_s=0):
-        for some in _batches(dict.fromkeys(row.username for row in rows)):
-            with store.view() as view:
-                given_by = group_roles.mappings_by_group(view)
-                late = [name for name in some if group_roles.is_outdated(view, name, given_by)]
-            if late:
-                changed += await store.revoke(group_roles.sync_users, late, now)
-                now += NEXT
-            await asyncio.sleep(0)
+        count, now = await _sync(store, dict.fromkeys(row.username for row in rows), now)
+        changed += count
     return changed
+
+
+async def apply_removal(store: Store, removed: Sequence[GroupMapping], now: datetime) -> int:
+    """Update the users who had a role through removed mappings. Returns the number changed."""
+    with store.view() as view:
+        found = [view.get(Organization, row.organization) for row in removed]
+    if any(row is not None and row.seats is not None for row in found):
+        return await apply_to_all(store, now)  # other users may be waiting for the freed seats
+    usernames = await table_scans.read_in_thread(store, group_roles.holders, removed)
+    return (await _sync(store, usernames, now))[0]
+
+
+async def _sync(store: Store, usernames: Iterable[str], now: datetime) -> tuple[int, datetime]:
+    """Update outdated roles. Returns the number of users changed, and the next timestamp."""
+    changed = 0
+    for some in _batches(usernames):
+        with store.view() as view:
+            given_by = group_roles.mappings_by_group(view)
+            late = [name for name in some if group_roles.is_outdated(view, name, given_by)]
+        while late:
+            done, count = await store.transact_in_thread(group_roles.sync_users, late, now)
+            late, changed, now = late[done:], changed + count, now + NEXT
+        await asyncio.sleep(0)
+    return changed, now
 
 
 def _batches(names: Iterable[str], length: Callable[[str], int] = len) -> Iterator[list[str]]:
@@ -111,7 +129,7 @@ def task(store: Store, now: Callable[[], datetime]) -> Task:
 
     async def step() -> None:
         await apply_to_all(store, now())
-        while await store.transact(group_roles.purge_former_members, now()):
+        while await store.transact_in_thread(group_roles.purge_former_members, now()):
             pass
 
     return Task("group_roles", step, EVERY_S, leader_only=True)

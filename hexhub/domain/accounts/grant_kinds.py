@@ -13,7 +13,7 @@ from enum import Enum, auto
 from typing import Any, TypeAlias
 
 from cluster import View
-from hexhub.domain.accounts import grants
+from hexhub.domain.accounts import effective_credentials, grants
 from hexhub.domain.accounts.grants import HUB, Grant
 from hexhub.domain.core import cluster_version, scim_token
 from hexhub.schema import PUBLIC, Hook, Invitation, Key, Link, Membership, OauthClient, Publisher
@@ -68,11 +68,13 @@ class Entry:
 
 def _keys(view: View, query: Query) -> Found:
     """Organization keys, and personal keys that an administrator created for another user."""
-    for key in _candidate_keys(view, query):
-        if key.provenance is not None or key.revoked(query.now):
+    for stored in _candidate_keys(view, query):
+        if stored.provenance is not None:
             continue  # a job's key depends on its publisher
-        if key.owner.startswith("org:") or key.grantor is not None:
-            yield grants.from_key(key), key
+        if stored.owner.startswith("org:") or stored.grantor is not None:
+            key = effective_credentials.key(view, stored)
+            if not key.revoked(query.now):
+                yield grants.from_key(key), key
 
 
 def _candidate_keys(view: View, query: Query) -> Iterable[Key]:
@@ -88,9 +90,16 @@ def _candidate_keys(view: View, query: Query) -> Iterable[Key]:
 
 
 def _publishers(view: View, query: Query) -> Found:
-    scopes = ((query.organization,), (PUBLIC,)) if query.organization else ((),)
-    rows = (row for scope in scopes for row in view.scan(Publisher, *scope))
-    return ((grants.from_publisher(view, row), row) for row in rows)
+    return ((grants.from_publisher(view, row), row) for row in _candidate_publishers(view, query))
+
+
+def _candidate_publishers(view: View, query: Query) -> Iterable[Publisher]:
+    if query.username is None or not cluster_version.all_members_run(view, "0.4.0"):
+        scopes = ((query.organization,), (PUBLIC,)) if query.organization else ((),)
+        return (row for scope in scopes for row in view.scan(Publisher, *scope))
+    grantors = (f"user:{query.username}", "org")
+    found = (row for grantor in grantors for row in view.find(Publisher, "grant", grantor))
+    return sorted(found, key=lambda row: (row.repository, row.package, row.id))
 
 
 def _webhooks(view: View, query: Query) -> Found:

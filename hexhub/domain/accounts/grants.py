@@ -92,6 +92,19 @@ def creator(view: View, recorded: str, created_at: datetime) -> str:
     return (key.made_by if key else None) or recorded
 
 
+def keys_behind_grants(view: View) -> set[str]:
+    """The lookups of the keys that `key_used` finds for existing grants, which must be retained.
+
+    Such a key names the grant's creator and limits what a trusted publisher may fetch.
+    """
+    created = [
+        *((row.created_by, row.created_at) for row in view.scan(Publisher)),
+        *((row.made_by, row.created_at) for row in view.scan(Hook)),
+        *((row.invited_by, row.created_at) for row in view.scan(Invitation)),
+    ]
+    return {key.lookup for owner, moment in created if (key := key_used(view, owner, moment))}
+
+
 def key_used(view: View, owner: str, moment: datetime) -> Key | None:
     """The API key with which `owner` made a change at this moment, according to the audit log."""
     record = next(view.scan(AuditRecord, events.format_timestamp(moment), owner), None)

@@ -5,13 +5,20 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import memberships, organizations, pending_members, permissions, users
+from hexhub.domain.accounts import (
+    effective_credentials,
+    memberships,
+    organizations,
+    pending_members,
+    permissions,
+    users,
+)
 from hexhub.domain.accounts.organization_keys import ADMINISTERS
 from hexhub.domain.core import audit, mail_queue, validation
 from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, NotFound
-from hexhub.schema import Invitation, Key, Membership, User
+from hexhub.schema import Invitation, Membership, User
 
 LIFETIME = timedelta(days=7)
 INVITATIONS_MAX = 500
@@ -34,7 +41,7 @@ def is_valid(view: View, row: Invitation, now: datetime) -> bool:
     if row.expires_at <= now:
         return False
     if row.key is not None:
-        key = view.get(Key, row.key)
+        key = effective_credentials.get_key(view, row.key)
         # Only revocation counts: a short-lived key may expire before the recipient responds.
         if key is None or key.revoked(key.updated_at):
             return False

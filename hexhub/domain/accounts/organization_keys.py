@@ -7,13 +7,14 @@ keys are recovered once from the audit log.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 import msgspec
 
 from cluster import Transaction, View
+from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.core import audit, audit_params
 from hexhub.domain.core.audit import Origin
 from hexhub.formats.shell import quote_argument
@@ -37,20 +38,15 @@ def creator_of(origin: Origin) -> str:
     return UNKNOWN if origin.creator.startswith("org:") else origin.creator
 
 
-def live(view: View, organization: str, now: datetime) -> Iterator[Key]:
-    """The keys of an organization that are not revoked, by name."""
-    found = view.find(Key, "owner", f"org:{organization}")
-    return (key for key in found if not key.revoked(now))
-
-
 def narrowed_keys(view: View, now: datetime) -> list[Key]:
     """Return the active keys that recently administered an organization and no longer can."""
-    return [
+    found = (
         key
         for organization in view.scan(Organization)
-        for key in live(view, organization.name, now)
+        for key in effective_credentials.active_keys(view, f"org:{organization.name}", now)
         if key.narrowed
-    ]
+    )
+    return sorted(found, key=lambda key: (key.owner, key.name))
 
 
 def grant_command(key: Key) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
+from itertools import islice
 
 import msgspec
 
@@ -181,7 +182,7 @@ def set_role(
         raise InvalidAsText("unknown_user")
     if memberships.manual_role(tx, name, user.username) is None:
         raise InvalidAsText(BY_GROUP)
-    if _only_administrator(tx, name) == user.username and not _admin_by_group(tx, member):
+    if is_only_administrator(tx, member) and not _admin_by_group(tx, member):
         raise InvalidAsText("cannot demote last admin member")
     validation.check({"role": _role_problem(role)})
     effective = memberships.set_manual_role(tx, name, user.username, str(role))
@@ -198,10 +199,10 @@ def _admin_by_group(view: View, member: Membership) -> bool:
     return row is not None and row.role == "admin"
 
 
-def _only_administrator(view: View, name: str) -> str | None:
-    """Return the sole administrator, or None unless there is exactly one."""
-    admins = [member.username for member in rows(view, name) if member.role == "admin"]
-    return admins[0] if len(admins) == 1 else None
+def is_only_administrator(view: View, member: Membership) -> bool:
+    """Whether no other member has this member's role of administrator."""
+    others = (row for row in view.scan(Membership, member.organization) if row != member)
+    return member.role == "admin" and not any(row.role == "admin" for row in others)
 
 
 def remove_member(
@@ -222,17 +223,17 @@ def remove_member(
         return offboarding.Report()
     member, by_group = (tx.get(row, name, user.username) for row in (Membership, GroupRole))
     if member is not None and by_group is not None:
-        _remove_manual_role(tx, origin, organization, user, now)
+        _remove_manual_role(tx, origin, organization, user, member, now)
         return offboarding.Report()
     if (former := tx.get(FormerMember, name, user.username)) is not None:
         tx.delete(former)
         revoke_access(tx, origin, user.username, name, now)
         return offboarding.Report()
-    if tx.count(Membership, name) == 1:
+    if len(list(islice(tx.scan(Membership, name), 2))) == 1:
         raise InvalidAsText("cannot remove last member")
     if member is None:
         return offboarding.Report()
-    if _only_administrator(tx, name) == user.username:
+    if is_only_administrator(tx, member):
         raise InvalidAsText("cannot remove last admin member")
     memberships.set_manual_role(tx, name, user.username, None)
     revoke_access(tx, origin, user.username, name, now)
@@ -241,16 +242,19 @@ def remove_member(
 
 
 def _remove_manual_role(
-    tx: Transaction, origin: Origin, organization: Organization, user: User, now: datetime
+    tx: Transaction,
+    origin: Origin,
+    organization: Organization,
+    user: User,
+    member: Membership,
+    now: datetime,
 ) -> None:
     """Remove the manual role and keep the group-based one. Raises Invalid if there is none."""
-    name, before = organization.name, role_of(tx, organization.name, user.username)
+    name, before = organization.name, member.role
     if memberships.manual_role(tx, name, user.username) is None:
         raise InvalidAsText(BY_GROUP)
-    if _only_administrator(tx, name) == user.username:
-        by_group = tx.get(GroupRole, name, user.username)
-        if by_group is not None and by_group.role != "admin":
-            raise InvalidAsText("cannot remove last admin member")
+    if is_only_administrator(tx, member) and not _admin_by_group(tx, member):
+        raise InvalidAsText("cannot remove last admin member")
     effective = memberships.set_manual_role(tx, name, user.username, None)
     if effective != before:
         audit_membership(tx, origin, "organization.member.role", organization, user, effective, now)

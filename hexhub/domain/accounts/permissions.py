@@ -6,7 +6,13 @@ The rules are a contract: docs/protocol/api.md#authorization.
 from __future__ import annotations
 
 from cluster import View
-from hexhub.domain.accounts import organization_keys, organizations, scopes
+from hexhub.domain.accounts import (
+    effective_credentials,
+    job_publishers,
+    organization_keys,
+    organizations,
+    scopes,
+)
 from hexhub.domain.accounts.organization_keys import ADMINISTERS
 from hexhub.domain.core import actors
 from hexhub.domain.core.actors import Actor
@@ -40,8 +46,7 @@ READS_ONLY = (
     "this client has read-only access: sign in again and grant write access, "
     "which needs two-factor authentication on the account"
 )
-PUBLISH = "publish"
-"""A CI job's permission to publish one package and its docs. Users cannot request it."""
+PUBLISH = job_publishers.PUBLISH
 FEED, BADGE = "feed", "badge"
 """The permissions of keys embedded in URLs: read one package's feed or badge."""
 NOT_ALLOWED = "account not authorized for this action"
@@ -327,7 +332,7 @@ def _require_unrevoked(view: View, actor: Actor) -> None:
     """Raise 401 if the key was revoked, or its user suspended, during the request."""
     if actor.credential is None:
         return
-    key = view.get(Key, actor.key_lookup) if actor.key_lookup else None
+    key = effective_credentials.get_key(view, actor.key_lookup) if actor.key_lookup else None
     user = view.get(User, actor.user.username) if actor.user else None
     if (key and key.revoked(key.updated_at)) or (actor.user and (user is None or user.disabled)):
         raise Unauthenticated(REVOKED_KEY)

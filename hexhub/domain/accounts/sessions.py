@@ -3,21 +3,27 @@
 from __future__ import annotations
 
 import hmac
+from collections.abc import Iterable
 from datetime import datetime, timedelta
 from itertools import islice
 
 import msgspec
 
 from cluster import Transaction, View
+from hexhub.domain.accounts import bulk_revocation
+from hexhub.domain.accounts.effective_credentials import TOKENS
 from hexhub.domain.core import audit
 from hexhub.domain.core.audit import Origin, Params
 from hexhub.errors import NotFound
-from hexhub.schema import AuthorizationCode, DeviceCode, Link, Session, SessionUse, Token, User
+from hexhub.schema import AuthorizationCode, DeviceCode, Link, Session, SessionUse, User
 
 LIFETIME = timedelta(days=30)
 LIVE_MAX = 5
 CONFIRMED_FOR = timedelta(hours=1)
 """How long sensitive actions are allowed after the user authenticates."""
+
+CODES_MAX = 20
+"""Authorization codes, and denied device codes, per user. Signing out deletes them all at once."""
 
 BATCH_SIZE = 500
 BROWSER, OAUTH = "browser", "oauth"
@@ -38,7 +44,7 @@ def last_used(view: View, session: Session) -> datetime:
 def create(tx: Transaction, origin: Origin, session: Session, now: datetime) -> Session:
     """Store a new session. Beyond the limit, the least recently used session is revoked."""
     for spare in live(tx, session.owner, now)[LIVE_MAX - 1 :]:
-        terminate(tx, spare, now)
+        terminate(tx, spare)
     tx.put(session)
     _audit(tx, origin, "session.create", session, now)
     return session
@@ -102,11 +108,17 @@ def is_recently_confirmed(session: Session, now: datetime) -> bool:
     return now - session.confirmed_at < CONFIRMED_FOR
 
 
-def terminate(tx: Transaction, session: Session, now: datetime) -> None:
-    """Delete a session and its device code, and revoke its tokens. Writes no audit record."""
-    for token in list(tx.find(Token, "session", session.id)):
-        if token.revoked_at is None:
-            tx.put(msgspec.structs.replace(token, revoked_at=now))
+def limit_codes(tx: Transaction, codes: Iterable[AuthorizationCode | DeviceCode]) -> None:
+    """Delete the oldest of a user's codes, to make room for one more."""
+    for code in sorted(codes, key=lambda row: row.created_at, reverse=True)[CODES_MAX - 1 :]:
+        tx.delete(code)
+
+
+def terminate(tx: Transaction, session: Session) -> None:
+    """Delete a session and its device code. Writes no audit record.
+
+    A token is refused without its session, so tokens are left to expire. Their number is unbounded.
+    """
     for code in list(tx.find(DeviceCode, "owner", session.owner)):
         if code.session == session.id:
             tx.delete(code)
@@ -117,10 +129,7 @@ def terminate(tx: Transaction, session: Session, now: datetime) -> None:
 
 
 def terminate_batch(tx: Transaction, now: datetime) -> int:
-    """Delete some of the sessions that were created before `now`. Returns their number.
-
-    A token is refused without its session, so tokens are left to expire. Their number is unbounded.
-    """
+    """Delete some of the sessions that were created before `now`. Returns their number."""
     batch = list(islice((row for row in tx.scan(Session) if row.created_at <= now), BATCH_SIZE))
     for session in batch:
         tx.delete(session)
@@ -133,7 +142,7 @@ def revoke(tx: Transaction, origin: Origin, owner: str, session_id: str, now: da
     session = tx.get(Session, session_id)
     if session is None or session.owner != owner:
         raise NotFound
-    terminate(tx, session, now)
+    terminate(tx, session)
     _audit(tx, origin, "session.revoke", session, now)
 
 
@@ -154,10 +163,8 @@ def terminate_all(tx: Transaction, owner: str, now: datetime, *, but: str | None
     """Revoke an owner's sessions, tokens, codes and sign-in links, except the session `but`."""
     for session in list(tx.find(Session, "owner", owner)):
         if session.id != but:
-            terminate(tx, session, now)
-    for token in list(tx.find(Token, "owner", owner)):
-        if token.revoked_at is None and (but is None or token.session != but):
-            tx.put(msgspec.structs.replace(token, revoked_at=now))
+            terminate(tx, session)
+    bulk_revocation.revoke(tx, owner, TOKENS, now)
     if user := tx.get(User, owner.removeprefix("user:")):
         tx.put(msgspec.structs.replace(user, token_generation=user.token_generation + 1))
     for code in list(tx.find(DeviceCode, "owner", owner)):

@@ -8,7 +8,15 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import credentials, memberships, offboarding, pending_members, sessions
+from hexhub.domain.accounts import (
+    bulk_revocation,
+    credentials,
+    memberships,
+    offboarding,
+    pending_members,
+    sessions,
+)
+from hexhub.domain.accounts.effective_credentials import KEYS
 from hexhub.domain.accounts.memberships import HUB
 from hexhub.domain.core import audit, audit_params, mail_queue, suspension_state, validation
 from hexhub.domain.core.audit import Origin
@@ -17,7 +25,6 @@ from hexhub.schema import (
     Email,
     FormerUser,
     GroupRole,
-    Key,
     Link,
     Membership,
     Organization,
@@ -156,19 +163,17 @@ def disable(tx: Transaction, origin: Origin, username: str, now: datetime) -> Us
     user = find(tx, username)
     if is_last_administrator(tx, user):
         raise Invalid({"username": "cannot disable the last administrator"})
-    revoke_credentials(tx, user.username, now)
+    _revoke_credentials(tx, user.username, now)
     sources = suspension_state.sources(tx, user) | {suspension_state.ADMINISTRATOR}
     user = _set_suspension(tx, origin, user, sources, now)
     offboarding.offboard(tx, origin, user.username, now)
     return user
 
 
-def revoke_credentials(tx: Transaction, username: str, now: datetime) -> None:
+def _revoke_credentials(tx: Transaction, username: str, now: datetime) -> None:
     """Revoke every key, session, token, link and pending device code of a user."""
     owner = f"user:{username}"
-    for key in list(tx.find(Key, "owner", owner)):
-        if not key.revoked(now):
-            tx.put(msgspec.structs.replace(key, revoke_at=now, updated_at=now))
+    bulk_revocation.revoke(tx, owner, KEYS, now)
     sessions.terminate_all(tx, owner, now)
     for link in list(tx.find(Link, "user", username)):
         tx.delete(link)
@@ -197,7 +202,10 @@ def administrators(view: View) -> list[User]:
 
 def is_last_administrator(view: View, user: User) -> bool:
     """Whether this user is the hub's only active administrator."""
-    return user.admin and not user.disabled and len(administrators(view)) == 1
+    if not user.admin or user.disabled:
+        return False
+    others = (other for other in view.scan(User) if other.username != user.username)
+    return not any(other.admin and not other.disabled for other in others)
 
 
 def has_administrator(view: View) -> bool:

@@ -44,6 +44,7 @@ def create(
         created_at=now,
         expires_at=now + LIFETIME,
     )
+    sessions.limit_codes(tx, tx.find(AuthorizationCode, "owner", row.owner))
     tx.put(row)
     return row
 

@@ -115,7 +115,10 @@ def approve(
 
 def deny(tx: Transaction, user_code: object, username: str, now: datetime) -> DeviceCode:
     """Deny a pending device authorization. Raises NotFound."""
-    return _change(tx, find_pending(tx, user_code, now), state=DENIED, owner=f"user:{username}")
+    row, owner = find_pending(tx, user_code, now), f"user:{username}"
+    denied = (code for code in tx.find(DeviceCode, "owner", owner) if code.state == DENIED)
+    sessions.limit_codes(tx, denied)
+    return _change(tx, row, state=DENIED, owner=owner)
 
 
 def poll(

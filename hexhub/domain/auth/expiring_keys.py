@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from itertools import islice
 
 from cluster import Transaction, View
+from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.core import audit_params, events, mail_queue, settings
 from hexhub.schema import Key, Setting
 
@@ -55,7 +56,7 @@ def notify_owners(tx: Transaction, lookups: list[str], until: datetime, now: dat
     """Notify about the keys that are still due, advance the watermark, and return their number."""
     watermark, count = notified_until(tx, now), 0
     for lookup in lookups:
-        key = tx.get(Key, lookup)
+        key = effective_credentials.get_key(tx, lookup)
         if key is None or key.revoke_at is None or not is_due(key, watermark, now):
             continue
         count += 1

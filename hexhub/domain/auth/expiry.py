@@ -1,4 +1,4 @@
-"""Deletes expired sessions, tokens, codes and links."""
+"""Deletes expired keys, sessions, tokens, codes and links."""
 
 from __future__ import annotations
 
@@ -11,6 +11,8 @@ from hexhub.domain.accounts import sessions
 from hexhub.schema import (
     AuthorizationCode,
     DeviceCode,
+    Key,
+    KeyUse,
     Link,
     PendingSignUp,
     Session,
@@ -20,12 +22,18 @@ from hexhub.schema import (
 
 KEPT_FOR = timedelta(hours=1)
 """How long an expired row is retained, so that its holder gets a specific error."""
+KEYS_KEPT_FOR = timedelta(days=90)
+"""The same for an expired or revoked API key, except a CI job's.
+
+This must exceed the lifetime of an invitation, which is valid only while the key that sent it
+exists, and of a session, in which resubmitting a form would otherwise create the same key again.
+"""
 
 ExpiringRow: TypeAlias = (
-    Link | Session | Token | DeviceCode | AuthorizationCode | SpentToken | PendingSignUp
+    Key | Link | Session | Token | DeviceCode | AuthorizationCode | SpentToken | PendingSignUp
 )
 KINDS: tuple[type[ExpiringRow], ...] = (
-    *(Link, Session, Token, DeviceCode, AuthorizationCode, SpentToken, PendingSignUp),
+    *(Key, Link, Session, Token, DeviceCode, AuthorizationCode, SpentToken, PendingSignUp),
 )
 
 
@@ -34,6 +42,8 @@ def key_of(row: ExpiringRow) -> str:
     match row:
         case Session() | SpentToken() | PendingSignUp():
             return row.id
+        case Key():
+            return row.lookup
         case Token():
             return row.jti
         case Link():
@@ -42,7 +52,10 @@ def key_of(row: ExpiringRow) -> str:
 
 
 def is_deletable(row: ExpiringRow, now: datetime) -> bool:
-    """Whether the row expired at least `KEPT_FOR` ago."""
+    """Whether the row expired at least `KEPT_FOR` ago, or `KEYS_KEPT_FOR`."""
+    if isinstance(row, Key):
+        kept_for = KEYS_KEPT_FOR if row.provenance is None else KEPT_FOR
+        return row.revoke_at is not None and row.revoke_at <= now - kept_for
     end = row.expires_at
     if isinstance(row, Token) and row.refresh_until is not None:
         end = max(end, row.refresh_until)
@@ -62,8 +75,10 @@ def delete_expired(tx: Transaction, kind: type[ExpiringRow], keys: list[str], no
         if row is None or not is_deletable(row, now):
             continue
         if isinstance(row, Session):
-            sessions.terminate(tx, row, now)
+            sessions.terminate(tx, row)
         else:
             tx.delete(row)
+        if isinstance(row, Key):
+            tx.delete(KeyUse(lookup=row.lookup, used_at=now, ip="", user_agent=""))
         deleted += 1
     return deleted

@@ -7,18 +7,20 @@ its own row.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime
 from itertools import takewhile
 
-import msgspec
-
 from cluster import Transaction, View
-from hexhub.domain.accounts import grants, permissions
+from hexhub.domain.accounts import (
+    bulk_revocation,
+    effective_credentials,
+    grants,
+    job_publishers,
+    permissions,
+)
 from hexhub.domain.core.actors import Actor
 from hexhub.schema import PUBLIC, Key, Membership, Organization, Owner, Permission, Publisher, User
-
-PROJECT = "project:"
-"""The prefix of a publisher's package name when its jobs upload a project's lock file."""
 
 
 def row_lookup(lookup: str, position: int) -> str:
@@ -31,7 +33,11 @@ def row_lookup(lookup: str, position: int) -> str:
 
 def rows_of_secret(view: View, lookup: str) -> list[Key]:
     """All key rows that share a secret with this lookup. Only a CI job has several."""
-    lookup = lookup.partition(".")[0]
+    stored = _stored_rows(view, lookup.partition(".")[0])
+    return [effective_credentials.key(view, key) for key in stored]
+
+
+def _stored_rows(view: View, lookup: str) -> list[Key]:
     first = view.get(Key, lookup)
     if first is not None and first.provenance is None:
         return [first]
@@ -45,35 +51,11 @@ def reference(row: Publisher) -> str:
     return f"{row.repository}/{row.package}/{row.id}"
 
 
-def publishers_of(view: View, key: Key) -> list[Publisher]:
-    """The publishers that a job's key row was issued for and that still exist."""
-    if key.publishers or key.provenance is None:
-        found = (view.get(Publisher, *each.split("/")) for each in key.publishers)
-        return [row for row in found if row is not None]
-    # A key issued by an earlier release names only its packages and its source repository.
-    source = (key.provenance.repository or "").casefold()
-    repositories = {(given.resource or "").partition("/")[0] for given in key.permissions}
-    return [
-        row
-        for repository in sorted(repositories)
-        for row in view.scan(Publisher, repository)
-        if row.acts_for == key.owner
-        and row.about in ("", source)
-        and _main_permission(row) in key.permissions
-    ]
-
-
 def permissions_of(view: View, row: Publisher) -> tuple[Permission, ...]:
     """The permissions that a publisher currently gives its jobs."""
     names = (name for name in row.fetches if fetch_problem(view, row, name) is None)
     fetches = (Permission(domain="repository", resource=name) for name in names)
-    return (_main_permission(row), *fetches)
-
-
-def _main_permission(row: Publisher) -> Permission:
-    domain = "project" if row.package.startswith(PROJECT) else permissions.PUBLISH
-    resource = f"{row.repository}/{row.package.removeprefix(PROJECT)}"
-    return Permission(domain=domain, resource=resource)
+    return (job_publishers.main_permission(row), *fetches)
 
 
 def fetch_problem(view: View, row: Publisher, repository: str) -> str | None:
@@ -112,17 +94,9 @@ def owner_problem(view: View, row: Publisher) -> str | None:
     return None
 
 
-def delete_publisher(tx: Transaction, row: Publisher, now: datetime) -> None:
-    """Delete a publisher and withdraw its permissions from running jobs."""
-    affected = [
-        key
-        for key in tx.find(Key, "owner", row.acts_for)
-        if not key.revoked(now) and row in publishers_of(tx, key)
-    ]
-    tx.delete(row)
-    for key in affected:
-        granted = {each for other in publishers_of(tx, key) for each in permissions_of(tx, other)}
-        if remaining := tuple(each for each in key.permissions if each in granted):
-            tx.put(msgspec.structs.replace(key, permissions=remaining, updated_at=now))
-        else:
-            tx.put(msgspec.structs.replace(key, revoke_at=now, updated_at=now))
+def delete_publishers(tx: Transaction, rows: Sequence[Publisher], now: datetime) -> None:
+    """Delete publishers and withdraw their permissions from running jobs."""
+    for row in rows:
+        tx.delete(row)
+    for owner in sorted({row.acts_for for row in rows if row.acts_for}):
+        bulk_revocation.revoke(tx, owner, effective_credentials.PUBLISHERS, now)

@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
 from datetime import datetime
 
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import organization_keys
+from hexhub.domain.accounts import bulk_revocation, effective_credentials, organization_keys
+from hexhub.domain.accounts.effective_credentials import KEYS, TOKENS
 from hexhub.domain.auth import key_permissions
 from hexhub.domain.core import audit, audit_params, mail_queue, validation
 from hexhub.domain.core.audit import Origin
 from hexhub.errors import Invalid, NotFound
-from hexhub.schema import Key, KeyUse, Permission, Token
+from hexhub.schema import Key, KeyUse, Permission
 
 NAME_SIZE_MAX = 255
 """In bytes, because names are part of a size-limited index key."""
@@ -21,15 +23,24 @@ NAME_SIZE_MAX = 255
 
 def live(view: View, owner: str, now: datetime) -> list[Key]:
     """The keys of `user:NAME` or `org:NAME` that are not revoked, by name."""
-    return [key for key in view.find(Key, "owner", owner) if not key.revoked(now)]
+    return sorted(effective_credentials.active_keys(view, owner, now), key=lambda key: key.name)
+
+
+def has_live(view: View, owner: str, now: datetime) -> bool:
+    """Whether an owner has a key that is not revoked."""
+    return next(effective_credentials.active_keys(view, owner, now), None) is not None
 
 
 def find(view: View, owner: str, name: str, now: datetime) -> Key:
     """A live key by its owner and name. Raises NotFound."""
-    for key in view.find(Key, "owner", owner, name):
-        if not key.revoked(now):
-            return key
+    for key in _live_named(view, owner, name, now):
+        return key
     raise NotFound
+
+
+def _live_named(view: View, owner: str, name: str, now: datetime) -> Iterator[Key]:
+    found = (effective_credentials.key(view, key) for key in view.find(Key, "owner", owner, name))
+    return (key for key in found if not key.revoked(now))
 
 
 def create(
@@ -83,6 +94,7 @@ def add(
         name=_free_name(tx, owner, name, now),
         permissions=given,
         made_by=organization_keys.creator_of(origin),
+        generation=effective_credentials.generation(tx, owner),
         revoke_at=revoke_at,
         created_at=now,
         updated_at=now,
@@ -100,12 +112,11 @@ def revoke(tx: Transaction, origin: Origin, owner: str, name: str, now: datetime
     return key
 
 
-def revoke_all(tx: Transaction, origin: Origin, owner: str, now: datetime) -> list[Key]:
-    """Revoke all active keys of an owner, and return them."""
-    revoked = [revoke_row(tx, origin, key, now) for key in live(tx, owner, now)]
-    if revoked:
+def revoke_all(tx: Transaction, origin: Origin, owner: str, now: datetime) -> None:
+    """Revoke all active keys of an owner."""
+    if has_live(tx, owner, now):
+        bulk_revocation.revoke(tx, owner, KEYS, now, origin=origin)
         _notify_owner(tx, owner, "keys_revoked", "", now)
-    return revoked
 
 
 def grant(
@@ -123,7 +134,12 @@ def grant(
         )
     narrowed = key.narrowed and given.domain != organization_keys.ADMINISTERS
     changed = msgspec.structs.replace(
-        key, permissions=(*key.permissions, given), narrowed=narrowed, updated_at=now
+        key,
+        permissions=(*key.permissions, given),
+        narrowed=narrowed,
+        # An earlier revocation that is still pending must not remove the new permission.
+        generation=effective_credentials.generation(tx, owner),
+        updated_at=now,
     )
     tx.put(changed)
     _record(tx, origin, "key.grant", changed, given, now)
@@ -146,9 +162,7 @@ def withdraw(
         raise Invalid({"permissions": "cannot remove the last permission: revoke the key instead"})
     changed = msgspec.structs.replace(key, permissions=remaining, updated_at=now)
     tx.put(changed)
-    for token in list(tx.find(Token, "owner", owner)):
-        if token.key == key.lookup and token.revoked_at is None:
-            tx.put(msgspec.structs.replace(token, revoked_at=now))
+    bulk_revocation.revoke(tx, owner, TOKENS, now, resource=key.lookup)
     _record(tx, origin, "key.withdraw", changed, taken, now)
     return changed
 
@@ -180,7 +194,7 @@ def _audit(tx: Transaction, origin: Origin, action: str, key: Key, now: datetime
 
 
 def _free_name(view: View, owner: str, name: str, now: datetime) -> str:
-    if all(key.revoked(now) for key in view.find(Key, "owner", owner, name)):
+    if next(_live_named(view, owner, name, now), None) is None:
         return name
     taken = {key.name for key in live(view, owner, now)}
     numbered = re.compile(re.escape(name) + r"-(\d{1,9})")

@@ -219,17 +219,34 @@ def put(tx: Transaction, origin: Origin, client: OauthClient, now: datetime) -> 
     audit.record(tx, origin, "client.put", _params(client), now)
 
 
-def remove(tx: Transaction, origin: Origin, client_id: str, now: datetime) -> int:
-    """Delete a client and return the number of revoked sessions. Raises NotFound."""
-    client = tx.get(OauthClient, client_id.lower())
+def sessions_of(view: View, client_id: str) -> list[Session]:
+    """Return the sessions of a registered client. Raises NotFound. This reads every session."""
+    client = view.get(OauthClient, client_id.lower())
     if client is None:
         raise NotFound
-    found = [session for session in tx.scan(Session) if session.client == client.client_id]
+    return [session for session in view.scan(Session) if session.client == client.client_id]
+
+
+def terminate_sessions(tx: Transaction, found: list[Session]) -> None:
+    """Delete one batch of a client's sessions."""
     for session in found:
-        sessions.terminate(tx, session, now)
+        sessions.terminate(tx, session)
+
+
+def remove(
+    tx: Transaction, origin: Origin, client_id: str, now: datetime, *, terminated: int = 0
+) -> int:
+    """Delete a client and its remaining sessions. Raises NotFound.
+
+    Returns the number of revoked sessions, including those `terminated` in earlier batches.
+    """
+    client, found = tx.get(OauthClient, client_id.lower()), sessions_of(tx, client_id)
+    assert client is not None
+    terminate_sessions(tx, found)
     tx.delete(client)
-    audit.record(tx, origin, "client.remove", _params(client) | {"sessions": len(found)}, now)
-    return len(found)
+    count = terminated + len(found)
+    audit.record(tx, origin, "client.remove", _params(client) | {"sessions": count}, now)
+    return count
 
 
 def _params(client: OauthClient) -> audit.Params:

@@ -14,7 +14,7 @@ from collections.abc import Iterable
 from datetime import timedelta
 
 from cluster import View
-from hexhub.domain.accounts import permissions
+from hexhub.domain.accounts import effective_credentials, permissions
 from hexhub.domain.core.actors import Actor
 from hexhub.formats.access_token import Claims
 from hexhub.schema import Key, Token, User
@@ -39,7 +39,7 @@ def row_of(view: View, claims: Claims, lifetime: timedelta) -> Token | None:
     """
     match claims.jti.split(":", 4):
         case [prefix, _, generation, lookup, client] if prefix == PREFIX and allows(claims.scopes):
-            key = view.get(Key, lookup)
+            key = effective_credentials.get_key(view, lookup)
             if key is None or generation != str(_generation(view, claims.subject)):
                 return None
             scopes = tuple(scope for scope in claims.scopes if _is_permitted(key, scope))
@@ -50,6 +50,7 @@ def row_of(view: View, claims: Claims, lifetime: timedelta) -> Token | None:
                 granted=scopes,
                 scopes=scopes,
                 key=lookup,
+                generation=effective_credentials.generation(view, claims.subject),
                 created_at=claims.expires_at - lifetime,
                 expires_at=claims.expires_at,
             )

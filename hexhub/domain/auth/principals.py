@@ -10,7 +10,7 @@ from dataclasses import replace
 from datetime import datetime
 
 from cluster import View
-from hexhub.domain.accounts import grants
+from hexhub.domain.accounts import effective_credentials, grants, job_publishers
 from hexhub.domain.auth import job_keys
 from hexhub.domain.core.actors import Actor, JobGrant
 from hexhub.schema import Key, Organization, Session, Token, User
@@ -33,6 +33,7 @@ def of_key(view: View, rows: list[Key], now: datetime) -> Actor | None:
 
 def of_token(view: View, token: Token, now: datetime) -> Actor | None:
     """The principal of an access token; None if the token or its source is no longer valid."""
+    token = effective_credentials.token(view, token)
     if token.revoked_at is not None or token.expires_at <= now:
         return None
     return _of_token_source(view, token, now)
@@ -81,6 +82,6 @@ def _job_grants(view: View, owner: Actor, key: Key) -> list[JobGrant]:
             grants.creator(view, row.created_by, row.created_at),
             owner,
         )
-        for row in job_keys.publishers_of(view, key)
+        for row in job_publishers.publishers_of(view, key)
         if job_keys.owner_problem(view, row) is None
     ]

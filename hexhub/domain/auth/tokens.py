@@ -12,7 +12,7 @@ from itertools import islice
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import permissions, scopes, sessions
+from hexhub.domain.accounts import effective_credentials, permissions, scopes, sessions
 from hexhub.domain.auth import job_keys, offline_tokens, principals
 from hexhub.domain.core import audit, cluster_version
 from hexhub.domain.core.actors import Actor
@@ -69,6 +69,7 @@ def issue(
         session=session.id,
         refresh_jti=mint.refresh_id,
         refresh_hash=hash_of(refresh),
+        generation=effective_credentials.generation(tx, session.owner),
         created_at=now,
         expires_at=until,
         refresh_until=session.expires_at,
@@ -95,7 +96,7 @@ def refresh(
     if row.refresh_until <= now:
         raise OauthRefused("invalid_grant", "Refresh token has expired")
     revoke(tx, row, now)
-    return issue(tx, mint, client, session, row.granted, now)
+    return issue(tx, mint, client, session, effective_credentials.token(tx, row).granted, now)
 
 
 def exchange(
@@ -154,6 +155,7 @@ def _row_for_key(
         granted=found,
         scopes=found,
         key=key.lookup,
+        generation=effective_credentials.generation(view, key.owner),
         created_at=now,
         expires_at=now + ACCESS_LIFETIME,
     )
@@ -180,9 +182,11 @@ def revoke(tx: Transaction, row: Token, now: datetime) -> None:
 
 def live_of_keys(view: View, held: Iterable[Token], now: datetime) -> list[tuple[Token, Key]]:
     """Return the newest valid tokens in `held` that were issued for API keys, with those keys."""
-    valid = [row for row in held if row.key and row.revoked_at is None and row.expires_at > now]
-    valid.sort(key=lambda row: row.created_at, reverse=True)
-    pairs = ((row, view.get(Key, row.key)) for row in valid if row.key)
+    newest = (row for row in held if row.key and row.expires_at > now)
+    rows = sorted(newest, key=lambda row: row.created_at, reverse=True)
+    current = (effective_credentials.token(view, row) for row in rows)
+    valid = (row for row in current if row.revoked_at is None)
+    pairs = ((row, effective_credentials.get_key(view, row.key)) for row in valid if row.key)
     live = ((row, key) for row, key in pairs if key is not None and not key.revoked(now))
     return list(islice(live, SHOWN_MAX))
 

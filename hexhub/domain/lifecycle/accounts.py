@@ -9,7 +9,8 @@ from datetime import datetime
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import offboarding, organizations, users
+from hexhub.domain.accounts import bulk_revocation, offboarding, organizations, users
+from hexhub.domain.accounts.effective_credentials import ACCOUNT
 from hexhub.domain.cascade import cascade
 from hexhub.domain.catalog import owners
 from hexhub.domain.core import audit, audit_params, mail_queue, validation
@@ -19,7 +20,9 @@ from hexhub.formats.control_characters import has_controls
 from hexhub.schema import (
     PUBLIC,
     FormerUser,
+    Key,
     Package,
+    Token,
     User,
 )
 
@@ -123,10 +126,10 @@ def delete(tx: Transaction, origin: Origin, username: str, now: datetime) -> Non
     mail_queue.queue_for_users(
         tx, [user.username], "account_deleted", {"username": user.username}, now
     )
-    users.revoke_credentials(tx, user.username, now)
+    bulk_revocation.revoke(tx, f"user:{user.username}", ACCOUNT, now)
     tx.put(msgspec.structs.replace(user, disabled=True))  # excludes the user from the report emails
     offboarding.offboard(tx, origin, user.username, now)
-    cascade.delete(tx, user, now)
+    cascade.delete(tx, user, now, keep=(Key, Token))  # the revocation deletes these
     tx.put(FormerUser(username=user.username, deleted_at=now))
     audit.record(tx, origin, "user.delete", audit_params.user(user), now, user=user.username)
 
@@ -136,8 +139,7 @@ def _sole_responsibility(view: View, user: User) -> str | None:
     if users.is_last_administrator(view, user):
         return "administrator of this hub"
     for member in users.organizations(view, user.username):
-        roles = organizations.members(view, member.organization)
-        if member.role == "admin" and list(roles.values()).count("admin") == 1:
+        if organizations.is_only_administrator(view, member):
             return f"administrator of the organization {member.organization}"
     for owned in users.list_ownerships(view, user.username):
         package = view.get(Package, owned.repository, owned.package)

@@ -34,6 +34,8 @@ GROUP_SIZE_MAX = 255
 GROUPS_MAX = 2_000
 """The maximum number of groups per user and source."""
 MAPPINGS_MAX = 1_000
+BATCH_BYTES = 128 * 1024
+"""A transaction of this size takes no further user."""
 KEYS_KEPT_FOR = timedelta(days=7)
 """The grace period in which a user's keys work again if a group-based membership returns."""
 
@@ -264,21 +266,36 @@ def sync_roles(
     return full
 
 
-def sync_users(tx: Transaction, usernames: Iterable[str], now: datetime) -> int:
-    """Call `sync_roles` for several users. Returns how many of them changed."""
+def sync_users(tx: Transaction, usernames: Sequence[str], now: datetime) -> tuple[int, int]:
+    """Call `sync_roles` for one batch of these users. Returns how many are done, and changed."""
     changed, given_by = 0, mappings_by_group(tx)
-    for username in usernames:
+    for done, username in enumerate(usernames):
+        if done and tx.size >= BATCH_BYTES:
+            return done, changed
         before = _current_roles(tx, username)
         sync_roles(tx, username, now, given_by)
         changed += before != _current_roles(tx, username)
-    return changed
+    return len(usernames), changed
+
+
+def holders(view: View, removed: Iterable[GroupMapping]) -> list[str]:
+    """Return the users who have a role through one of these mappings. Run this on a thread."""
+    found = (
+        role.username
+        for row in removed
+        for role in view.scan(GroupRole, row.organization)
+        if row.group in role.groups
+    )
+    return sorted(set(found))
 
 
 def purge_former_members(tx: Transaction, now: datetime, batch_size: int = 100) -> int:
     """Revoke the access of one batch of former members whose grace period has expired."""
     late = (row for row in tx.scan(FormerMember) if row.ended_at <= now - KEYS_KEPT_FOR)
     rows = list(islice(late, batch_size))
-    for row in rows:
+    for done, row in enumerate(rows):
+        if tx.size >= BATCH_BYTES:
+            return done
         tx.delete(row)
         organizations.revoke_access(tx, OPERATOR, row.username, row.organization, now)
     return len(rows)

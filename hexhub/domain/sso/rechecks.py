@@ -101,7 +101,7 @@ def lapse(
     tx.put(replace(row, refresh_token=None, lapsed_at=now, failure=None))
     for session in sessions.live(tx, f"user:{row.username}", now):
         if session.kind == sessions.BROWSER:
-            sessions.terminate(tx, session, now)
+            sessions.terminate(tx, session)
     until = f"before {now + grace:%Y-%m-%d %H:%M} UTC" if grace else "now"
     values = {"username": row.username, "provider": provider, "until": until}
     mail_queue.queue_for_users(tx, [row.username], "sign_in_again", values, now)

@@ -74,9 +74,8 @@ def add(
 def remove(tx: Transaction, origin: Origin, name: str, now: datetime) -> int:
     """Remove an issuer and its trusted publishers. Returns the number of publishers."""
     row = find(tx, name)
-    publishers = [each for each in tx.scan(Publisher) if each.issuer == name]
-    for each in publishers:
-        job_keys.delete_publisher(tx, each, now)
+    publishers = list(tx.find(Publisher, "job", name))
+    job_keys.delete_publishers(tx, publishers, now)
     if name == GITHUB.name:
         tx.put(Issuer(name=name, url="", kind=row.kind, created_at=now))
     else:

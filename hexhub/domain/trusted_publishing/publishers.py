@@ -15,9 +15,9 @@ from typing import Any
 import msgspec
 
 from cluster import Transaction, View
-from hexhub.domain.accounts import permissions
+from hexhub.domain.accounts import effective_credentials, permissions
+from hexhub.domain.accounts.job_publishers import PROJECT
 from hexhub.domain.auth import job_keys
-from hexhub.domain.auth.job_keys import PROJECT
 from hexhub.domain.catalog import owners, publishing_rules
 from hexhub.domain.core import audit, audit_params, cluster_version, validation
 from hexhub.domain.core.actors import NOBODY, Actor
@@ -152,20 +152,20 @@ def remove(
     row = tx.get(Publisher, repository, package, id)
     if row is None:
         raise NotFound(f"no publisher {id} of {package}")
-    job_keys.delete_publisher(tx, row, now)
+    job_keys.delete_publishers(tx, [row], now)
     _audit(tx, origin, "publisher.remove", row, now)
 
 
 def delete_all(tx: Transaction, repository: str, package: str, now: datetime) -> None:
     """Delete a removed package's publishers, because its name may get a new owner."""
-    for row in of_package(tx, repository, package):
-        job_keys.delete_publisher(tx, row, now)
+    job_keys.delete_publishers(tx, of_package(tx, repository, package), now)
 
 
 def move(tx: Transaction, repository: str, package: str, target: str, now: datetime) -> None:
     """Move a package's publishers to the `target` repository."""
-    for row in of_package(tx, repository, package):
-        job_keys.delete_publisher(tx, row, now)
+    rows = of_package(tx, repository, package)
+    job_keys.delete_publishers(tx, rows, now)
+    for row in rows:
         fetches = (target if each == repository else each for each in row.fetches)
         moved = msgspec.structs.replace(
             row,
@@ -345,6 +345,7 @@ def _key(
         made_by=rows[0].created_by,
         publishers=tuple(map(job_keys.reference, rows)),
         provenance=source,
+        generation=effective_credentials.generation(view, rows[0].acts_for),
         revoke_at=now + KEY_LIFETIME,
         created_at=now,
         updated_at=now,

@@ -8,14 +8,13 @@ from aiohttp.web import StreamResponse
 
 from cluster import View
 from hexhub.derived import table_scans, time_slices
-from hexhub.domain.accounts import organizations, permissions
+from hexhub.domain.accounts import effective_credentials, organizations, permissions
 from hexhub.domain.auth import key_permissions, keys
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.rate_limits import AUTH
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Key
 from hexhub.sites.api import access, render
 from hexhub.sites.api.pipeline import api
 
@@ -46,11 +45,9 @@ async def index(call: Call) -> StreamResponse:
     hub = call.hub
     with hub.store.view() as view:
         owner = _owner(call, view, "read")
-    found = await table_scans.collect_rows(hub.store, Key, owner, index="owner")
+    found = await table_scans.read_in_thread(hub.store, keys.live, owner, call.now)
     value = await time_slices.read(
-        hub.store,
-        (key for key in found if not key.revoked(call.now)),
-        lambda view, key: render.key(hub, view, key, call.actor),
+        hub.store, found, lambda view, key: render.key(hub, view, key, call.actor)
     )
     return await responses.large_resource(call, value)
 
@@ -123,10 +120,9 @@ async def delete_all(call: Call) -> StreamResponse:
     hub = call.hub
     with hub.store.view() as view:
         owner = _owner(call, view, "admin")
-    revoked = await hub.store.revoke(keys.revoke_all, call.origin, owner, call.now)
+    await hub.store.revoke(keys.revoke_all, call.origin, owner, call.now)
     asking = call.actor.key
-    mine = next((key for key in revoked if asking and key.lookup == asking.lookup), None)
     with hub.store.view() as view:
-        shown = mine or asking
+        shown = asking and (effective_credentials.get_key(view, asking.lookup) or asking)
         value = render.key(hub, view, shown, call.actor) if shown else None
     return responses.resource(call, value)

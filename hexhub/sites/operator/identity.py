@@ -7,6 +7,7 @@ import uuid
 from aiohttp.web import StreamResponse
 
 from hexhub import __version__
+from hexhub.derived import table_scans
 from hexhub.domain.accounts import permissions, scopes, sessions, two_factor, users
 from hexhub.domain.auth import oauth_clients
 from hexhub.domain.lifecycle import accounts
@@ -151,7 +152,14 @@ def _texts(value: object, field: str) -> tuple[str, ...]:
 @routes.post("/clients/{client}/remove", allow=WRITE)
 async def remove_client(call: Call) -> StreamResponse:
     """Remove a client and revoke its sessions."""
-    ended = await call.hub.store.revoke(
-        oauth_clients.remove, operator_origin(call), call.path["client"], call.now
+    store, client = call.hub.store, call.path["client"]
+    found = await table_scans.read_in_thread(store, oauth_clients.sessions_of, client)
+    done = 0
+    while len(found) - done > sessions.BATCH_SIZE:
+        some = found[done : done + sessions.BATCH_SIZE]
+        await store.transact_in_thread(oauth_clients.terminate_sessions, some)
+        done += len(some)
+    ended = await store.transact_in_thread(
+        oauth_clients.remove, operator_origin(call), client, call.now, terminated=done
     )
     return json_response({"sessions": ended})

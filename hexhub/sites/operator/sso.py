@@ -20,7 +20,7 @@ from hexhub.sites.operator.pipeline import (
 )
 from hexhub.sites.operator.specs import Spec
 from hexhub.sites.shared import sso_status
-from hexhub.tasks.sso_group_roles import apply_to_all
+from hexhub.tasks.sso_group_roles import apply_removal, apply_to_all
 
 routes = Routes(operator_pipeline)
 
@@ -70,5 +70,5 @@ async def remove(call: Call) -> StreamResponse:
     rows = await store.transact(
         group_roles.remove, operator_origin(call), str(call.body.get("group", "")), given, call.now
     )
-    people = await apply_to_all(store, call.now)
+    people = await apply_removal(store, rows, call.now)
     return json_response({"removed": [_shown(row) for row in rows], "people": people})

@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from aiohttp.web import StreamResponse
 
 from hexhub.derived import table_scans
+from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.auth import keys
 from hexhub.errors import NotFound
 from hexhub.http.call import Call
@@ -64,7 +65,9 @@ async def list_keys(call: Call) -> StreamResponse:
     found = []
     async for some in table_scans.rows(store, Key, pause_s=0):
         with store.view() as view:
-            rows = [Row(key, view.get(KeyUse, key.lookup)) for key in some if not key.revoked(now)]
+            keys_now = (effective_credentials.key(view, key) for key in some)
+            live = (key for key in keys_now if not key.revoked(now))
+            rows = [Row(key, view.get(KeyUse, key.lookup)) for key in live]
         found += [row for row in rows if _matches(row, wanted, show, now)]
     found.sort(key=lambda row: (row.key.owner, row.key.name))
     part, pager = pipeline.paged(call, found)

@@ -24,7 +24,7 @@ from hexhub.sites.web.admin import pipeline
 from hexhub.sites.web.common import form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import form_text
 from hexhub.sites.web.common.formatting import pluralize
-from hexhub.tasks.sso_group_roles import apply_to_all
+from hexhub.tasks.sso_group_roles import apply_removal, apply_to_all
 
 routes = Routes(pipeline.administration)
 
@@ -142,8 +142,9 @@ async def remove_mapping(call: Call) -> StreamResponse:
     """Remove a group mapping and revoke the role from its members immediately."""
     store, given = call.hub.store, group_roles.parse(form_text(call, "right"))
     lockouts.check_group_removal(call, form_text(call, "group"), given[0])
-    await store.transact(group_roles.remove, call.origin, form_text(call, "group"), given, call.now)
-    await apply_to_all(store, call.now)
+    group = form_text(call, "group")
+    removed = await store.transact(group_roles.remove, call.origin, group, given, call.now)
+    await apply_removal(store, removed, call.now)
     return pages.redirect(ADDRESS)
 
 

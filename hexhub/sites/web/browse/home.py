@@ -6,9 +6,10 @@ import msgspec
 from aiohttp.web import Response, StreamResponse
 
 from hexhub.domain.accounts import users
+from hexhub.domain.auth import keys
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import PUBLIC, Key, Membership
+from hexhub.schema import PUBLIC, Membership
 from hexhub.search import PublishedRelease, Query
 from hexhub.sites.shared import visibility
 from hexhub.sites.web.common import pages, pending_approvals
@@ -33,10 +34,7 @@ async def show(call: Call) -> StreamResponse:
         user = call.actor.user
         done = user is not None and {
             "organization": next(view.find(Membership, "user", user.username), None) is not None,
-            "tools": any(
-                not key.revoked(call.now)
-                for key in view.find(Key, "owner", f"user:{user.username}")
-            ),
+            "tools": keys.has_live(view, f"user:{user.username}", call.now),
         }
     fetched = await cached_packages.newest(hub) if PUBLIC in repositories else []
     recent = _by_package(await hub.search.packages.recent(repositories, SCAN_LIMIT, today))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 from typing import TYPE_CHECKING
 
+from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.auth import keys
 from hexhub.domain.projects import projects
 from hexhub.errors import Invalid
@@ -50,7 +51,7 @@ def idempotent_secret(call: Call) -> tuple[str, Key | None]:
     digest = hashlib.sha256(repr((call.request.path, form)).encode("utf-8", "replace")).hexdigest()
     secret = hub.secret_hash(f"made {call.visitor} {digest}")[:32]
     with hub.store.view() as view:
-        key = view.get(Key, hub.secret_hash(secret)[:32])
+        key = effective_credentials.get_key(view, hub.secret_hash(secret)[:32])
     if key is not None and key.revoked(call.now):
         raise Invalid({"name": "the key created by this form was revoked; reload the page"})
     return secret, key

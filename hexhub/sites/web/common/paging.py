@@ -19,14 +19,19 @@ def paginate(call: Call, found: Sequence[T], link: str = "") -> tuple[Sequence[T
 
     `link` is the URL to append the page number to. It defaults to the request's URL.
     """
-    count = max(1, -(-len(found) // PER_PAGE))
+    rows, pager = page_of(call, len(found), link)
+    return found[rows], pager
+
+
+def page_of(call: Call, total: int, link: str = "") -> tuple[slice, dict[str, Any]]:
+    """Like `paginate`, but return the positions of the page's items among `total` items."""
+    count = max(1, -(-total // PER_PAGE))
     number = min(pages.page_number(call), count)
-    part = found[(number - 1) * PER_PAGE : number * PER_PAGE]
-    return part, {
+    return slice((number - 1) * PER_PAGE, number * PER_PAGE), {
         "number": number,
         "count": count,
         "link": link or base_url(call),
-        "total": len(found),
+        "total": total,
     }
 
 

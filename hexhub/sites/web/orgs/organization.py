@@ -6,11 +6,12 @@ Only members can view these pages. Changes require the `admin` role, which the d
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Any
 
 from aiohttp.web import Response, StreamResponse
 
+from cluster import View
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import invitations, organizations, pending_members, permissions
 from hexhub.domain.accounts.organization_keys import ADMINISTERS
@@ -19,7 +20,7 @@ from hexhub.domain.rules import policies
 from hexhub.errors import Forbidden, Invalid, NotFound
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import GroupRole, Key, KeyUse, Membership, Organization, Policy
+from hexhub.schema import GroupRole, KeyUse, Membership, Organization, Policy
 from hexhub.search import Query
 from hexhub.sites.web.common import api_key_forms, audit_log, form_errors, lockouts, pages
 from hexhub.sites.web.common.form_pipelines import (
@@ -28,7 +29,7 @@ from hexhub.sites.web.common.form_pipelines import (
     form_pipeline,
     form_text,
 )
-from hexhub.sites.web.common.paging import paginate
+from hexhub.sites.web.common.paging import page_of, paginate
 from hexhub.sites.web.orgs import organization_header, policy_form
 
 contested = Routes(form_pipeline)
@@ -129,8 +130,14 @@ async def _page(
     head = await organization_header.template_context(call, found)
     if chosen not in TABS or (chosen == "keys" and head["role"] != "admin"):
         chosen = "packages"
-    rows = await _rows(call, found, chosen)
-    part, pager = paginate(call, rows, f"/orgs/{found.name}?show={chosen}")
+    link = f"/orgs/{found.name}?show={chosen}"
+    part: Sequence[Any]
+    if chosen == "members":
+        rows, pager = page_of(call, head["counts"]["members"], link)
+        listed = await table_scans.collect_rows(hub.store, Membership, found.name, limit=rows.stop)
+        part = [(row.username, row.role) for row in listed[rows]]
+    else:
+        part, pager = paginate(call, await _rows(call, found, chosen), link)
     with hub.store.view() as view:
         by_groups = {
             who: row
@@ -176,14 +183,9 @@ async def _rows(call: Call, found: Organization, tab: str) -> Sequence[Any]:
     hub = call.hub
     if tab == "packages":
         return await hub.search.packages.find([found.name], Query(), "name", call.now.date())
-    if tab not in ("members", "keys"):
+    if tab != "keys":
         return ()
-    listed = await table_scans.collect_rows(hub.store, Membership, found.name)
-    members = {row.username: row.role for row in listed}
-    if tab == "members":
-        return list(members.items())
-    held = await table_scans.collect_rows(hub.store, Key, f"org:{found.name}", index="owner")
-    return _keys([key for key in held if not key.revoked(call.now)], members)
+    return await table_scans.read_in_thread(hub.store, _keys, found.name, call.now)
 
 
 def _form(call: Call, found: Organization, known: list[Policy]) -> policy_form.Form:
@@ -194,16 +196,16 @@ def _form(call: Call, found: Organization, known: list[Policy]) -> policy_form.F
     )
 
 
-def _keys(held: Sequence[Key], members: Mapping[str, str]) -> list[dict[str, Any]]:
+def _keys(view: View, organization: str, now: datetime) -> list[dict[str, Any]]:
     """List keys with their creators. Keys created by former members come first, for review."""
     rows: list[dict[str, Any]] = []
-    for key in held:
+    for key in keys.live(view, f"org:{organization}", now):
         kind, _, maker = (key.made_by or "").partition(":")
         rows.append(
             {
                 "key": key,
                 "maker": maker or kind,
-                "left": kind == "user" and maker not in members,
+                "left": kind == "user" and view.get(Membership, organization, maker) is None,
                 "administers": any(each.domain == ADMINISTERS for each in key.permissions),
             }
         )

@@ -6,8 +6,9 @@ from typing import Any
 
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import organizations
+from hexhub.domain.auth import keys
 from hexhub.http.call import Call
-from hexhub.schema import Key, Membership, Organization, Policy, Quota, StagedRelease
+from hexhub.schema import Membership, Organization, Policy, Quota, StagedRelease
 
 
 async def template_context(call: Call, found: Organization) -> dict[str, Any]:
@@ -18,7 +19,7 @@ async def template_context(call: Call, found: Organization) -> dict[str, Any]:
     await hub.search.packages.refresh(call.now.date())
     packages, _, _ = hub.search.packages.totals([found.name])
     held = (
-        await table_scans.collect_rows(hub.store, Key, f"org:{found.name}", index="owner")
+        await table_scans.read_in_thread(hub.store, keys.live, f"org:{found.name}", call.now)
         if role == "admin"
         else []
     )
@@ -31,7 +32,7 @@ async def template_context(call: Call, found: Organization) -> dict[str, Any]:
             "counts": {
                 "packages": packages,
                 "members": view.count(Membership, found.name),
-                "keys": sum(not key.revoked(call.now) for key in held),
+                "keys": len(held),
                 "policies": view.count(Policy, found.name),
             },
         }

@@ -47,7 +47,7 @@ def _landing(call: Call, username: str) -> str:
     """Return the default page after sign-in: setup for new users, or else the dashboard."""
     with call.hub.store.view() as view:
         is_new = call.now - users.find(view, username).created_at < NEW_FOR
-        has_key = bool(keys.live(view, f"user:{username}", call.now))
+        has_key = keys.has_live(view, f"user:{username}", call.now)
     return "/setup" if is_new and not has_key else HOME
 
 
@@ -190,7 +190,7 @@ async def start_session(
         if users.find(tx, username).disabled:
             raise NotFound("This sign-in attempt has expired. Sign in again.")
         if call.session is not None:
-            sessions.terminate(tx, call.session, call.now)
+            sessions.terminate(tx, call.session)
         sessions.create(tx, call.origin, session, call.now)
 
     await call.hub.store.transact(begin)

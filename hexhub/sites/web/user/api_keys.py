@@ -12,7 +12,7 @@ from hexhub.domain.auth import keys, oauth_clients, tokens
 from hexhub.errors import Errors, Invalid
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import Key, KeyUse, Membership, Token
+from hexhub.schema import KeyUse, Membership, Token
 from hexhub.sites.web.common import api_key_forms, pages
 from hexhub.sites.web.common.form_pipelines import (
     RECENTLY_AUTHENTICATED,
@@ -40,16 +40,16 @@ async def _page(
 ) -> StreamResponse:
     store, user = call.hub.store, require_session(call)[0]
     owner = f"user:{user.username}"
-    found = await table_scans.collect_rows(store, Key, owner, index="owner")
-    live = [key for key in found if not key.revoked(call.now)]
+    live = await table_scans.read_in_thread(store, keys.live, owner, call.now)
     uses = await time_slices.read(store, live, lambda view, key: view.get(KeyUse, key.lookup))
     both, pager = paginate(call, list(zip(live, uses, strict=True)), "/dashboard/keys?")
     held = await table_scans.collect_rows(store, Token, owner, index="owner")
     memberships = await table_scans.collect_rows(store, Membership, user.username, index="user")
+    valid = await table_scans.read_in_thread(store, tokens.live_of_keys, held, call.now)
     with store.view() as view:
         exchanged = [
             {"token": token, "key": key, "client": oauth_clients.get_client(view, token.client)}
-            for token, key in tokens.live_of_keys(view, held, call.now)
+            for token, key in valid
         ]
     return await pages.long_page(
         "user/dashboard_keys.html",
