@@ -89,6 +89,7 @@ from hexhub.storage.peers import PeerStorage
 from hexhub.storage.replica_bucket import ReplicaBucketStorage
 from hexhub.storage.spool import Spool
 from hexhub.storage.unpacked import PackCache
+from hexhub.tasks import pending_revocations
 from hexhub.tasks.clock_skew import ClockSkew
 from hexhub.tasks.garbage_collection import GarbageCollector
 from hexhub.tasks.jobs import Jobs
@@ -167,6 +168,9 @@ async def open_hub(
         discovery = peers.discovery if linked else None
         tables = await _open_tables(stack, config, root, discovery, wait or wait_until_formed)
         node, store, key = tables.node, tables.store, tables.key
+        store.before_revocation_wait = lambda: pending_revocations.rewrite_for_older_members(
+            store, now
+        )
         topics = TopicCounters(store)
         own = HostedRegistry(store, key)
         stack.callback(own.close)

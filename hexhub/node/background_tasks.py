@@ -19,6 +19,7 @@ from hexhub.tasks import (
     expiring_keys,
     key_backfill,
     missing_administrators,
+    pending_revocations,
     retention,
     sso_group_roles,
     sso_rechecks,
@@ -47,6 +48,7 @@ def configured(hub: Hub, config: Config) -> Iterator[Task]:
         cluster_id=lambda: hub.node.status().cluster,
     ).task()
     yield expired_rows.task(store, now)
+    yield pending_revocations.task(hub.node, now)
     yield expiring_keys.task(store, now)
     yield retention.task(hub.jobs.operations, now)
     yield hub.jobs.operations.task(hub.node)

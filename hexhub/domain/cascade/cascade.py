@@ -39,9 +39,12 @@ PackageEvent = Literal["revert_public", "revert_private", "remove", "move"]
 _LEFT_BY_OLD_REVERTS = (PublishingRules, Retention, StagedRelease, ExpiredRelease)
 
 
-def delete(tx: Transaction, row: Record, now: datetime) -> None:
-    """Delete a row and apply the declared action to each of its children."""
-    for link, child in _child_rows(tx, row):
+def delete(tx: Transaction, row: Record, now: datetime, *, keep: tuple[type, ...] = ()) -> None:
+    """Delete a row and apply the declared action to each of its children.
+
+    The caller is responsible for the children in the tables `keep`.
+    """
+    for link, child in _child_rows(tx, row, keep):
         _apply(tx, link.delete, child, Context(now))
     tx.delete(row)
 
@@ -55,8 +58,12 @@ def delete_children(tx: Transaction, parent: Record, now: datetime, budget: Budg
     return count
 
 
-def _child_rows(view: View, row: Record) -> Iterator[tuple[ChildOf, Record]]:
+def _child_rows(
+    view: View, row: Record, keep: tuple[type, ...] = ()
+) -> Iterator[tuple[ChildOf, Record]]:
     for table, link in _children(type(row)):
+        if table in keep:
+            continue
         values = (link.prefix + part for part in _key(row))
         for child in _select(view, table, dict(zip(link.fields, values, strict=True))):
             yield link, child

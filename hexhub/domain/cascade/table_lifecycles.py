@@ -189,6 +189,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     # Credentials
     s.Key: (OWNED_BY_USER, ChildOf(s.Organization, ("owner",), prefix="org:")),
     s.KeyUse: (ChildOf(s.Key, ("lookup",)),),
+    s.Revocations: (Standalone("deleted by a background task after its owner is deleted"),),
     s.Session: (OWNED_BY_USER,),
     s.SessionUse: (ChildOf(s.Session, ("session",)),),
     s.Token: (OWNED_BY_USER, ChildOf(s.Organization, ("owner",), prefix="org:")),

@@ -106,7 +106,7 @@ def record(
         user=origin.actor.user.username if origin.actor.user else user,
         organization=organization or origin.actor.organization,
         package=subject(package) if package else None,
-        key=origin.credential or _credential(origin.actor),
+        key=origin.credential or credential_name(origin.actor),
         ip=origin.ip,
         user_agent=origin.user_agent[:USER_AGENT_LENGTH_MAX],
     )
@@ -115,7 +115,7 @@ def record(
     return row
 
 
-def _credential(actor: Actor) -> str | None:
+def credential_name(actor: Actor) -> str | None:
     """The credential: the name of a key, or the client of an access token."""
     if actor.key is not None:
         return actor.key.name
