@@ -98,16 +98,22 @@ async def _backfill(store: Store, state: State, table: Table[Any]) -> None:
     depends only on its own rows. The index is complete when a whole pass finds nothing to add.
     """
     for _ in range(ATTEMPTS_MAX):
-        start, complete = table.prefix, True
-        while commit := await asyncio.to_thread(_next_backfill, state, table, start):
-            await store.propose(commit, asyncio.get_running_loop().time() + DEADLINE_SECONDS)
-            start, complete = commit.writes[-1].key + b"\x00", False
+        start, limit, complete = table.prefix, BACKFILL_BYTES_MAX, True
+        while commit := await asyncio.to_thread(_next_backfill, state, table, start, limit):
+            complete = False
+            deadline = asyncio.get_running_loop().time() + DEADLINE_SECONDS
+            if await store.propose(commit, deadline) is Outcome.COMMITTED or not commit.writes[1:]:
+                start, limit = commit.writes[-1].key + b"\x00", min(2 * limit, BACKFILL_BYTES_MAX)
+            else:  # a smaller commit is less likely to include a row that is being written
+                limit //= 2
         if complete:
             return
     raise Conflict(f"concurrent writes interrupted the indexing of the table {table.name}")
 
 
-def _next_backfill(state: State, table: Table[Any], start: bytes) -> log_entries.Commit | None:
+def _next_backfill(
+    state: State, table: Table[Any], start: bytes, limit: int
+) -> log_entries.Commit | None:
     """The commit that indexes the next rows from `start` that lack an index row, if any."""
     points, writes, size = [], [], 0
     rows = state.read()
@@ -120,7 +126,7 @@ def _next_backfill(state: State, table: Table[Any], start: bytes) -> log_entries
             points.append(log_entries.Point(key, state_machine.changed_at(row)))
             writes.append(log_entries.Write(key, value, index_keys))
             size += 2 * len(key) + len(value) + sum(map(len, index_keys))
-            if size >= BACKFILL_BYTES_MAX:
+            if size >= limit:
                 break
     finally:
         rows.leave()

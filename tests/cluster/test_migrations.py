@@ -190,6 +190,30 @@ async def test_a_new_index_rewrites_only_the_rows_that_it_lists(open_node: OpenN
         assert view.revision(Sparse, omitted.name) < view.revision(Sparse, listed.name)
 
 
+async def test_an_index_is_added_while_its_table_is_written(open_node, monkeypatch):
+    indexed = Schema(number=2)
+
+    @indexed.table("people", key=("name",), indexes={"mail": ("mail",)})
+    class Indexed(PersonWas, kw_only=True):
+        pass
+
+    await old_rows(open_node, 3000)
+    propose, writes = store.Store.propose, []
+
+    async def write_first(self, word, deadline):
+        """Change another row before each step, which conflicts with many of the batches."""
+        writes.append(Indexed(name=f"P{len(writes) * 97 % 2998:05}", mail="changed"))
+        await self.transact(put, writes[-1])
+        return await propose(self, word, deadline)
+
+    monkeypatch.setattr(store.Store, "propose", write_first)
+    node = await open_node(indexed)
+    with node.store.view() as view:
+        assert view.schema_number == 2
+        assert set(view.find(Indexed, "mail", "changed")) == set(writes)
+        assert len(list(view.find(Indexed, "mail"))) == 3000
+
+
 async def test_a_plan_says_what_the_next_start_would_do(
     open_node: OpenNode, tmp_path: Path
 ) -> None:
