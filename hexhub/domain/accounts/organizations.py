@@ -221,8 +221,8 @@ def remove_member(
         user = users.find_public(tx, who)
     except NotFound:
         return offboarding.Report()
-    member, by_group = (tx.get(row, name, user.username) for row in (Membership, GroupRole))
-    if member is not None and by_group is not None:
+    member = tx.get(Membership, name, user.username)
+    if member is not None and tx.get(GroupRole, name, user.username) is not None:
         _remove_manual_role(tx, origin, organization, user, member, now)
         return offboarding.Report()
     if (former := tx.get(FormerMember, name, user.username)) is not None:

@@ -36,6 +36,8 @@ class Credential:
     source: Credential | None = None
     """The credential that was exchanged for this token."""
     revoked: bool = False
+    left: bool = False
+    """Whether this token's owner has left the organization since it was issued."""
     admin: str | None = None
     """`admin` or `admin:read`, for a key that has only this permission."""
 
@@ -93,6 +95,7 @@ class Model:
         self.roles = dict(roles)
         self.blocked_by = {user: set() for user in roles}
         self.packages = {(r, name): Package(r, name) for r in (ORG, PUBLIC) for name in names}
+        self.credentials = []
         self.invitations, self.in_file = [], set()
         self.approvals, self.hub_admins = 0, {"root"}
         self.password_links, self.scim_token_creator = [], None
@@ -117,7 +120,8 @@ class Model:
 
     def allows(self, credential, action, package=None):
         if credential.source is not None:
-            return self.allows(credential.source, action, package)
+            lost = credential.revoked or (credential.left and action == "fetch")
+            return not lost and self.allows(credential.source, action, package)
         if credential.publisher is not None:
             return self._allows_job(credential.publisher, action, package)
         owner, narrow = credential.owner, credential.only_package
@@ -154,6 +158,15 @@ class Model:
         self.blocked_by[user].add(reason)
         self._cancel_pending(user, self.packages.values())
         self.cancel_password_links(user)
+        self.sign_out(user)
+
+    def sign_out(self, user):
+        for credential in self.credentials:
+            credential.revoked |= credential.source is not None and credential.owner == user
+
+    def revoke_keys(self, owner):
+        for credential in self.credentials:
+            credential.revoked |= credential.owner == owner
 
     def cancel_password_links(self, issuer):
         for link in self.password_links:
@@ -169,6 +182,9 @@ class Model:
 
     def remove_member(self, user):
         self.roles[user] = None
+        for credential in (each for each in self.credentials if each.owner == user):
+            credential.left = True
+            credential.revoked |= bool(credential.only_package and credential.only_package.private)
         private = [package for package in self.packages.values() if package.private]
         self._cancel_pending(user, private)
         for package in private:

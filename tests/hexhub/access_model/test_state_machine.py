@@ -9,6 +9,7 @@ from collections import Counter
 from contextlib import AsyncExitStack
 from itertools import count
 from random import Random
+from unittest import mock
 
 import pytest
 from hypothesis import HealthCheck, Phase, note, seed, settings, strategies as st
@@ -21,7 +22,14 @@ from hypothesis.stateful import (
 )
 
 from hexhub import schema
-from hexhub.domain.accounts import invitations, organizations, suspension, users as user_accounts
+from hexhub.domain.accounts import (
+    bulk_revocation,
+    invitations,
+    organizations,
+    sessions,
+    suspension,
+    users as user_accounts,
+)
 from hexhub.domain.auth import keys
 from hexhub.domain.catalog import publishing_rules
 from hexhub.domain.core import scim_token
@@ -31,6 +39,7 @@ from hexhub.domain.lifecycle import access_review, accounts, package_moves, remo
 from hexhub.domain.sso import group_roles, identities, scim
 from hexhub.domain.trusted_publishing import issuers, publishers
 from hexhub.errors import HubError
+from hexhub.tasks import pending_revocations
 from tests.hexhub import hubs, packages
 from tests.hexhub.access_model.model import (
     ORG,
@@ -82,16 +91,27 @@ class AccessControl(RuleBasedStateMachine):
         self.model = Model(ROLES | {"root": "admin", IN_GROUP: None}, NAMES)
         self.packages = list(self.model.packages.values())
         self.admin_keys = []
-        self.credentials, self.logins, self.otp, self.serial = [], {}, {}, count()
+        self.credentials, self.logins, self.otp, self.serial = (
+            self.model.credentials,
+            {},
+            {},
+            count(),
+        )
 
     def teardown(self):
         self.wait(self.stack.aclose())
         self.wait(self.loop.shutdown_default_executor())
         self.loop.close()
 
-    @initialize(approvals=st.sampled_from((1, 0, 2)), trusted_only=st.booleans())
-    def start(self, approvals, trusted_only):
+    @initialize(
+        approvals=st.sampled_from((1, 0, 2)),
+        trusted_only=st.booleans(),
+        busy=st.sampled_from((True, False)),
+    )
+    def start(self, approvals, trusted_only, busy):
         """Start with one credential of each kind, so that short runs reach their combinations."""
+        if busy:  # revocations stay pending until `rewrite_credentials`
+            self.stack.enter_context(mock.patch.object(bulk_revocation, "IMMEDIATE_ROWS_MAX", 0))
         self.hub = self.wait(self.stack.enter_async_context(hubs.running(self.folder)))
         self.ci = Job(self.hub, self.wait(self.stack.enter_async_context(issuing())))
         assert self.operate(issuers.add, "ci", self.ci.issuer.url, "github")
@@ -104,6 +124,7 @@ class AccessControl(RuleBasedStateMachine):
         assert self._create_key(ann, "ann", acorn)
         assert self._create_key(bob, ORG, None)
         assert self._exchange_key(self.credentials[-1])
+        assert self._exchange_key(bob, "repository:acme")
         assert self._invite(bob, "admin")
         assert self._toggle_hub_admin("ann")
         assert self._issue_password_link(self.admin_keys[0])
@@ -140,10 +161,13 @@ class AccessControl(RuleBasedStateMachine):
         self.wait(self.hub.hub.store.transact(scim.put_group, group, now))
         self.wait(self.root.publish(packages.package("payroll"), repository=ORG))
         for user in self.model.roles:
-            secret = self.wait(self.hub.key(user, "api", "repositories")).authorization
-            self.logins[user] = Credential(user, secret, frozenset({user}), user)
+            self._create_login(user)
             self.otp[user] = self.wait(second_factor(self.hub, user))
-        self.credentials += self.logins.values()
+
+    def _create_login(self, user):
+        secret = self.wait(self.hub.key(user, "api", "repositories")).authorization
+        self.logins[user] = Credential(user, secret, frozenset({user}), user)
+        self.credentials.append(self.logins[user])
 
     # Driving the hub
 
@@ -289,6 +313,40 @@ class AccessControl(RuleBasedStateMachine):
         elif done := self.operate(suspension.suspend, user):
             self.model.block(user, "administrator")
         return done
+
+    @operation
+    def sign_out(self, random):
+        user = random.choice(list(ROLES))
+        if random.random() < 0.5:
+            done = self.operate(sessions.sign_out, user)
+        else:
+            done = self.operate(user_accounts.set_password, user, f"hash{next(self.serial)}")
+        if done:
+            self.model.sign_out(user)
+        return done
+
+    @operation
+    def disable_or_revoke_all_keys(self, random):
+        user = random.choice([user for user in ROLES if self.model.is_active(user)] or [None])
+        if user is None:
+            return False
+        if random.random() < 0.5:
+            assert self.operate(keys.revoke_all, f"user:{user}")
+        else:
+            assert self.operate(user_accounts.disable, user)
+            self.model.block(user, "administrator")
+            assert self.operate(user_accounts.enable, user)
+            self.model.blocked_by[user].clear()
+        self.model.revoke_keys(user)
+        for key in self.admin_keys:
+            key.revoked |= key.owner == user
+        self._create_login(user)
+        return True
+
+    @operation
+    def rewrite_credentials(self, random):
+        self.wait(pending_revocations.rewrite_all(self.hub.hub.store, self.hub.hub.now))
+        return True
 
     @operation
     def remove_user(self, random):
@@ -608,7 +666,12 @@ class AccessControl(RuleBasedStateMachine):
     @invariant()
     def no_row_is_orphaned(self):
         with self.hub.hub.store.view() as view:
-            assert orphans(view) == []
+            pending = {row.owner for row in view.scan(schema.Revocations) if row.pending}
+            assert [
+                row
+                for row in orphans(view)
+                if not (isinstance(row, schema.Key | schema.Token) and row.owner in pending)
+            ] == []
 
 
 def explore(tmp_path, examples, steps):

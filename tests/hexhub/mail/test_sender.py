@@ -12,7 +12,7 @@ import msgspec
 import pytest
 
 from hexhub.domain.accounts import users
-from hexhub.domain.core import mail_queue
+from hexhub.domain.core import mail_queue, validation
 from hexhub.schema import Mail
 from hexhub.task_runner import TaskRunner
 from tests.hexhub import hubs
@@ -134,8 +134,28 @@ async def test_a_recipient_who_is_refused_for_good_is_given_up(
     assert reply[:3] in mail.error
 
 
+MALFORMED = (
+    "a,b@example.org\r\nBcc: olaf@example.org",
+    *("typo@example..org", "typo@example.org.", "typo@.example.org", "ty..po@example.org"),
+    *("typo@example.org,", "<typo@example.org>", "typo@[example.org", "(typo@example.org"),
+)
+
+
+@pytest.mark.parametrize("address", MALFORMED)
+def test_malformed_address_is_rejected(address: str) -> None:
+    assert validation.address(address) is not None
+
+
+@pytest.mark.parametrize(
+    "address", ["o'neil+ci@mail.example.org", "jörg@bücher.de", '"a,b"@example.org', "a@[10.0.0.1]"]
+)
+def test_unusual_address_is_accepted(address: str) -> None:
+    assert validation.address(address) is None
+
+
 async def test_one_bad_address_does_not_keep_others_waiting(hub: TestHub, mailbox: Mailbox) -> None:
-    await queue(hub, "a,b@example.org\r\nBcc: olaf@example.org")
+    for address in MALFORMED:
+        await queue(hub, address)
     await queue(hub, "mara@example.org")
 
     assert await hub.hub.sender.send_due() == 1

@@ -13,6 +13,7 @@ import pytest_asyncio
 
 from cluster import Transaction
 from hexhub.domain.accounts import organization_keys
+from hexhub.domain.auth import keys
 from hexhub.node import startup_message
 from hexhub.schema import AuditRecord, Key, Mail
 from hexhub.tasks import key_backfill
@@ -173,7 +174,7 @@ async def test_keys_of_the_first_release_get_their_makers_and_lose_the_administr
     assert [key.name for key in less] == ["my chief"]
     assert await key_backfill.backfill_history(hub.hub.store, now) == [], "once"
     with hub.hub.store.view() as view:
-        makers = {key.name: key.made_by for key in organization_keys.live(view, "forest", now())}
+        makers = {key.name: key.made_by for key in keys.live(view, "org:forest", now())}
         limited = next(iter(view.find(AuditRecord, "organization", "forest", reverse=True)))
     assert makers == {
         "by chief": "user:mara",
