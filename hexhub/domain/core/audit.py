@@ -25,7 +25,7 @@ from hexhub.domain.core import events, numbering
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.budget import Budget
 from hexhub.errors import Malformed
-from hexhub.schema import PUBLIC, AuditRecord, Organization, Package
+from hexhub.schema import PUBLIC, AuditRecord, Author, Organization, Package, User
 
 BATCH_MAX = 200
 PER_PAGE = 100
@@ -72,6 +72,24 @@ class Origin:
         key = self.actor.key
         return (key.made_by if key else next(iter(self.actor.creators), None)) or self.by
 
+    def to_author(self) -> Author:
+        """Return the part to store for the audit records of later batches."""
+        return Author(
+            user=self.actor.user.username if self.actor.user else None,
+            organization=self.actor.organization,
+            operator=self.operator,
+            credential=self.credential or _credential(self.actor),
+            ip=self.ip,
+            user_agent=self.user_agent[:USER_AGENT_LENGTH_MAX],
+        )
+
+    @classmethod
+    def from_author(cls, author: Author, now: datetime) -> Origin:
+        """Return an origin for audit records only. Its user has no permissions or may be deleted."""
+        user = User(username=author.user, created_at=now, updated_at=now) if author.user else None
+        actor = Actor(user=user, organization=author.organization)
+        return cls(actor, author.ip, author.user_agent, author.operator, author.credential)
+
 
 OPERATOR = Origin(operator=True)
 
@@ -106,7 +124,7 @@ def record(
         user=origin.actor.user.username if origin.actor.user else user,
         organization=organization or origin.actor.organization,
         package=subject(package) if package else None,
-        key=origin.credential or credential_name(origin.actor),
+        key=origin.credential or _credential(origin.actor),
         ip=origin.ip,
         user_agent=origin.user_agent[:USER_AGENT_LENGTH_MAX],
     )
@@ -115,7 +133,7 @@ def record(
     return row
 
 
-def credential_name(actor: Actor) -> str | None:
+def _credential(actor: Actor) -> str | None:
     """The credential: the name of a key, or the client of an access token."""
     if actor.key is not None:
         return actor.key.name

@@ -17,13 +17,12 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster import Transaction, View
-from hexhub.domain.core import audit, cluster_version
-from hexhub.domain.core.actors import Actor
+from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.budget import Budget
 from hexhub.domain.operations import jobs, locks
 from hexhub.errors import MemberTooOld
-from hexhub.schema import Author, Job, OperationLock, PendingOperation, User
+from hexhub.schema import Job, OperationLock, PendingOperation
 
 PROGRESS_INTERVAL = timedelta(seconds=0.5)
 """Starting any job reads all jobs, and would keep conflicting with more frequent updates."""
@@ -134,7 +133,7 @@ def start(tx: Transaction, origin: Origin, operation: Operation, now: datetime) 
             id=next(id for id in ids if tx.get(Job, id) is None),
             kind=operation.kind,
             state=b"",
-            author=_author(origin),
+            author=origin.to_author(),
             done=batch.done,
             total=total,
             started_at=now,
@@ -162,7 +161,7 @@ def run_batch(
     job = tx.get(Job, id)
     if job and job.stop and row.outcome != "stopped" and (ending := operation.abort()):
         return _save(tx, replace(row, outcome="stopped", error=STOPPED), operation, ending, node)
-    batch = Batch(tx, _origin(row.author, now), row.updated_at, cache)
+    batch = Batch(tx, Origin.from_author(row.author, now), row.updated_at, cache)
     following = operation.advance(tx, batch)
     return _save(tx, replace(row, done=row.done + batch.done), operation, following, node)
 
@@ -253,28 +252,8 @@ def _new_job(row: PendingOperation, operation: Operation) -> Job:
         kind=row.kind,
         about=operation.about[: jobs.ABOUT_LENGTH_MAX],
         node="",
-        by=_origin(row.author, row.started_at).by,
+        by=Origin.from_author(row.author, row.started_at).by,
         unit=operation.unit,
         started_at=row.started_at,
         seen_at=row.started_at,
     )
-
-
-def _author(origin: Origin) -> Author:
-    actor = origin.actor
-    token = f"oauth:{actor.token.client}" if actor.token else None
-    return Author(
-        user=actor.user.username if actor.user else None,
-        organization=actor.organization,
-        operator=origin.operator,
-        credential=origin.credential or (actor.key.name if actor.key else token),
-        ip=origin.ip,
-        user_agent=origin.user_agent[: audit.USER_AGENT_LENGTH_MAX],
-    )
-
-
-def _origin(author: Author, now: datetime) -> Origin:
-    """An origin for audit records only: the first batch has checked the permissions."""
-    user = User(username=author.user, created_at=now, updated_at=now) if author.user else None
-    actor = Actor(user=user, organization=author.organization)
-    return Origin(actor, author.ip, author.user_agent, author.operator, author.credential)
