@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 
 from cluster import Record
 from hexhub.schema.base import Value, schema
+from hexhub.schema.jobs import Author
 
 
 class Permission(Value, kw_only=True):
@@ -98,17 +99,6 @@ class Key(Record, kw_only=True):
         return moment.astimezone(UTC).isoformat(timespec="microseconds")
 
 
-class RevocationOrigin(Value, kw_only=True):
-    """The author of a revocation, for the audit records of the keys that it revokes."""
-
-    user: str | None = None
-    organization: str | None = None
-    operator: bool = False
-    credential: str | None = None
-    ip: str = ""
-    user_agent: str = ""
-
-
 class Revocation(Value, kw_only=True):
     """A change to all credentials with a lower generation.
 
@@ -119,7 +109,8 @@ class Revocation(Value, kw_only=True):
     kind: str
     resource: str = ""
     at: datetime
-    origin: RevocationOrigin | None = None
+    author: Author | None = None
+    """If set, each revoked key gets an audit record."""
 
 
 @schema.table("revocations", key=("owner",))

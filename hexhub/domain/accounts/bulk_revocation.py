@@ -17,22 +17,21 @@ from cluster import Transaction, View
 from hexhub.domain.accounts import effective_credentials as effective
 from hexhub.domain.accounts.effective_credentials import ACCOUNT, ORGANIZATION, TOKENS
 from hexhub.domain.core import audit, audit_params
-from hexhub.domain.core.actors import Actor
 from hexhub.domain.core.audit import Origin
+from hexhub.domain.core.budget import Budget
 from hexhub.schema import (
     Key,
     KeyUse,
     Organization,
     Revocation,
-    RevocationOrigin,
     Revocations,
     Token,
     User,
 )
 
 IMMEDIATE_ROWS_MAX = 50
-BATCH_BYTES = 128 * 1024
-"""No further row is rewritten in a transaction of this size, which includes the caller's changes."""
+IMMEDIATE_SIZE_MAX = 128 * 1024
+"""A larger transaction, such as one that removes many members, defers every rewrite."""
 
 Credential: TypeAlias = Key | Token
 
@@ -57,7 +56,7 @@ def revoke(
         kind=kind,
         resource=resource,
         at=now,
-        origin=_store_origin(origin) if origin else None,
+        author=origin.to_author() if origin else None,
     )
     # The new revocation covers all credentials that an earlier one of its kind covers.
     pending = (*(old for old in row.pending if _effect(old) != _effect(new)), new)
@@ -67,7 +66,7 @@ def revoke(
 
 
 def _effect(revocation: Revocation) -> tuple[str, str, bool]:
-    return revocation.kind, revocation.resource, revocation.origin is not None
+    return revocation.kind, revocation.resource, revocation.author is not None
 
 
 def _rewrite_few(tx: Transaction, owner: str, revocation: Revocation, now: datetime) -> bool:
@@ -77,7 +76,7 @@ def _rewrite_few(tx: Transaction, owner: str, revocation: Revocation, now: datet
     if len(rows) > IMMEDIATE_ROWS_MAX:
         return False
     for row in rows:
-        if tx.size >= BATCH_BYTES:
+        if tx.size >= IMMEDIATE_SIZE_MAX:
             return False
         _rewrite(tx, row, [revocation], now)
     return True
@@ -103,13 +102,13 @@ def outdated_rows(view: View, table: type[Credential], owner: str) -> list[Crede
 
 def rewrite_batch(tx: Transaction, rows: Sequence[Credential], now: datetime) -> int:
     """Rewrite the first of these rows, up to the size limit. Returns how many are done."""
-    for done, row in enumerate(rows):
-        if tx.size >= BATCH_BYTES:
-            return done
+    done = 0
+    for row in Budget(tx).take(rows):
+        done += 1
         stored = tx.get(Key, row.lookup) if isinstance(row, Key) else tx.get(Token, row.jti)
         if stored is not None:
             _rewrite(tx, stored, effective.pending(tx, stored.owner), now)
-    return len(rows)
+    return done
 
 
 def complete(tx: Transaction, owner: str, generation: int) -> None:
@@ -151,11 +150,11 @@ def _rewrite(
         if row == before:
             continue
         tx.put(row)
-        if each.origin and isinstance(row, Key) and row.revoked(each.at):
+        if each.author and isinstance(row, Key) and row.revoked(each.at):
             kind, _, name = row.owner.partition(":")
             audit.record(
                 tx,
-                _load_origin(each.origin, now),
+                Origin.from_author(each.author, now),
                 "key.remove",
                 audit_params.key(row),
                 now,
@@ -165,21 +164,3 @@ def _rewrite(
         tx.delete(row)
         if isinstance(row, Key):
             tx.delete(KeyUse(lookup=row.lookup, used_at=now, ip="", user_agent=""))
-
-
-def _store_origin(origin: Origin) -> RevocationOrigin:
-    return RevocationOrigin(
-        user=origin.actor.user.username if origin.actor.user else None,
-        organization=origin.actor.organization,
-        operator=origin.operator,
-        credential=origin.credential or audit.credential_name(origin.actor),
-        ip=origin.ip,
-        user_agent=origin.user_agent[: audit.USER_AGENT_LENGTH_MAX],
-    )
-
-
-def _load_origin(stored: RevocationOrigin, now: datetime) -> Origin:
-    """An audit record needs only the name of the user, who may be deleted by now."""
-    user = User(username=stored.user, created_at=now, updated_at=now) if stored.user else None
-    actor = Actor(user=user, organization=stored.organization)
-    return Origin(actor, stored.ip, stored.user_agent, stored.operator, stored.credential)

@@ -22,6 +22,7 @@ from hexhub.domain.accounts import (
 from hexhub.domain.accounts.memberships import HUB, ROLES
 from hexhub.domain.core import audit, audit_params, scim_token, validation
 from hexhub.domain.core.audit import OPERATOR, Origin
+from hexhub.domain.core.budget import Budget
 from hexhub.domain.sso import removed_groups
 from hexhub.errors import Invalid, NotFound
 from hexhub.formats.control_characters import has_controls
@@ -34,8 +35,6 @@ GROUP_SIZE_MAX = 255
 GROUPS_MAX = 2_000
 """The maximum number of groups per user and source."""
 MAPPINGS_MAX = 1_000
-BATCH_BYTES = 128 * 1024
-"""A transaction of this size takes no further user."""
 KEYS_KEPT_FOR = timedelta(days=7)
 """The grace period in which a user's keys work again if a group-based membership returns."""
 
@@ -268,14 +267,13 @@ def sync_roles(
 
 def sync_users(tx: Transaction, usernames: Sequence[str], now: datetime) -> tuple[int, int]:
     """Call `sync_roles` for one batch of these users. Returns how many are done, and changed."""
-    changed, given_by = 0, mappings_by_group(tx)
-    for done, username in enumerate(usernames):
-        if done and tx.size >= BATCH_BYTES:
-            return done, changed
+    done, changed, given_by = 0, 0, mappings_by_group(tx)
+    for username in Budget(tx).take(usernames):
+        done += 1
         before = _current_roles(tx, username)
         sync_roles(tx, username, now, given_by)
         changed += before != _current_roles(tx, username)
-    return len(usernames), changed
+    return done, changed
 
 
 def holders(view: View, removed: Iterable[GroupMapping]) -> list[str]:
@@ -292,13 +290,12 @@ def holders(view: View, removed: Iterable[GroupMapping]) -> list[str]:
 def purge_former_members(tx: Transaction, now: datetime, batch_size: int = 100) -> int:
     """Revoke the access of one batch of former members whose grace period has expired."""
     late = (row for row in tx.scan(FormerMember) if row.ended_at <= now - KEYS_KEPT_FOR)
-    rows = list(islice(late, batch_size))
-    for done, row in enumerate(rows):
-        if tx.size >= BATCH_BYTES:
-            return done
+    done = 0
+    for row in Budget(tx).take(list(islice(late, batch_size))):
+        done += 1
         tx.delete(row)
         organizations.revoke_access(tx, OPERATOR, row.username, row.organization, now)
-    return len(rows)
+    return done
 
 
 def _names(groups: Iterable[str]) -> tuple[str, ...]:
