@@ -13,6 +13,7 @@ import pytest
 from tests.end_to_end.rebar3 import Rebar3Project, Repository, require_rebar3
 from tests.end_to_end.test_mirror import mirroring
 from tests.support import members
+from tests.support.locks import mix_lock
 from tests.support.members import Members
 from tests.support.node import RunningNode
 from tests.support.packages import rebar3_project, tarball
@@ -72,6 +73,24 @@ def test_nodes_that_miss_the_same_file_at_once_ask_the_upstream_once(
     after = _asked(upstream)
     for route in ("/packages/{name}", "/tarballs/{file}"):
         assert after.get(route, 0) - before.get(route, 0) == len(NAMES)
+
+
+def test_an_upstream_removal_fails_the_gate_on_every_node(
+    upstream: RunningNode, nodes: Members
+) -> None:
+    key = upstream.create_key("author", "api", name="removal")
+    for version in ("1.0.0", "1.0.1"):
+        upstream.must_publish(tarball("ivy", version, rebar3_project("ivy", version)), key)
+
+    def gate(node: RunningNode, version: str) -> int:
+        return node.request("POST", "/api/check?fail=high", body=mix_lock({"ivy": version})).status
+
+    assert {gate(node, "1.0.1") for node in nodes} == {200}
+    upstream.command("package", "remove", "hexpm/ivy", "1.0.1", "--reason", "malware", "--yes")
+    first = nodes.nodes[0]
+    # A lock file with an unlisted version makes the node revalidate the entry.
+    members.until(lambda: gate(first, "9.0.0") and gate(first, "1.0.1") == 422, "the removal")
+    members.until(lambda: {gate(node, "1.0.1") for node in nodes} == {422}, "its replication")
 
 
 def test_a_rule_that_is_set_at_one_node_holds_at_all(nodes: Members) -> None:
