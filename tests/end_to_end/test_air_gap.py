@@ -6,6 +6,7 @@ from contextlib import ExitStack
 
 import pytest
 
+from hexhub.formats import lockfile
 from tests.end_to_end import hex_clients
 from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.test_mirror import mirroring
@@ -66,7 +67,8 @@ def test_mix_resolves_to_the_prefetched_versions(offline, client, tmp_path):
             project, "hex.repo", "set", "hexpm", "--url", node.url + path, "--public-key", str(key)
         )
         output = mix.run(project, "deps.get")
-        assert "top 1.0.0" in output, output
-        assert "leaf 1.0.0" in output, output
+        locked = lockfile.read("mix.lock", (project / "mix.lock").read_bytes()).releases
+        assert {each.name: each.version for each in locked} == {"top": "1.0.0", "leaf": "1.0.0"}
+        assert (project / "deps/top/mix.exs").exists()
         assert "Failed to fetch" not in output, output
         mix.run(project, "deps.clean", "--all")
