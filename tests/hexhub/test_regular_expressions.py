@@ -30,7 +30,7 @@ REVIEWED = {
     "form_errors.py:SENTENCES": "applied to the hub's own validation messages",
     "importing.py:ARCHIVE_NAME": "file names, in the operator's CLI process",
     "keys.py:_free_name": "an escaped name and at most nine digits",
-    "mirror.py:_mentions": "an escaped name",
+    "private_names.py:_mentions": "an escaped name",
     "projects.py:_SHORT": "the caller collapses whitespace first",
     "readme.py:_Diagrams": "runs in the rendering process, under its CPU limit",
     "readme.py:_add_accessibility": "runs in the rendering process, under its CPU limit",
