@@ -26,6 +26,7 @@ from hexhub.schema import (
     ProjectLock,
     Release,
     Rule,
+    UpstreamRemoval,
 )
 from hexhub.task_runner import Batch, Task
 
@@ -40,7 +41,7 @@ SETTLE_S = 2.0
 REMEMBER_S = 600.0
 HOURLY_S = 3600.0
 BATCH_SIZE = 20
-CONCERN = frozenset({AcceptedAdvisory, Advisory, Release, Rule, CachedFile})
+CONCERN = frozenset({AcceptedAdvisory, Advisory, Release, Rule, CachedFile, UpstreamRemoval})
 ENTRY = "packages/"
 """Path prefix of registry entries in the mirror cache."""
 CHECK_EVERY = timedelta(days=1)
@@ -223,9 +224,11 @@ def _affected_versions(
     key: tuple[str, ...],
     locked: Callable[[str, str], Iterable[str]],
 ) -> Iterator[tuple[str, str, str]]:
-    """Yield (repository, package, version) for a changed release, registry entry or advisory."""
+    """Yield (repository, package, version) for a changed release, removal, entry or advisory."""
     if record is Release:
         yield key[0], key[1], key[2]
+    elif record is UpstreamRemoval:
+        yield PUBLIC, key[1], key[2]
     elif record is CachedFile:
         name = key[0].removeprefix(ENTRY)
         yield from ((PUBLIC, name, version) for version in locked(PUBLIC, name))
