@@ -7,12 +7,13 @@ from unittest.mock import patch
 
 import pytest
 
-from cluster import ClusterError
+from cluster import Change, ClusterError
 from hexhub.domain.operations import cached_files
 from hexhub.mirror.release_status import State
 from hexhub.schema import UpstreamRemoval
 from hexhub.sites.operator.mirror import statistics
 from hexhub.sites.shared import rule_verdicts
+from hexhub.tasks.projects_checks import ProjectChecks
 from tests.hexhub.mirror.test_upstream_removals import Staff
 from tests.support.locks import mix_lock
 
@@ -42,6 +43,18 @@ async def test_removal_fails_the_first_check_and_outlasts_the_cache(pair, versio
         mirror.evict(mirror.copies.all())
     with pair.hub.hub.store.view() as view:
         assert view.get(UpstreamRemoval, "hexpm", "pine", "1.1.0") is not None
+
+
+async def test_removal_schedules_a_check_of_the_projects_that_lock_the_release(pair):
+    hub = pair.hub.hub
+    await pair.hub.organization("acme", pair.mara)
+    for project, version in (("shop", "1.0.0"), ("blog", "1.1.0")):
+        await pair.publish("pine", version)
+        path = f"/api/orgs/acme/projects/{project}/lock"
+        assert (await pair.mara.put(path, data=mix_lock({"pine": version}))).status in (200, 201)
+    checks = ProjectChecks(hub.node, None, hub.now)
+    checks.changed(Change(0, ((UpstreamRemoval, ("hexpm", "pine", "1.1.0")),)))
+    assert checks.affected_branches() == [("acme", "blog", "main")]
 
 
 async def test_removal_applies_while_it_cannot_be_written(pair):
