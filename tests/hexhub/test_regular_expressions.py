@@ -40,7 +40,6 @@ REVIEWED = {
     "rules.py:FILES": "one pass per segment of a path, in the secret scan's process",
     "sources.py:_FROM_KUBERNETES": "names of environment variables, at startup",
     "upstream_names.py:withheld_among": "fnmatch.translate, which uses atomic groups",
-    "validation.py:ADDRESS": "the length is checked first: at most 254 characters",
 }
 """Patterns that are superlinear or built at run time, by file and name, and why each is safe."""
 
