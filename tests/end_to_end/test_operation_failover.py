@@ -29,7 +29,7 @@ def release_count(node, key, repository):
 
 def kill_leader_during_move(members, source, target):
     """Returns the killed leader, and the move's job once it has ended."""
-    leader = members.leader()
+    leader = members.leader
     witness = members.others(leader)[0]
     known = {job["id"] for job in witness.operator("GET", "/jobs")}
     command = ("package", "move", f"{source}/core", target)
@@ -52,7 +52,7 @@ def test_next_leader_finishes_a_move(tmp_path):
     members = start(tmp_path, 3, CLUSTER_EXPECT="3", DEPENDENCY_CHECK="off")
     try:
         members.wait_until_healthy()
-        node = members.leader()
+        node = members.leader
         node.create_user("mara")
         source, target = "acme", "zenith"
         for name in (source, target):
