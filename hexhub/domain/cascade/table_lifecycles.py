@@ -1,6 +1,7 @@
-"""The lifecycle of every table: its parents, and what happens to its rows when a parent changes.
+"""The lifecycle of every table: its bound, its parents, and the effect of a parent's change.
 
-`cascade` executes these declarations. A test rejects a table that is missing from `LIFECYCLES`.
+`cascade` executes these declarations. Tests reject a table that is missing from `LIFECYCLES` or has
+no bound.
 """
 
 from __future__ import annotations
@@ -15,11 +16,13 @@ import msgspec
 
 from cluster import Record, Transaction
 from hexhub import schema as s
+from hexhub.domain.accounts import invitations
+from hexhub.domain.cascade.table_bounds import Accumulates, AtMost, Bound, Expires, Managed
 from hexhub.domain.catalog import downloads
 from hexhub.domain.core import objects
-from hexhub.domain.projects import projects
-from hexhub.domain.rules import upstream_names
-from hexhub.domain.trusted_publishing import publishers
+from hexhub.domain.projects import accepted_advisories, projects
+from hexhub.domain.rules import policies, upstream_names
+from hexhub.domain.trusted_publishing import issuers, publishers
 
 
 class Effect(Enum):
@@ -78,14 +81,7 @@ class OfPackage:
     name_field: str = "package"
 
 
-@dataclass(frozen=True, slots=True)
-class Standalone:
-    """A table without a parent. `cleanup` states how its rows are deleted."""
-
-    cleanup: str
-
-
-Declaration: TypeAlias = ChildOf | OfPackage | Standalone
+Declaration: TypeAlias = Bound | ChildOf | OfPackage
 
 
 def _reserve_version(tx: Transaction, row: s.ExpiredRelease, context: Context) -> None:
@@ -175,57 +171,70 @@ OF_USER = ChildOf(s.User, ("username",))
 OF_ORGANIZATION = ChildOf(s.Organization, ("organization",))
 OF_REPOSITORY = ChildOf(s.Organization, ("repository",))
 OWNED_BY_USER = ChildOf(s.User, ("owner",), prefix="user:")
-EXPIRES = Standalone("deleted by a background task after it expires")
-CONFIGURATION = Standalone("deleted by an administrator")
-PERMANENT = Standalone("never deleted")
-UPLOAD_PART = Standalone("deleted in batches once ProjectLeftover names the upload")
+
+ONE_PER_USER = AtMost(1, per=s.User)
+BY_USERS = Managed("users")
+BY_ADMINISTRATORS = Managed("administrators")
+BY_DIRECTORY = Managed("the identity provider")
+AFTER_EXPIRY = Expires("expired_rows", "an hour after it expires")
+UPLOAD_PART = Expires("project_cleanup", "once its upload is replaced or abandoned")
+WHEN_FINISHED = Expires("operations", "when its operation ends")
+WHEN_APPLIED = Expires("hub_config_resume", "once it is applied, or an hour after it is abandoned")
 
 LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     # Accounts
-    s.User: (Standalone("deleted by accounts.delete"),),
-    s.FormerUser: (PERMANENT,),
-    s.TwoFactor: (OF_USER,),
-    s.Link: (OF_USER,),
+    s.User: (BY_ADMINISTRATORS,),
+    s.FormerUser: (Accumulates("a deleted user or organization"),),
+    s.TwoFactor: (ONE_PER_USER, OF_USER),
+    s.Link: (AFTER_EXPIRY, OF_USER),
     # Credentials
-    s.Key: (OWNED_BY_USER, ChildOf(s.Organization, ("owner",), prefix="org:")),
-    s.KeyUse: (ChildOf(s.Key, ("lookup",)),),
-    s.Revocations: (Standalone("deleted by a background task after its owner is deleted"),),
-    s.Session: (OWNED_BY_USER,),
-    s.SessionUse: (ChildOf(s.Session, ("session",)),),
-    s.Token: (OWNED_BY_USER, ChildOf(s.Organization, ("owner",), prefix="org:")),
-    s.DeviceCode: (OWNED_BY_USER,),
-    s.AuthorizationCode: (OWNED_BY_USER,),
-    s.OauthClient: (CONFIGURATION,),
-    s.Issuer: (CONFIGURATION,),
-    s.CiLogin: (OF_USER,),
-    s.PendingSignUp: (EXPIRES,),
-    s.SpentToken: (EXPIRES,),
+    s.Key: (
+        Expires("expired_rows", "an hour after a job key ends, and 90 days after any other"),
+        OWNED_BY_USER,
+        ChildOf(s.Organization, ("owner",), prefix="org:"),
+    ),
+    s.KeyUse: (AtMost(1, per=s.Key), ChildOf(s.Key, ("lookup",))),
+    s.Revocations: (Expires("pending_revocations", "after its owner is deleted"),),
+    s.Session: (AFTER_EXPIRY, OWNED_BY_USER),
+    s.SessionUse: (AtMost(1, per=s.Session), ChildOf(s.Session, ("session",))),
+    s.Token: (AFTER_EXPIRY, OWNED_BY_USER, ChildOf(s.Organization, ("owner",), prefix="org:")),
+    s.DeviceCode: (AFTER_EXPIRY, OWNED_BY_USER),
+    s.AuthorizationCode: (AFTER_EXPIRY, OWNED_BY_USER),
+    s.OauthClient: (BY_ADMINISTRATORS,),
+    s.Issuer: (AtMost(issuers.ISSUERS_MAX),),
+    s.CiLogin: (BY_ADMINISTRATORS, OF_USER),
+    s.PendingSignUp: (AFTER_EXPIRY,),
+    s.SpentToken: (AFTER_EXPIRY,),
     # SSO and SCIM
-    s.Identity: (OF_USER,),
-    s.UserGroups: (OF_USER,),
-    s.GroupMapping: (OF_ORGANIZATION,),
-    s.GroupRole: (OF_USER, OF_ORGANIZATION),
-    s.SignInFailures: (Standalone("one bounded row per node"),),
-    s.ScimUser: (Standalone("deleted by the directory"),),
-    s.ScimGroup: (Standalone("deleted by the directory"),),
-    s.ScimMember: (ChildOf(s.ScimUser, ("user",)), ChildOf(s.ScimGroup, ("group",))),
-    s.ScimAccount: (OF_USER,),
+    s.Identity: (BY_USERS, OF_USER),
+    s.UserGroups: (AtMost(3, per=s.User), OF_USER),
+    s.GroupMapping: (BY_ADMINISTRATORS, OF_ORGANIZATION),
+    s.GroupRole: (BY_ADMINISTRATORS, OF_USER, OF_ORGANIZATION),
+    s.SignInFailures: (Accumulates("a node name that recorded a failed sign-in"),),
+    s.ScimUser: (BY_DIRECTORY,),
+    s.ScimGroup: (BY_DIRECTORY,),
+    s.ScimMember: (BY_DIRECTORY, ChildOf(s.ScimUser, ("user",)), ChildOf(s.ScimGroup, ("group",))),
+    s.ScimAccount: (BY_DIRECTORY, OF_USER),
     # Organizations
-    s.Organization: (Standalone("deleted by organization_removal.remove"),),
-    s.Membership: (OF_USER, OF_ORGANIZATION),
-    s.FormerMember: (OF_USER, OF_ORGANIZATION),
-    s.ExpectedMember: (OF_ORGANIZATION,),
-    s.Invitation: (OF_ORGANIZATION,),
-    s.Policy: (OF_ORGANIZATION,),
-    s.Quota: (OF_REPOSITORY,),
-    s.Rule: (OF_REPOSITORY,),
-    s.Hook: (OF_ORGANIZATION,),
+    s.Organization: (BY_ADMINISTRATORS,),
+    s.Membership: (BY_ADMINISTRATORS, OF_USER, OF_ORGANIZATION),
+    s.FormerMember: (Expires("group_roles", "after 7 days"), OF_USER, OF_ORGANIZATION),
+    s.ExpectedMember: (BY_ADMINISTRATORS, OF_ORGANIZATION),
+    s.Invitation: (AtMost(invitations.INVITATIONS_MAX, per=s.Organization), OF_ORGANIZATION),
+    s.Policy: (AtMost(policies.POLICIES_MAX, per=s.Organization), OF_ORGANIZATION),
+    s.Quota: (BY_ADMINISTRATORS, OF_REPOSITORY),
+    s.Rule: (BY_ADMINISTRATORS, OF_REPOSITORY),
+    s.Hook: (BY_ADMINISTRATORS, OF_ORGANIZATION),
     # There can be too many deliveries for one transaction. They are deleted by age.
-    s.Delivery: (ChildOf(s.Hook, ("organization", "hook"), delete=KEEP),),
+    s.Delivery: (
+        Expires("webhook_cleanup", "after 7 days"),
+        ChildOf(s.Hook, ("organization", "hook"), delete=KEEP),
+    ),
     # Packages. Owners move before trusted publishers, which act for an owner.
-    s.Package: (OF_REPOSITORY,),
+    s.Package: (BY_USERS, OF_REPOSITORY),
     # A move copies the releases before the package switches, and deletes the originals afterward.
     s.Release: (
+        Managed("users and retention policies"),
         OfPackage(
             revert_public=_delete_alone,
             revert_private=_delete_alone,
@@ -234,6 +243,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
         ),
     ),
     s.Downloads: (
+        Accumulates("a day on which a release is downloaded"),
         ChildOf(s.Release, ("repository", "package", "version"), delete=_delete_day),
         ChildOf(s.ExpiredRelease, ("repository", "package", "version"), delete=_delete_day),
         OfPackage(
@@ -241,20 +251,24 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
         ),
     ),
     s.DownloadTotal: (
+        AtMost(1, per=s.Release),
         OfPackage(revert_public=DELETE, revert_private=KEEP, remove=DELETE, move=DELETE),
     ),
     s.SecretScan: (
+        AtMost(1, per=s.Release),
         ChildOf(s.Release, ("repository", "package", "version")),
         ChildOf(s.ExpiredRelease, ("repository", "package", "version")),
         # After a private revert, the remaining rows belong to expired releases.
         OfPackage(revert_public=DELETE, revert_private=KEEP, remove=DELETE, move=_move_scan),
     ),
     s.Owner: (
+        BY_USERS,
         OF_USER,
         ChildOf(s.Organization, ("username",)),
         OfPackage(revert_public=DELETE, revert_private=DELETE, remove=DELETE, move=_move_owner),
     ),
     s.Publisher: (
+        BY_USERS,
         OF_REPOSITORY,
         OfPackage(
             revert_public=_delete_publishers,
@@ -264,14 +278,17 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
         ),
     ),
     s.PublishingRules: (
+        BY_USERS,
         OF_REPOSITORY,
         OfPackage(revert_public=DELETE, revert_private=KEEP, remove=DELETE, move=_merge_rules),
     ),
     s.Retention: (
+        BY_USERS,
         OF_REPOSITORY,
         OfPackage(revert_public=DELETE, revert_private=KEEP, remove=DELETE, move=MOVE),
     ),
     s.StagedRelease: (
+        Expires("expired_rows", "after 30 days"),
         OF_REPOSITORY,
         OfPackage(
             revert_public=DELETE,
@@ -281,6 +298,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
         ),
     ),
     s.ExpiredRelease: (
+        Expires("expired_rows", "after 7 days"),
         OF_REPOSITORY,
         OfPackage(
             revert_public=_reserve_version,
@@ -289,8 +307,12 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
             move=Refuse("has expired releases that can still be restored: wait up to 7 days"),
         ),
     ),
-    s.Removed: (OfPackage(revert_public=KEEP, revert_private=KEEP, remove=KEEP, move=COPY),),
+    s.Removed: (
+        Accumulates("a removed package, or a removed or expired release"),
+        OfPackage(revert_public=KEEP, revert_private=KEEP, remove=KEEP, move=COPY),
+    ),
     s.AllowedName: (
+        BY_ADMINISTRATORS,
         ChildOf(s.Organization, ("repository",), delete=_delete_organization_exception),
         OfPackage(
             revert_public=_delete_exception,
@@ -300,34 +322,43 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
             name_field="name",
         ),
     ),
-    s.FormerName: (PERMANENT,),
+    s.FormerName: (Accumulates("a name whose last package is deleted"),),
     # Projects
-    s.ProjectLock: (ChildOf(s.Organization, ("organization",), delete=_delete_lock),),
-    s.ProjectFindings: (ChildOf(s.ProjectLock, ("organization", "project", "ref")),),
+    s.ProjectLock: (
+        Expires("project_cleanup", "90 days after the last upload, except a main branch"),
+        ChildOf(s.Organization, ("organization",), delete=_delete_lock),
+    ),
+    s.ProjectFindings: (
+        AtMost(1, per=s.ProjectLock),
+        ChildOf(s.ProjectLock, ("organization", "project", "ref")),
+    ),
     s.ProjectRelease: (UPLOAD_PART,),
     s.ProjectFile: (UPLOAD_PART,),
-    s.ProjectLeftover: (Standalone("deleted with the last row of its upload"),),
-    s.AcceptedAdvisory: (OF_ORGANIZATION,),
-    s.ProjectDigest: (OF_USER,),
+    s.ProjectLeftover: (Expires("project_cleanup", "with the last row of its upload"),),
+    s.AcceptedAdvisory: (
+        AtMost(accepted_advisories.PER_ORGANIZATION_MAX, per=s.Organization),
+        OF_ORGANIZATION,
+    ),
+    s.ProjectDigest: (ONE_PER_USER, OF_USER),
     # Mirror
-    s.CachedFile: (Standalone("evicted by the mirror"),),
-    s.CachedFileUse: (ChildOf(s.CachedFile, ("path",)),),
-    s.UpstreamRemoval: (PERMANENT,),
-    s.ReservedName: (CONFIGURATION,),
-    s.Advisory: (Standalone("replaced by advisory imports"),),
+    s.CachedFile: (Accumulates("a file that the mirror caches, unless it has a quota"),),
+    s.CachedFileUse: (AtMost(1, per=s.CachedFile), ChildOf(s.CachedFile, ("path",))),
+    s.UpstreamRemoval: (Accumulates("a release that an upstream removes"),),
+    s.ReservedName: (BY_ADMINISTRATORS,),
+    s.Advisory: (Managed("advisory imports"),),
     # Operations
-    s.AuditRecord: (PERMANENT,),
-    s.Mail: (EXPIRES,),
-    s.Job: (EXPIRES,),
-    s.PendingOperation: (Standalone("deleted by the operation's last batch"),),
-    s.OperationLock: (Standalone("deleted by the operation's last batch"),),
-    s.KnownNetwork: (CONFIGURATION,),
-    s.Setting: (CONFIGURATION,),
-    s.ShortUrl: (PERMANENT,),
+    s.AuditRecord: (Accumulates("an audited action"),),
+    s.Mail: (Expires("email_cleanup", "after 30 days"),),
+    s.Job: (Managed("each new job, which deletes those beyond jobs.HISTORY_MAX"),),
+    s.PendingOperation: (WHEN_FINISHED,),
+    s.OperationLock: (WHEN_FINISHED,),
+    s.KnownNetwork: (BY_ADMINISTRATORS,),
+    s.Setting: (Managed("the code, under fixed names"),),
+    s.ShortUrl: (Accumulates("a shortened URL"),),
     # hub.yaml
-    s.ApplyStep: (Standalone("deleted once applied, or an hour after it is abandoned"),),
-    s.SetUpPart: (Standalone("deleted when the apply completes or is abandoned"),),
-    s.SetUpChange: (Standalone("deleted when the apply completes"),),
-    s.AppliedFile: (Standalone("the history of applied files"),),
-    s.AppliedPart: (Standalone("deleted by apply --prune"),),
+    s.ApplyStep: (WHEN_APPLIED,),
+    s.SetUpPart: (WHEN_APPLIED,),
+    s.SetUpChange: (WHEN_APPLIED,),
+    s.AppliedFile: (Managed("each apply, which deletes those beyond applied_files.KEPT_MAX"),),
+    s.AppliedPart: (Managed("apply --prune"),),
 }
