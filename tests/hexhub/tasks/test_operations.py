@@ -1,5 +1,7 @@
 """The mechanism of batched operations: budget, progress, locks, failures and resumption."""
 
+import asyncio
+
 import pytest
 from msgspec.structs import replace
 
@@ -184,3 +186,27 @@ async def test_batch_with_a_lost_acknowledgment_is_not_repeated(hub, monkeypatch
     monkeypatch.setattr(hub.hub.store, "transact_in_thread", lose_second_response)
     await run(hub, Fill(name="a", count=100))
     assert filled(hub, "a") == [b"x"] * 100
+
+
+async def test_enclosing_command_shows_the_progress_and_stops_the_operation(hub, monkeypatch):
+    store, paused = hub.hub.store, asyncio.Event()
+    transact = store.transact_in_thread
+
+    async def pause_after_the_first_batch(work, *arguments):
+        if work is batches.run_batch and not paused.is_set():
+            paused.set()
+            await asyncio.Future()
+        return await transact(work, *arguments)
+
+    monkeypatch.setattr(store, "transact_in_thread", pause_after_the_first_batch)
+    command = replace(hub.hub.jobs.new_job("fill", "a"), command=True)
+    operation = Fill(name="a", count=100, abortable=True)
+    await hub.hub.jobs.start(OPERATOR, command, lambda _: run(hub, operation))
+    await paused.wait()
+    progress = hub.hub.jobs.progress_of(command.id)
+    assert 0 < progress.job.done < progress.job.total == 100
+    await store.transact(jobs.stop, OPERATOR, command.id, hub.hub.now())
+    await progress.ended.wait()
+    await resume_elsewhere(hub)
+    assert [job.state for job in rows(hub, Job)] == ["stopped", "stopped"]
+    assert len(filled(hub, "a")) < 100

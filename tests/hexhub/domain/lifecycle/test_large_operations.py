@@ -9,14 +9,19 @@ from msgspec.structs import replace
 from cluster import Transaction, View
 from hexhub import schema as s
 from hexhub.derived import release_lists
+from hexhub.domain.accounts import suspension
 from hexhub.domain.catalog import downloads, quotas
 from hexhub.domain.core import budget, objects
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import organization_removal, package_moves, removals
 from hexhub.domain.operations import batches, jobs
 from hexhub.domain.publishing import releases
+from hexhub.domain.sso import group_roles
 from hexhub.errors import Invalid, MemberTooOld, NotFound, StateConflict
 from hexhub.formats import registry
+from tests.hexhub import hubs
+from tests.hexhub.backup.test_backup import backup, bring_back
+from tests.hexhub.browser import Browser
 from tests.hexhub.orphans import orphans
 from tests.hexhub.packages import docs, package
 
@@ -284,3 +289,41 @@ async def test_move_that_an_older_member_could_not_commit_names_the_upgrade(scen
     with pytest.raises(MemberTooOld, match="Finish the upgrade"):
         await scene.run(package_moves.move, "acme", "core", "zenith")
     assert await scene.served("acme") == VERSIONS
+
+
+async def test_members_of_a_half_deleted_organization_can_sign_in_and_be_offboarded(scene):
+    hub, password = scene.hub, "a good password"
+    await hub.user("olaf", password=password, admin=True)
+    await scene.put(s.Membership(organization="acme", username="olaf", role="write"))
+    await scene.store.transact(
+        group_roles.put, OPERATOR, "developers", "acme", "admin", hub.hub.now()
+    )
+    job = await scene.start(organization_removal.remove, "acme", "closed")
+    assert scene.rows(s.Membership, "acme")
+    browser = Browser(hub)
+    await browser.sign_in("olaf", password)
+    for path in (
+        "/",
+        "/dashboard",
+        "/dashboard/keys",
+        "/packages",
+        "/admin/packages",
+        "/admin/jobs",
+    ):
+        assert (await browser.get(path)).status == 200, path
+    await scene.store.transact(group_roles.apply, "olaf", ["developers"], "oidc", hub.hub.now())
+    await scene.store.transact(suspension.suspend, OPERATOR, "mara", hub.hub.now())
+    assert (await scene.mara.get("/api/users/me")).status == 401
+    await scene.finish(job)
+
+
+async def test_move_resumes_after_a_restore(scene, tmp_path):
+    job = await scene.start_move()
+    root = await bring_back(await backup(scene.hub, tmp_path / "b.tar.gz"), tmp_path / "new")
+    await scene.finish(job)
+    async with hubs.running(tmp_path / "new", secret_key_base=root.decode()) as hub:
+        restored = Scene(hub, hubs.Person(hub, "mara", scene.mara.authorization))
+        for _ in range(2):
+            await hub.hub.jobs.operations.resume()
+        assert restored.downloads("zenith") == DOWNLOADS
+        assert (await restored.served("acme"), await restored.served("zenith")) == (set(), VERSIONS)
