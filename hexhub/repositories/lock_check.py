@@ -38,6 +38,7 @@ if TYPE_CHECKING:
 CONCURRENCY = 16
 UPSTREAM_DEADLINE_S = 40.0
 """Time for all upstream requests of one check; below the usual timeout of a load balancer."""
+UPGRADES_CACHED_MAX = 32
 CACHED_MAX = 3000
 NO_RULES = RuleSet(())
 
@@ -72,6 +73,9 @@ class LockCheck:
         self._rules = rules
         self._mirror = mirror
         self._cached: dict[LockedRelease, RegistryFacts] = {}
+        self._upgrades: dict[
+            tuple[PackageKey, RuleSet, frozenset[str]], lock_findings.Upgrades
+        ] = {}
 
     async def check(
         self,
@@ -172,20 +176,28 @@ class LockCheck:
         locked: Mapping[PackageKey, str],
         accepted: Mapping[str, AcceptedAdvisory],
     ) -> CheckedRelease:
-        key, package = (checked.release.organization, checked.release.name), facts.package
-        if facts.own:
-            with self._store.view() as view:
-                package = registry.package_with_licenses(view, *key)
-        if package is None:
-            return checked
-        whole, now = replace(package, repository=key[0]), self._rules.now()
+        key = (checked.release.organization, checked.release.name)
+        # All lock files of a pass share the evaluation of a hosted package's releases.
+        shared = (key, rules, frozenset(accepted))
+        upgrades = self._upgrades.get(shared) if facts.own else None
+        if upgrades is None:
+            package = facts.package
+            if facts.own:
+                with self._store.view() as view:
+                    package = registry.package_with_licenses(view, *key)
+            if package is None:
+                return checked
+            whole, now = replace(package, repository=key[0]), self._rules.now()
 
-        def is_blocked(release: RegistryRelease) -> bool:
-            alone = replace(whole, releases=(release,))  # rules search the list linearly
-            return rules.evaluate(key[1], release.version, alone, now).refused
+            def is_blocked(release: RegistryRelease) -> bool:
+                alone = replace(whole, releases=(release,))  # rules search the list linearly
+                return rules.evaluate(key[1], release.version, alone, now).refused
 
-        clean, held_by = lock_findings.clean_version(
-            whole, checked.release.version, is_blocked, needed.get(key, {}), locked, accepted
+            upgrades = lock_findings.Upgrades(whole, is_blocked, accepted)
+            if facts.own and len(self._upgrades) < UPGRADES_CACHED_MAX:
+                self._upgrades[shared] = upgrades
+        clean, held_by = upgrades.clean_version(
+            checked.release.version, needed.get(key, {}), locked
         )
         return replace(checked, clean=clean, held_by=held_by)
 

@@ -22,6 +22,7 @@ from hexhub.schema import (
     AcceptedAdvisory,
     Advisory,
     CachedFile,
+    Membership,
     ProjectFindings,
     ProjectLock,
     Release,
@@ -148,16 +149,19 @@ class ProjectChecks:
 
     async def _check_each(self, keys: Iterable[LockKey]) -> None:
         """Check the branches, then queue the digest emails that are due."""
-        check = self._check()
+        check, administrators = self._check(), dict[str, list[str]]()
         async with self._checking:
             with Batch() as batch:
                 for key in keys:
                     with batch.item("/".join(key)):
-                        await self._check_branch(check, key)
+                        await self._check_branch(check, key, administrators)
                         self._pending.pop(key, None)
                 await self._send()
 
-    async def _check_branch(self, check: LockChecker, key: LockKey) -> None:
+    async def _check_branch(
+        self, check: LockChecker, key: LockKey, administrators: dict[str, list[str]]
+    ) -> None:
+        """`administrators` caches them by organization for one pass."""
         with self._store.view() as view:
             lock = view.get(ProjectLock, *key)
             if lock is None:
@@ -165,7 +169,15 @@ class ProjectChecks:
             releases = projects.releases(view, lock)
         seen = {PUBLIC, lock.organization, *lock.sees}
         results = await check.check(releases, seen.__contains__, lock.organization, lock.project)
-        await self._store.transact(project_alerts.record_and_notify, lock, results, self._now())
+        if lock.organization not in administrators and any(each.findings for each in results):
+            members = await table_scans.collect_rows(self._store, Membership, lock.organization)
+            administrators[lock.organization] = [
+                row.username for row in members if row.role == "admin"
+            ]
+        notified = administrators.get(lock.organization, [])
+        await self._store.transact(
+            project_alerts.record_and_notify, lock, results, notified, self._now()
+        )
 
     async def _send(self) -> None:
         now = self._now()

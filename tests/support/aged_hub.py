@@ -6,7 +6,6 @@ Expired job keys and tokens are left in place, as on a hub that was just upgrade
 
 from __future__ import annotations
 
-import asyncio
 import gzip
 import hashlib
 import uuid
@@ -19,7 +18,7 @@ from msgspec.structs import replace
 
 from cluster import Transaction
 from hexhub import schema as s
-from hexhub.domain.accounts import organizations, users
+from hexhub.domain.accounts import organizations, sessions, two_factor, users
 from hexhub.domain.auth import keys, oauth_clients, tokens
 from hexhub.domain.catalog import advisories, downloads
 from hexhub.domain.core import audit, audit_params, events
@@ -30,8 +29,9 @@ from hexhub.domain.publishing import admission, approvals, candidates, docs, sec
 from hexhub.domain.sso import group_roles, scim
 from hexhub.domain.trusted_publishing import issuers, publishers
 from hexhub.domain.webhooks import webhooks
-from hexhub.formats import osv, tarball
+from hexhub.formats import osv, sealed, tarball
 from hexhub.formats.lockfile import LockedRelease
+from hexhub.http import otp
 from hexhub.hub import Hub
 from hexhub.sites.shared.webhooks import WebhookCipher
 from hexhub.task_runner import for_each
@@ -54,7 +54,7 @@ POPULAR_PACKAGE = "client"
 PUBLIC_PACKAGE = "probe"
 CI_ISSUER = "ci"
 EVERYONE = "everyone"
-"""The ID and name of the SCIM group of all members. It is not mapped to a role."""
+"""The name of the SCIM group of all members. It is not mapped to a role."""
 CONTRACTORS = "contractors"
 """An SSO group whose users belong to the large organization only through its mapping."""
 HEX_CLIENT = next(iter(oauth_clients.SEEDED.values()))
@@ -126,8 +126,8 @@ def member(number: int) -> str:
     return f"member{number}"
 
 
-def scim_id(username: str) -> str:
-    return str(uuid.uuid5(uuid.NAMESPACE_URL, username))
+def scim_id(name: str) -> str:
+    return str(uuid.uuid5(uuid.NAMESPACE_URL, name))
 
 
 def service(number: int) -> str:
@@ -272,7 +272,7 @@ class History:
                 organizations.create(tx, OPERATOR, name, ADMIN, start)
             group_roles.put(tx, OPERATOR, CONTRACTORS, LARGE_ORG, "read", start)
             times = {"version": 0, "created_at": start, "updated_at": start}
-            scim.put_group(tx, s.ScimGroup(id=EVERYONE, display_name=EVERYONE, **times), start)
+            scim.put_group(tx, s.ScimGroup(id=scim_id(EVERYONE), display_name=EVERYONE, **times), start)
 
         names = [BUSY, *map(member, range(size.members))]
 
@@ -289,7 +289,7 @@ class History:
                 updated_at=when,
             )
             scim.put_user(tx, OPERATOR, sso_issuer, row, when)
-            scim.change_members(tx, sso_issuer, EVERYONE, [row.id], [], when)
+            scim.change_members(tx, sso_issuer, scim_id(EVERYONE), [row.id], [], when)
             organizations.add_member(tx, OPERATOR, LARGE_ORG, name, "write", when)
 
         def contract(tx: Transaction, number: int) -> None:
@@ -331,12 +331,19 @@ class History:
         fetch = (s.Permission(domain="repository", resource=LARGE_ORG),)
         origin = self._origin(owner.removeprefix("user:") if owner.startswith("user:") else ADMIN)
         hashes = [hub.secret_hash(hub.new_secret()) for _ in range(count)]
+        if not hashes:
+            return
+        name = f"runner-{hashes[0][:12]}"
+        first = await self._store.transact(
+            keys.add, origin, owner, name, fetch, None, hashes[0], now
+        )
 
-        def add(tx: Transaction, number: int) -> None:
-            hashed, when = hashes[number], now - timedelta(microseconds=number)
-            keys.add(tx, origin, owner, f"runner-{hashed[:12]}", fetch, None, hashed, when)
+        def copy(tx: Transaction, hashed: str) -> None:
+            """A copy sends no email, which a running hub would deliver."""
+            name = f"runner-{hashed[:12]}"
+            tx.put(replace(first, lookup=hashed[:32], verifier=hashed[32:], name=name))
 
-        await self._write(range(count), add)
+        await self._write(hashes[1:], copy)
 
     async def add_tokens(self, secret: str, count: int) -> None:
         """Exchange a key for tokens, as each run of Hex does."""
@@ -348,6 +355,32 @@ class History:
             )
             ids = [hub.new_mint().access_id for _ in range(count - 1)]
             await self._write(ids, lambda tx, id: tx.put(replace(first.row, jti=id)))
+
+    async def add_oauth_sessions(self, client_id: str, members: int) -> int:
+        """Sign each member in with an OAuth client. Returns the number of sessions."""
+        hub, now = self._hub, self._hub.now()
+        mints = [hub.new_mint() for _ in range(members)]
+
+        def sign_in(tx: Transaction, number: int) -> None:
+            owner, mint = f"user:{member(number)}", mints[number]
+            session = sessions.new_oauth_session(owner, mint.access_id, client_id, "", "", "", now)
+            tx.put(session)
+            client = oauth_clients.find(tx, client_id)
+            tokens.issue(tx, mint, client, session, ("repositories",), now)
+
+        await self._write(range(members), sign_in)
+        return members
+
+    async def add_second_factors(self, members: int) -> None:
+        hub, now = self._hub, self._hub.now()
+
+        def enroll(tx: Transaction, number: int) -> None:
+            key, nonce = hub.keys.sealing_key, number.to_bytes(sealed.NONCE_SIZE)
+            secret = sealed.wrap(key, otp.PURPOSE, b"A" * 32, nonce, tx.schema_number)
+            two_factor.begin(tx, member(number), secret, now)
+            two_factor.confirm(tx, OPERATOR, member(number), secret, (), now)
+
+        await self._write(range(members), enroll)
 
     async def add_packages(self, size: Size) -> None:
         await self.add_releases(s.PUBLIC, PUBLIC_PACKAGE, 1)
@@ -471,12 +504,16 @@ class History:
         await self._write(range(count), lambda tx, _: record(tx))
 
     async def add_webhook(self, url: str, undelivered: int) -> None:
-        """Add a webhook whose receiver has been down for days. The next retries are tomorrow."""
-        cipher, now = WebhookCipher(self._hub), self._now
-        sealed = (cipher.seal(url.encode()), cipher.seal(cipher.make()))
+        cipher = WebhookCipher(self._hub)
+        secrets = (cipher.seal(url.encode()), cipher.seal(cipher.make()))
         hook = await self._store.transact(
-            webhooks.add, OPERATOR, LARGE_ORG, url, "json", ["*"], sealed, self._start
+            webhooks.add, OPERATOR, LARGE_ORG, url, "json", ["*"], secrets, self._start
         )
+        await self.add_backlog(hook, undelivered)
+
+    async def add_backlog(self, hook: s.Hook, undelivered: int) -> None:
+        """The webhook's receiver has been down for days. The next retries are tomorrow."""
+        now = self._now
         record = self._key_records(now - timedelta(seconds=10 * n + 1) for n in range(undelivered))
         due = events.format_timestamp(now + timedelta(days=1))
 

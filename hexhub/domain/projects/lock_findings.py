@@ -188,48 +188,61 @@ def _retired(reason: int, message: str | None) -> Finding:
     return Finding("retired", severity, name, message or f"retired: {name}")
 
 
-def clean_version(
-    package: RegistryPackage,
-    current: str,
-    is_blocked: Callable[[RegistryRelease], bool],
-    needed: Mapping[str, Sequence[str]],
-    locked: Mapping[tuple[str, str], str],
-    accepted: Mapping[str, AcceptedAdvisory],
-) -> tuple[str | None, tuple[str, ...]]:
-    """Find the lowest unblocked upgrade that fits the lock file and has no unaccepted findings.
+class Upgrades:
+    """The releases of a package as upgrade candidates. Each is evaluated at most once."""
 
-    Returns that version, or None and the conflicting locked releases (`CheckedRelease.held_by`).
-    `needed` maps each requirement on this package to the locked releases that have it. `locked`
-    has the version of every repository and package in the lock. An optional dependency
-    constrains a package once that is locked.
-    """
-    releases = {each.version: each for each in package.releases}
+    def __init__(
+        self,
+        package: RegistryPackage,
+        is_blocked: Callable[[RegistryRelease], bool],
+        accepted: Mapping[str, AcceptedAdvisory],
+    ) -> None:
+        self._package, self._is_blocked, self._accepted = package, is_blocked, accepted
+        self._releases = {each.version: each for each in package.releases}
+        self._versions = resolver.Resolver(map(resolver.Candidate, self._releases))
+        self._clean: dict[str, bool] = {}
 
-    def is_clean(candidate: resolver.Candidate) -> bool:
-        release = releases[candidate.version]
-        findings = of_release(LockedRelease(package.name, release.version), package, release)
-        return all(acceptance_of(each, accepted) for each in findings) and not is_blocked(release)
+    def _is_clean(self, candidate: resolver.Candidate) -> bool:
+        if (clean := self._clean.get(candidate.version)) is None:
+            package, release = self._package, self._releases[candidate.version]
+            findings = of_release(LockedRelease(package.name, release.version), package, release)
+            accepted = all(acceptance_of(each, self._accepted) for each in findings)
+            clean = self._clean[candidate.version] = accepted and not self._is_blocked(release)
+        return clean
 
-    held: tuple[str, ...] = ()
-    versions = resolver.Resolver(map(resolver.Candidate, releases))
-    try:
-        for version in versions.upgrades(current, among=is_clean):
-            against = [
-                f"{dependent} ({requirement})"
-                for requirement, dependents in needed.items()
-                if not _satisfies(requirement, version)
-                for dependent in dependents[:HELD_BY_MAX]
-            ]
-            for each in releases[version].dependencies:
-                pinned = locked.get((each.repository or package.repository, each.package))
-                if pinned is not None and not _satisfies(each.requirement, pinned):
-                    against.append(f"{each.package} {pinned}")
-            if not against:
-                return version, ()
-            held = held or tuple(against[:HELD_BY_MAX])
-    except Malformed:  # the locked version is invalid, so none is later
-        return None, ()
-    return None, held
+    def clean_version(
+        self,
+        current: str,
+        needed: Mapping[str, Sequence[str]],
+        locked: Mapping[tuple[str, str], str],
+    ) -> tuple[str | None, tuple[str, ...]]:
+        """Find the lowest unblocked upgrade that fits the lock file and has no unaccepted findings.
+
+        Returns that version, or None and the conflicting locked releases (`CheckedRelease.held_by`).
+        `needed` maps each requirement on this package to the locked releases that have it. `locked`
+        has the version of every repository and package in the lock. An optional dependency
+        constrains a package once that is locked.
+        """
+        package, releases = self._package, self._releases
+        held: tuple[str, ...] = ()
+        try:
+            for version in self._versions.upgrades(current, among=self._is_clean):
+                against = [
+                    f"{dependent} ({requirement})"
+                    for requirement, dependents in needed.items()
+                    if not _satisfies(requirement, version)
+                    for dependent in dependents[:HELD_BY_MAX]
+                ]
+                for each in releases[version].dependencies:
+                    pinned = locked.get((each.repository or package.repository, each.package))
+                    if pinned is not None and not _satisfies(each.requirement, pinned):
+                        against.append(f"{each.package} {pinned}")
+                if not against:
+                    return version, ()
+                held = held or tuple(against[:HELD_BY_MAX])
+        except Malformed:  # the locked version is invalid, so none is later
+            return None, ()
+        return None, held
 
 
 def _satisfies(requirement: str, version: str) -> bool:

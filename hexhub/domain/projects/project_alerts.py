@@ -86,13 +86,20 @@ def record_findings(
 
 
 def record_and_notify(
-    tx: Transaction, lock: ProjectLock, results: Sequence[CheckedRelease], now: datetime
+    tx: Transaction,
+    lock: ProjectLock,
+    results: Sequence[CheckedRelease],
+    administrators: Sequence[str],
+    now: datetime,
 ) -> None:
-    """Store the result of rechecking a lock file, and send alerts for new findings."""
+    """Store the result of rechecking a lock file, and send alerts for new findings.
+
+    The caller lists the organization's `administrators` once for all of its projects.
+    """
     if tx.get(ProjectLock, lock.organization, lock.project, lock.ref) != lock:
         return  # A newer upload replaced the lock file, and was checked separately.
     if new_findings := record_findings(tx, lock, results, now):
-        add_to_digests(tx, lock, new_findings, now)
+        add_to_digests(tx, lock, new_findings, administrators, now)
         _announce(tx, lock, new_findings, now)
 
 
@@ -128,11 +135,10 @@ def _announce(
         events.announce(tx, "project.affected", data, now, organization=lock.organization)
 
 
-def recipients(view: View, lock: ProjectLock) -> list[str]:
+def recipients(view: View, lock: ProjectLock, administrators: Sequence[str]) -> list[str]:
     """Return the users to alert: the organization's administrators and the last uploader."""
-    found = [
-        row.username for row in view.scan(Membership, lock.organization) if row.role == "admin"
-    ]
+    rows = (view.get(Membership, lock.organization, name) for name in administrators)
+    found = [row.username for row in rows if row is not None and row.role == "admin"]
     kind, _, name = lock.uploaded_by.partition(":")
     if kind == "user" and view.get(Membership, lock.organization, name) is not None:
         found.append(name)
@@ -153,10 +159,11 @@ def add_to_digests(
     tx: Transaction,
     lock: ProjectLock,
     new_findings: Sequence[tuple[CheckedRelease, Finding]],
+    administrators: Sequence[str],
     now: datetime,
 ) -> None:
     """Add findings to the next digest of each recipient who can see the package."""
-    for username in recipients(tx, lock):
+    for username in recipients(tx, lock, administrators):
         user = tx.get(User, username)
         if user is None:
             continue

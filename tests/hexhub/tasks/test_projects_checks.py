@@ -148,11 +148,11 @@ async def test_a_failing_project_is_retried_and_does_not_block_the_others(
     await mara.put(PATH.format("broken"), data=mix_lock({"acorn": "1.0.0"}))
     check_branch, checked = checks._check_branch, []
 
-    async def fail_first(check, key):
+    async def fail_first(check, key, *more):
         checked.append(key[1])
         if len(checked) == 1:
             raise OSError("unreadable")
-        await check_branch(check, key)
+        await check_branch(check, key, *more)
 
     monkeypatch.setattr(checks, "_check_branch", fail_first)
     await learn(hub)

@@ -1,0 +1,35 @@
+"""A finding that affects many projects reads each package and member list once."""
+
+from unittest.mock import patch
+
+from hexhub.derived import table_scans
+from hexhub.domain.catalog import advisories
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.projects import lock_findings
+from hexhub.formats import osv
+from hexhub.schema import Mail, Membership, ProjectFindings
+from hexhub.tasks.projects_checks import CHECK_EVERY, ProjectChecks
+from tests.support import aged_hub as aged
+
+
+async def test_projects_share_the_upgrade_candidates_and_administrators(hub):
+    await aged.generate(hub.hub, aged.Size(releases=4, members=3))
+    await aged.History(hub.hub).add_projects(5, aged.version(0))
+    fixed = aged.version(3)
+    entry = osv.read(aged.advisory("NEW-1", f"{aged.LARGE_ORG}/{aged.OLD_PACKAGE}", fixed))
+    await hub.hub.store.transact(advisories.put, OPERATOR, [entry], hub.hub.now())
+    hub.clock.ahead += CHECK_EVERY
+
+    with (
+        patch.object(lock_findings, "Upgrades", wraps=lock_findings.Upgrades) as upgrades,
+        patch.object(table_scans, "collect_rows", wraps=table_scans.collect_rows) as scans,
+    ):
+        await ProjectChecks(hub.hub.node, lambda: hub.hub.lock_check, hub.hub.now).check_old()
+
+    assert upgrades.call_count == 1
+    assert [call.args[1] for call in scans.call_args_list].count(Membership) == 1
+    with hub.hub.store.view() as view:
+        assert [len(row.known) for row in view.scan(ProjectFindings)] == [1] * 5
+        (digest,) = (row for row in view.scan(Mail) if row.template == "project_affected")
+    assert digest.username == aged.ADMIN
+    assert sum(f"{fixed} is clean" in line for line in digest.values.values()) == 5
