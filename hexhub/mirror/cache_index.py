@@ -10,6 +10,7 @@ import asyncio
 import heapq
 from collections.abc import Callable, Iterator
 from datetime import datetime, timedelta
+from itertools import islice
 from typing import TYPE_CHECKING
 
 import structlog
@@ -173,11 +174,13 @@ class CacheIndex:
             self._flushing = asyncio.get_running_loop().create_task(self._flush_soon())
 
     async def _flush_soon(self) -> None:
-        await asyncio.sleep(FLUSH_AFTER_S)
-        for _ in range(ATTEMPTS_MAX):
-            if await self._write_pending():
-                return
-            await asyncio.sleep(RETRY_DELAY_S)
+        failures = 0
+        while (self._waiting or self._uses) and failures < ATTEMPTS_MAX:
+            if len(self._waiting) < BATCH_MAX:
+                await asyncio.sleep(FLUSH_AFTER_S)  # a burst of misses shares one transaction
+            if not await self._write_batch():
+                failures += 1
+                await asyncio.sleep(RETRY_DELAY_S)
 
     async def flush(self) -> bool:
         """Write the row of every file served so far. Returns False on a cluster error."""
@@ -187,18 +190,23 @@ class CacheIndex:
 
     async def _write_pending(self) -> bool:
         """Write pending rows. On a cluster error, keep them pending and return False."""
+        while self._waiting or self._uses:  # also picks up rows added during a write
+            if not await self._write_batch():
+                return False
+        return True
+
+    async def _write_batch(self) -> bool:
         try:
-            while self._waiting or self._uses:  # also picks up rows added during a write
-                if batch := dict(list(self._waiting.items())[:BATCH_MAX]):
-                    await self._store.transact(cached_files.write, batch)
-                for path, row in batch.items():
-                    if self._waiting.get(path, row) is row:
-                        self._waiting.pop(path, None)
-                if uses := list(self._uses.values())[:BATCH_MAX]:
-                    await self._store.transact(cached_files.record_uses, uses)
-                for use in uses:
-                    if self._uses.get(use.path) is use:
-                        del self._uses[use.path]
+            if batch := dict(islice(self._waiting.items(), BATCH_MAX)):
+                await self._store.transact(cached_files.write, batch)
+            for path, row in batch.items():
+                if self._waiting.get(path, row) is row:
+                    self._waiting.pop(path, None)
+            if uses := list(islice(self._uses.values(), BATCH_MAX)):
+                await self._store.transact(cached_files.record_uses, uses)
+            for use in uses:
+                if self._uses.get(use.path) is use:
+                    del self._uses[use.path]
         except ClusterError as error:
             structlog.get_logger().warning("cache index write failed; will retry", error=str(error))
             return False
