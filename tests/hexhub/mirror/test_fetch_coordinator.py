@@ -6,6 +6,7 @@ import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from datetime import UTC, datetime
 from types import SimpleNamespace
 from typing import Any, TypeAlias
@@ -150,3 +151,18 @@ async def test_a_name_that_is_missing_there_is_missing_here(cluster: Cluster) ->
 async def test_what_is_not_shared_is_everybodys_own(cluster: Cluster) -> None:
     assert await cluster.members["a"].fetch("api/packages/pine", None) is None
     assert not cluster.wires.opened
+
+
+@pytest.mark.parametrize("excluded", NAMES)
+@pytest.mark.parametrize("reason", [{"schema": 3}, {"replica": True}, {"reachable": False}])
+def test_exactly_one_capable_voter_refreshes_packages(
+    cluster: Cluster, excluded: str, reason: dict[str, Any]
+) -> None:
+    members = [replace(member, schema=4) for member in cluster._seen()]
+    members = [replace(each, **reason) if each.name == excluded else each for each in members]
+    refreshers = [
+        FetchCoordinator(Wires().of(name), name, lambda: members, cluster._get(name)).is_refresher()
+        for name in NAMES
+        if name != excluded
+    ]
+    assert refreshers.count(True) == 1

@@ -3,10 +3,12 @@
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 
 from hexhub.formats import registry as wire, signing_key
+from hexhub.mirror.fetch_coordinator import ValidatedFile
 from hexhub.mirror.mirror import Mirror
 from tests.hexhub import hubs
 from tests.hexhub.mirror.test_confusion import _reserve as reserve
@@ -145,6 +147,21 @@ async def test_lists_that_go_back_in_time_expire(polled):
     await poll(polled, seconds=121)
     assert not mirror_of(polled).poller.is_current
     assert (await polled.get(PINE)).headers["X-Cache"] == "REVALIDATED"
+
+
+async def test_list_from_a_lagging_member_does_not_replace_a_newer_one(polled):
+    mirror = mirror_of(polled)
+    old = mirror.copies.get("versions")
+    await release(polled)
+    await poll(polled, seconds=30)
+    new = mirror.copies.get("versions")
+
+    async def fetch(path, newer_than):
+        return ValidatedFile(old, polled.hub.clock()) if path == "versions" else None
+
+    mirror.mirrored.coordinator = SimpleNamespace(peer_for=lambda path: "other", fetch=fetch)
+    await poll(polled, seconds=30)
+    assert mirror.copies.get("versions") == new != old
 
 
 async def test_package_that_lags_behind_the_lists_is_retried_with_backoff(polled):

@@ -1,0 +1,111 @@
+"""Upstream polling in a cluster with a read replica and a member that runs 0.3.0."""
+
+import threading
+from collections import Counter
+from datetime import UTC, datetime
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from hexhub.formats import registry as wire, signing_key
+from tests.end_to_end.test_mirror import mirroring
+from tests.ports import free_ports
+from tests.support.members import MemberNode, start, until
+from tests.upgrade import releases
+from tests.upgrade.test_rolling_upgrade import upgrade
+
+pytestmark = pytest.mark.long
+
+LONG_AGO = datetime(2024, 1, 1, tzinfo=UTC)
+PINE = "/packages/pine"
+
+
+class Handler(BaseHTTPRequestHandler):
+    def do_GET(self):
+        body = self.server.files.get(self.path)
+        self.server.requests[self.path] += 1
+        self.send_response(404 if body is None else 200)
+        self.send_header("Content-Length", str(len(body or b"")))
+        self.end_headers()
+        self.wfile.write(body or b"")
+
+    def log_message(self, *_):
+        pass
+
+
+class Upstream(ThreadingHTTPServer):
+    """Serves one package, whose releases are old enough for the lists to confirm it."""
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.key = signing_key.generate()
+        self.requests = Counter()
+        self.versions = ()
+        self.release("1.0.0")
+
+    def release(self, version):
+        self.versions += (version,)
+        dated = tuple(
+            wire.RegistryRelease(each, bytes(32), bytes(32), published_at=LONG_AGO)
+            for each in self.versions
+        )
+        payloads = {
+            PINE: wire.encode_package(wire.RegistryPackage("pine", "hexpm", dated)),
+            "/names": wire.encode_names("hexpm", [wire.NamesEntry("pine", LONG_AGO)]),
+            "/versions": wire.encode_versions("hexpm", [wire.VersionsEntry("pine", self.versions)]),
+        }
+        self.files = {path: wire.seal(payload, self.key) for path, payload in payloads.items()}
+
+
+@pytest.fixture
+def upstream():
+    with Upstream() as server:
+        threading.Thread(target=server.serve_forever, args=(0.02,)).start()
+        yield server
+        server.shutdown()
+
+
+def has_lists(node):
+    return b"hexhub_mirror_lists_current 1.0" in node.request("GET", "/metrics").body
+
+
+def test_nodes_follow_the_upstream_with_and_without_a_quorum(tmp_path, upstream):
+    key = tmp_path / "upstream.pem"
+    key.write_bytes(signing_key.public_key_pem(upstream.key))
+    settings = mirroring(f"http://127.0.0.1:{upstream.server_port}", key)
+    root = releases.check_out(releases.FOURTH, tmp_path / "old")
+    members = start(tmp_path, 3, root=root, **settings)
+    try:
+        members.wait_until_healthy()
+        first, second, old = members
+        upgrade(first, members)
+        upgrade(second, members)
+        settings |= {
+            "CLUSTER_ROLE": "replica",
+            "CLUSTERING_ENABLED": "true",
+            "CLUSTER_NODES": first.environment["CLUSTER_NODES"],
+            "CLUSTER_PORT": str(free_ports(1)[0]),
+        }
+        replica = MemberNode(tmp_path / "replica", "replica", settings)
+        members.nodes.append(replica)
+        until(lambda: replica.request("GET", "/health/ready").status == 200, "a ready replica")
+
+        def all_serve_the_newest(nodes):
+            return all(node.request("GET", PINE).body == upstream.files[PINE] for node in nodes)
+
+        def release_is_fetched_without_a_client(version):
+            before = upstream.requests[PINE]
+            upstream.release(version)
+            until(lambda: upstream.requests[PINE] > before, "a background refresh")
+
+        assert all_serve_the_newest(members)
+        until(lambda: all(map(has_lists, (first, second, replica))), "current lists")
+        release_is_fetched_without_a_client("1.1.0")
+        until(lambda: all_serve_the_newest(members), "the new release on every node")
+
+        second.kill()
+        old.kill()
+        release_is_fetched_without_a_client("1.2.0")
+        until(lambda: all_serve_the_newest((first, replica)), "the release without a quorum", 180)
+    finally:
+        members.stop()
