@@ -1,0 +1,111 @@
+"""A signed upstream of hex.pm's size with an adjustable delay, in a process of its own."""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+import multiprocessing
+import random
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta
+from multiprocessing.sharedctypes import Synchronized
+
+from aiohttp import web
+from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
+
+from bench import nodes
+from hexhub.formats import registry as wire, tarball
+from tests.support import packages
+
+LISTED = 25_000
+VERSION = "1.0.0"
+"""The newest version of each package, and the only one with a tarball."""
+OLDER = tuple(f"0.{minor}.0" for minor in range(9))
+PUBLISHED = datetime(2024, 1, 1, tzinfo=UTC)
+TARBALL_SIZE = 20_000
+
+
+@dataclass(frozen=True)
+class MockUpstream:
+    """A running upstream. `delay_s` and `requests` are shared with its process."""
+
+    url: str
+    delay_s: Synchronized[float]
+    requests: Synchronized[int]
+
+
+def build(
+    names: Sequence[str], with_advisory: Collection[str], key: RSAPrivateKey
+) -> dict[str, bytes]:
+    """Return the upstream's files by path. The lists also name packages that have no files."""
+    rng, files = random.Random(1), {}
+    advisory = wire.Advisory("GHSA-0000", "A flaw", "https://example.org", "https://example.org")
+    for name in names:
+        content = packages.mix_project(name, VERSION) | {"priv/data": rng.randbytes(TARBALL_SIZE)}
+        body = files[f"/tarballs/{name}-{VERSION}.tar"] = packages.tarball(name, VERSION, content)
+        flagged = name in with_advisory
+        releases = [
+            wire.RegistryRelease(
+                version,
+                rng.randbytes(32),
+                rng.randbytes(32),
+                advisory_indexes=(0,) if flagged and version == OLDER[0] else (),
+                published_at=PUBLISHED,
+            )
+            for version in OLDER
+        ]
+        inner, outer = tarball.read_metadata(body).inner_checksum, hashlib.sha256(body).digest()
+        releases.append(wire.RegistryRelease(VERSION, inner, outer, published_at=PUBLISHED))
+        package = wire.RegistryPackage(name, "hexpm", tuple(releases), (advisory,) * flagged)
+        files[f"/packages/{name}"] = wire.seal(wire.encode_package(package), key)
+    entries = [
+        wire.VersionsEntry(name, (*OLDER, VERSION), with_advisories=(0,) * (name in with_advisory))
+        for name in names
+    ]
+    for _ in range(LISTED - len(names)):
+        versions = {f"{rng.randrange(2)}.{rng.randrange(9)}.{rng.randrange(5)}" for _ in range(11)}
+        entries.append(wire.VersionsEntry(f"other_{rng.getrandbits(40):x}", (*sorted(versions),)))
+    entries.sort(key=lambda entry: entry.name)
+    dated = (
+        wire.NamesEntry(entry.name, PUBLISHED + timedelta(seconds=rng.randrange(10**7)))
+        for entry in entries
+    )
+    files["/names"] = wire.seal(wire.encode_names("hexpm", dated), key)
+    files["/versions"] = wire.seal(wire.encode_versions("hexpm", entries), key)
+    return files
+
+
+@contextmanager
+def serving(files: Mapping[str, bytes], delay_s: float) -> Iterator[MockUpstream]:
+    """Serve the files on loopback, with ETags."""
+    fork, port = multiprocessing.get_context("fork"), nodes.free_port()
+    upstream = MockUpstream(
+        f"http://127.0.0.1:{port}", fork.Value("d", delay_s), fork.Value("i", 0)
+    )
+    process = fork.Process(target=_serve, args=(files, upstream, port), daemon=True)
+    process.start()
+    try:
+        yield upstream
+    finally:
+        process.kill()
+        process.join()
+
+
+def _serve(files: Mapping[str, bytes], upstream: MockUpstream, port: int) -> None:
+    tags = {path: f'"{hashlib.sha256(body).hexdigest()[:32]}"' for path, body in files.items()}
+
+    async def respond(request: web.Request) -> web.Response:
+        upstream.requests.value += 1
+        await asyncio.sleep(upstream.delay_s.value)
+        if request.path not in files:
+            return web.Response(status=404)
+        headers = {"ETag": tags[request.path]}
+        if request.headers.get("If-None-Match") == headers["ETag"]:
+            return web.Response(status=304, headers=headers)
+        return web.Response(body=files[request.path], headers=headers)
+
+    application = web.Application()
+    application.router.add_get("/{path:.*}", respond)
+    web.run_app(application, host="127.0.0.1", port=port, print=None, backlog=1024, access_log=None)
