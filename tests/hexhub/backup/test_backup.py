@@ -406,7 +406,8 @@ async def test_restoring_only_tables_warns_if_the_storage_lacks_their_objects(
 async def test_a_node_without_current_tables_refuses_a_backup(
     hub, tmp_path, monkeypatch, state, value, message
 ):
-    with monkeypatch.context() as patch, pytest.raises(StateConflict, match=message):
+    with monkeypatch.context() as patch:
         patch.setattr(hub.hub.node, state, value)
-        await backup(hub, tmp_path / "stale.tar.gz")
+        with pytest.raises(StateConflict, match=message):
+            await backup(hub, tmp_path / "stale.tar.gz")
     assert not list(tmp_path.glob("stale*"))
