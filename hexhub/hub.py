@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from hexhub.backup.schedule import Schedule
 from hexhub.backup.write import Source
+from hexhub.derived.audit_pages import AuditPages
 from hexhub.derived.invalidation import Memo, TopicCounters
 from hexhub.derived.release_lists import ReleaseLists
 from hexhub.domain.auth.tokens import Mint
@@ -285,6 +286,11 @@ class Hub:
 
     reload: Callable[[], Awaitable[ReloadResult]] | None = None
     """Reloads settings. Raises errors.CannotStart. None if there is no source to reload from."""
+
+    @cached_property
+    def audit_pages(self) -> AuditPages:
+        """Reads the audit logs by page number."""
+        return AuditPages(self.store)
 
     @cached_property
     def tasks(self) -> TaskRunner:

@@ -25,7 +25,7 @@ from hexhub.domain.core import events, numbering
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.budget import Budget
 from hexhub.errors import Malformed
-from hexhub.schema import PUBLIC, AuditRecord, Author, Organization, Package, User
+from hexhub.schema import PUBLIC, AuditRecord, Author, Package, User
 
 BATCH_MAX = 200
 PER_PAGE = 100
@@ -161,33 +161,12 @@ def _bounded(params: Params) -> Params:
     }
 
 
-def of_user(view: View, username: str, page: int) -> list[AuditRecord]:
-    """The actions of a user, newest first."""
-    return _page(view, "user", username, page)
-
-
-def of_organization(view: View, organization: Organization, page: int) -> list[AuditRecord]:
-    """Changes of an organization, or by its keys, newest first."""
-    return _page(view, "organization", organization.name, page)
-
-
 def of_package(
-    view: View,
-    package: Package,
-    page: int,
-    wanted: Callable[[AuditRecord], bool] | None = None,
+    view: View, package: Package, page: int, wanted: Callable[[AuditRecord], bool]
 ) -> list[AuditRecord]:
-    """Changes of a package, newest first."""
-    if wanted is None:
-        return _page(view, "package", subject(package), page)
+    """One page of the wanted changes of a package, newest first."""
     found = filter(wanted, view.find(AuditRecord, "package", subject(package), reverse=True))
     return list(islice(found, (page - 1) * PER_PAGE, page * PER_PAGE))
-
-
-def _page(view: View, index: str, value: str, page: int) -> list[AuditRecord]:
-    """Earlier pages are skipped in the index. That still takes time, so call this on a thread."""
-    found = view.find(AuditRecord, index, value, reverse=True, skip=(page - 1) * PER_PAGE)
-    return list(islice(found, PER_PAGE))
 
 
 def unsealed_keys(view: View, count: int = BATCH_MAX) -> list[tuple[str, str, str]]:

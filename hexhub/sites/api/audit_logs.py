@@ -2,13 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TypeVar
-
 from aiohttp.web import StreamResponse
 
-from cluster import View
-from hexhub.derived import table_scans
 from hexhub.domain.accounts import organizations, permissions
 from hexhub.domain.catalog import packages
 from hexhub.domain.core import audit
@@ -16,21 +11,16 @@ from hexhub.errors import NotFound
 from hexhub.http import responses
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
-from hexhub.schema import AuditRecord
 from hexhub.sites.api import access
 from hexhub.sites.api.paging import page
 from hexhub.sites.api.pipeline import api, repository
 
-T = TypeVar("T")
-
 routes = Routes(api)
 
 
-async def _respond(
-    call: Call, read: Callable[[View, T, int], list[AuditRecord]], subject: T
-) -> StreamResponse:
+async def _respond(call: Call, index: str, value: str) -> StreamResponse:
     """Render a page of audit records without their dates, IP addresses and key names."""
-    records = await table_scans.read_in_thread(call.hub.store, read, subject, page(call))
+    records = await call.hub.audit_pages.read(index, value, page(call))
     return responses.plain(
         call,
         [
@@ -46,7 +36,7 @@ async def of_user(call: Call) -> StreamResponse:
     user = call.actor.user
     if user is None:
         raise NotFound
-    return await _respond(call, audit.of_user, user.username)
+    return await _respond(call, "user", user.username)
 
 
 @routes.get("/orgs/{organization}/audit-logs", allow=access.READER)
@@ -56,7 +46,7 @@ async def of_organization(call: Call) -> StreamResponse:
         name = call.path["organization"]
         permissions.require_access(view, call.actor, name)
         organization = organizations.find(view, name)
-    return await _respond(call, audit.of_organization, organization)
+    return await _respond(call, "organization", organization.name)
 
 
 @routes.get("/packages/{name}/audit-logs", allow=access.READER)
@@ -65,4 +55,4 @@ async def of_package(call: Call) -> StreamResponse:
     """List a package's audit records, which are public for a public package."""
     with call.hub.store.view() as view:
         package = packages.find(view, call.actor, repository(call), call.path["name"])
-    return await _respond(call, audit.of_package, package)
+    return await _respond(call, "package", audit.subject(package))
