@@ -61,7 +61,10 @@ async def snapshot_size(hub: Hub) -> int:
     """A snapshot is a copy of the tables without their free pages."""
     await audit_chain.seal_waiting(hub.store)
     await download_totals.update(hub.store, hub.now().date())
-    return (await hub.node.snapshot()).stat().st_size
+    folder = await hub.node.snapshot()
+    return await asyncio.to_thread(
+        lambda: sum(each.stat().st_size for each in folder.glob("*.mdb"))
+    )
 
 
 async def measure(count: int, fill: Fill) -> float:

@@ -34,7 +34,7 @@ _decode = msgspec.msgpack.Decoder(Put | Prune).decode
 class Apply(batches.Operation, frozen=True, kw_only=True):
     """Applies the staged steps of `id` in order, or else only deletes them."""
 
-    kind = "hub.apply"
+    kind = "apply"
     unit = "change"
 
     id: str
