@@ -270,6 +270,7 @@ class Transaction(View):
     """A transaction that writes, and is larger than this many bytes, raises TooLarge."""
 
     __slots__ = (
+        "_counted",
         "_ended_scans",
         "_open_scans",
         "_points",
@@ -295,6 +296,8 @@ class Transaction(View):
         self._read_size = transaction_size.EMPTY
         self._writes = _WriteSet()
         self._revocation = False
+        self._counted = (b"", b"", 0)
+        """The range and result of the last count. Writes update it, so that repeating it is free."""
 
     def __enter__(self) -> Transaction:
         super().__enter__()
@@ -330,12 +333,20 @@ class Transaction(View):
         table = self._schema.of(type(record))
         key = table.key_of(record)
         index_keys = table.index_keys_of(record, key)
-        self._writes.put(key, _Put(table, record, table.encode(record), index_keys))
+        self._write(key, _Put(table, record, table.encode(record), index_keys))
 
     def delete(self, record: Record) -> None:
         """Delete the row with this record's key, if there is one."""
         table = self._schema.of(type(record))
-        self._writes.put(table.key_of(record), _Put(table, None))
+        self._write(table.key_of(record), _Put(table, None))
+
+    def _write(self, key: bytes, put: _Put) -> None:
+        start, stop, count = self._counted
+        if start <= key < stop:
+            own = self._writes.by_key.get(key)
+            existed = (self._rows.get(key) if own is None else own.record) is not None
+            self._counted = (start, stop, count + (put.record is not None) - existed)
+        self._writes.put(key, put)
 
     def mark_revocation(self) -> None:
         """Make `Store.transact` wait like `Store.revoke` for this transaction."""
@@ -422,9 +433,12 @@ class Transaction(View):
                 yield table.decode(state_machine.record_of(found))
 
     def _count(self, table: Table[R], start: bytes, stop: bytes) -> int:
-        written = self._writes.within(start, stop)
-        stored = sum(1 for key, _ in self._watch(start, stop, False) if key not in written)
-        return stored + sum(1 for put in written.values() if put.record is not None)
+        if self._counted[:2] != (start, stop):
+            written = self._writes.within(start, stop)
+            stored = sum(1 for key, _ in self._watch(start, stop, False) if key not in written)
+            own = sum(1 for put in written.values() if put.record is not None)
+            self._counted = (start, stop, stored + own)
+        return self._counted[2]
 
     def _watch(self, start: bytes, stop: bytes, reverse: bool) -> Iterator[tuple[bytes, bytes]]:
         watched = _ScannedRange(start, stop, reverse)

@@ -386,3 +386,16 @@ async def test_widened_reads_are_small_and_still_conflict(node: Node, changed: s
     await node.store.transact_after(change, work)
     assert len(sizes) == 2
     assert max(sizes) < 500
+
+
+async def test_a_repeated_count_follows_the_writes(node: Node) -> None:
+    rng = random.Random(1)
+
+    def work(tx: Transaction) -> None:
+        for _ in range(50):
+            note = Note(shelf=rng.choice(("a", "ab")), title=rng.choice("12345"))
+            rng.choice((tx.put, tx.delete))(note)
+            assert tx.count(Note, "a") == len(list(tx.scan(Note, "a")))
+
+    for _ in range(5):
+        await node.store.transact(work)

@@ -229,7 +229,7 @@ def remove_member(
         tx.delete(former)
         revoke_access(tx, origin, user.username, name, now)
         return offboarding.Report()
-    if len(list(islice(tx.scan(Membership, name), 2))) == 1:
+    if _has_one_member(tx, name, user.username):
         raise InvalidAsText("cannot remove last member")
     if member is None:
         return offboarding.Report()
@@ -239,6 +239,13 @@ def remove_member(
     revoke_access(tx, origin, user.username, name, now)
     audit_membership(tx, origin, "organization.member.remove", organization, user, None, now)
     return offboarding.offboard(tx, origin, user.username, now, name)
+
+
+def _has_one_member(view: View, name: str, near: str) -> bool:
+    # Starting at `near` avoids passing over the rows that a bulk removal has just deleted.
+    if len(list(islice(view.scan(Membership, name, after=(name, near)), 2))) == 2:
+        return False
+    return len(list(islice(view.scan(Membership, name), 2))) == 1
 
 
 def _remove_manual_role(
