@@ -6,6 +6,7 @@ The hub runs no background task here, so each revocation stays pending until `re
 from dataclasses import dataclass
 
 import pytest
+from msgspec.structs import replace
 
 from cluster import NoLeader, OutcomeUnknown, Transaction
 from hexhub.domain.accounts import bulk_revocation, organizations, sessions, suspension, users
@@ -13,8 +14,18 @@ from hexhub.domain.auth import authorization_codes, keys, oauth_clients
 from hexhub.domain.core import cluster_version
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import access_review, accounts
-from hexhub.schema import AuditRecord, AuthorizationCode, Key, Revocations, Token
+from hexhub.schema import (
+    AuditRecord,
+    AuthorizationCode,
+    Key,
+    OauthClient,
+    Revocations,
+    Session,
+    Token,
+)
 from hexhub.tasks import pending_revocations
+from tests.hexhub import hubs
+from tests.hexhub.backup.test_backup import backup, bring_back
 from tests.hexhub.busy_accounts import record_sizes, store_copies, stored_key, stored_rows
 from tests.hexhub.grants import MIX, bearer, exchange, let_in, refresh
 from tests.hexhub.hubs import Person
@@ -183,6 +194,42 @@ async def test_revocation_during_a_rewrite_stays_pending(hub, bot, monkeypatch):
     await pending_revocations.rewrite_all(hub.hub.store, hub.hub.now)
     assert [each.kind for each in pending(hub)] == ["keys"]
     assert await bot.fetches() == set()
+
+
+async def test_pending_revocation_survives_a_restore(hub, bot, tmp_path):
+    await operate(hub, users.disable, "bot")
+    await operate(hub, users.enable, "bot")
+    valid = await hub.key("bot", "repository:acme")
+    root = await bring_back(await backup(hub, tmp_path / "backup.tar.gz"), tmp_path / "restored")
+    async with hubs.running(tmp_path / "restored", secret_key_base=root.decode()) as restored:
+
+        async def statuses():
+            people = (
+                Person(restored, "bot", each.authorization) for each in (bot.key, bot.token, valid)
+            )
+            return [(await each.get(NAMES)).status for each in people]
+
+        assert pending(restored)
+        assert await statuses() == [404, 404, 200]
+        await rewrite(restored)
+        assert await statuses() == [404, 404, 200]
+
+
+async def test_client_with_many_sessions_is_removed(hub, bot):
+    def put_sessions(tx, start):
+        session = next(tx.find(Session, "owner", OWNER))
+        tx.put(OauthClient(client_id="editor", name="Editor"))
+        for n in range(start, start + 1000):
+            tx.put(replace(session, id=f"{n:032}", owner=f"user:u{n}", client="editor"))
+
+    for start in range(0, 3000, 1000):
+        await hub.hub.store.transact(put_sessions, start)
+    root = await hub.user("root", admin=True, permissions=("admin",))
+    sizes = record_sizes(hub.hub.store)
+    assert (await root.post("/api/admin/clients/editor/remove", {})).value == {"sessions": 3000}
+    assert max(sizes) < Transaction.SIZE_MAX / 4
+    with hub.hub.store.view() as view:
+        assert [row.client for row in view.scan(Session)] == [MIX]
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ import msgspec
 import pytest
 import pytest_asyncio
 
-from hexhub.domain.accounts import organizations
+from hexhub.domain.accounts import bulk_revocation, organizations
 from hexhub.domain.auth import keys
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.operations import networks
@@ -102,9 +102,13 @@ async def test_each_publish_is_there_when_it_is_acknowledged(hub: TestHub, mara:
                 assert (await connection.answer()).body == first
 
 
-async def test_a_key_that_is_taken_away_opens_nothing_more(hub: TestHub, mara: Person) -> None:
-    nils, olga = await hub.user("nils"), await hub.user("olga")
-    for name in ("nils", "olga"):
+@pytest.mark.parametrize("immediate_rows", [50, 0], ids=["rewritten", "pending"])
+async def test_a_key_that_is_taken_away_opens_nothing_more(
+    hub: TestHub, mara: Person, monkeypatch, immediate_rows: int
+) -> None:
+    monkeypatch.setattr(bulk_revocation, "IMMEDIATE_ROWS_MAX", immediate_rows)
+    nils, olga = await hub.user(f"nils{immediate_rows}"), await hub.user(f"olga{immediate_rows}")
+    for name in (nils.name, olga.name):
         await hub.hub.store.transact(
             organizations.add_member, OPERATOR, "acme", name, "read", hub.hub.now()
         )
@@ -118,11 +122,11 @@ async def test_a_key_that_is_taken_away_opens_nothing_more(hub: TestHub, mara: P
         assert await answered(hub) == before + 1
         assert await status(connection, path) == 404
         await hub.hub.store.revoke(
-            organizations.remove_member, OPERATOR, "acme", "nils", hub.hub.now()
+            organizations.remove_member, OPERATOR, "acme", nils.name, hub.hub.now()
         )
         assert await status(connection, path, authorization=nils.authorization or "") == 404
         assert await status(connection, path, authorization=olga.authorization or "") == 200
-        await hub.hub.store.revoke(keys.revoke_all, OPERATOR, "user:olga", hub.hub.now())
+        await hub.hub.store.revoke(keys.revoke_all, OPERATOR, f"user:{olga.name}", hub.hub.now())
         assert await status(connection, path, authorization=olga.authorization or "") == 404
 
 
