@@ -5,7 +5,7 @@ Both reports scan whole tables, so callers run them on a thread.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import asdict, dataclass
 from datetime import datetime
 from typing import Any
@@ -15,6 +15,7 @@ from hexhub.domain.accounts import grant_kinds, grants, invitations, organizatio
 from hexhub.domain.accounts.grant_kinds import Entry
 from hexhub.domain.accounts.grants import Grant
 from hexhub.domain.auth import job_keys, key_permissions, keys
+from hexhub.domain.core import cluster_version
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.schema import (
     PUBLIC,
@@ -68,9 +69,7 @@ def of_user(view: View, username: str, now: datetime) -> dict[str, Any]:
             for row in view.scan(StagedRelease)
             if name in row.approvals
         ],
-        "grants": [
-            asdict(each.grant) for each in _active(view, now) if each.grant.created_by == owner
-        ],
+        "grants": [asdict(each.grant) for each in _active(view, _created(view, name, now), now)],
     }
 
 
@@ -99,8 +98,16 @@ def _key(view: View, key: Key) -> dict[str, object]:
     }
 
 
-def _active(view: View, now: datetime) -> Iterator[Entry]:
-    for entry in grant_kinds.entries(view, now):
+def _created(view: View, username: str, now: datetime) -> list[Entry]:
+    if cluster_version.all_members_run(view, "0.4.0"):
+        return grant_kinds.created_by(view, username, now)
+    # Until then, `created_by` finds older members' keys only in the user's own organizations.
+    owner = f"user:{username}"
+    return [entry for entry in grant_kinds.entries(view, now) if entry.grant.created_by == owner]
+
+
+def _active(view: View, entries: Iterable[Entry], now: datetime) -> Iterator[Entry]:
+    for entry in entries:
         if isinstance(entry.row, Invitation) and not invitations.is_valid(view, entry.row, now):
             continue
         if isinstance(entry.row, Link) and not users.is_valid_link(view, entry.row, now):
@@ -111,7 +118,7 @@ def _active(view: View, now: datetime) -> Iterator[Entry]:
 def concerns(view: View, now: datetime) -> list[Concern]:
     """Return the grants that their creator is no longer permitted to create, with reasons."""
     found = []
-    for entry in _active(view, now):
+    for entry in _active(view, grant_kinds.entries(view, now), now):
         grant, row = entry.grant, entry.row
         if isinstance(row, Publisher):
             row = publishers.with_current_owner(view, row)

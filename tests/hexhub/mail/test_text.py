@@ -79,3 +79,9 @@ def test_an_address_in_a_name_is_no_link(name: str, shown: str) -> None:
 
     assert f'"{shown}"' in written.text
     assert shown in written.html
+
+
+def test_disabled_webhook_email_states_that_events_are_dropped() -> None:
+    values = {"address": "example.org", "organization": "acme", "why": "410", "link": "/hooks"}
+    body = " ".join(text.render_email("hook_off", values, "https://hub.example.org").text.split())
+    assert "while the webhook is disabled are never delivered" in body
