@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from cluster import View
+from hexhub.domain.accounts import effective_credentials
 from hexhub.domain.core import events
 from hexhub.formats.shell import quote_argument
 from hexhub.schema import AuditRecord, Hook, Invitation, Key, Publisher
@@ -112,4 +113,5 @@ def key_used(view: View, owner: str, moment: datetime) -> Key | None:
         return None
     # The name of a revoked key can be reused.
     named = (key for key in view.find(Key, "owner", owner, record.key) if key.created_at <= moment)
-    return max(named, key=lambda key: key.created_at, default=None)
+    newest = max(named, key=lambda key: key.created_at, default=None)
+    return effective_credentials.key(view, newest) if newest else None
