@@ -13,6 +13,7 @@ import pytest
 from structlog.testing import capture_logs
 
 from cluster import Transaction
+from hexhub.backup import reencryption
 from hexhub.domain.accounts import users
 from hexhub.domain.core import budget
 from hexhub.domain.core.audit import OPERATOR
@@ -260,3 +261,14 @@ async def test_others_are_answered_meanwhile(hub: TestHub) -> None:
         answered += 1
     await task
     assert answered > 20
+
+
+async def test_no_webhook_is_stored_under_a_rotated_root_secret(hub, monkeypatch):
+    await start_only(hub, monkeypatch, NEW)
+    with hub.hub.store.view() as view:
+        job = batches.running_job(view)
+    await reencryption.rotate(hub.hub.store, hub.hub.keys.root, b"n" * 64)
+    with pytest.raises(StateConflict, match="rotated"):
+        await hub.hub.jobs.operations.finish(job)
+    assert "hooks" not in there(hub)["organizations"]["acme"]
+    assert left(hub) == 0

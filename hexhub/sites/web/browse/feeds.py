@@ -9,7 +9,6 @@ from aiohttp.web import Response, StreamResponse
 from markupsafe import Markup
 
 from hexhub.domain.accounts.permissions import FEED
-from hexhub.domain.catalog import packages
 from hexhub.errors import NotFound
 from hexhub.formats.control_characters import for_markup
 from hexhub.http.call import Call
@@ -131,8 +130,8 @@ async def _package(call: Call, repository: str, file: str) -> Response:
         raise NotFound
     found = await subscription_urls.authorize_package(call, repository, name, FEED)
     with call.hub.store.view() as view:
-        rows = packages.releases(view, found)
-    rows.sort(key=lambda each: each.created_at, reverse=True)
+        releases = call.hub.releases.get(view, repository, name)
+    rows = sorted(releases.all, key=lambda each: each.created_at, reverse=True)
     entries = [
         (
             PublishedRelease(repository, name, each.version, each.publisher, each.created_at),

@@ -1,5 +1,6 @@
 """Stored download totals shorten reads, and never change a count."""
 
+import asyncio
 import random
 from datetime import timedelta
 
@@ -8,6 +9,9 @@ import pytest
 
 from cluster import View
 from hexhub.domain.catalog import downloads
+from hexhub.domain.core import budget
+from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.lifecycle import package_moves
 from hexhub.schema import PUBLIC, Downloads, DownloadTotal, Release
 from hexhub.task_runner import TaskRunner
 from hexhub.tasks import download_totals
@@ -140,3 +144,22 @@ async def test_the_task_rebuilds_a_total_after_a_late_write(hub, store, monkeypa
         await hub.settled(lambda: sum(row.count for row in rows(store, DownloadTotal)) == 48)
         await store.transact(downloads.add, {(PUBLIC, "core", "1.0.0", day(today, 5)): 1})
         await hub.settled(lambda: sum(row.count for row in rows(store, DownloadTotal)) == 49)
+
+
+async def test_a_move_in_batches_keeps_every_count(hub, mara, store, monkeypatch):
+    monkeypatch.setattr(budget, "BATCH_SIZE", 20_000)
+    today = hub.hub.now().date()
+    await download_daily(store, today, 200)
+    await download_totals.update(store, today)
+    before = (await mara.get("/api/packages/core")).value["downloads"]
+    operations = hub.hub.jobs.operations
+    moving = asyncio.create_task(
+        operations.run(package_moves.move, OPERATOR, PUBLIC, "core", "acme", hub.hub.now())
+    )
+    while not moving.done():
+        await download_totals.update(store, today)
+        await asyncio.wait([moving], timeout=0.005)
+    await moving
+    await download_totals.update(store, today)
+    assert (await mara.get("/api/repos/acme/packages/core")).value["downloads"] == before
+    assert [row.repository for row in rows(store, DownloadTotal)] == ["acme"] * len(VERSIONS)

@@ -97,6 +97,7 @@ def test_a_template_in_a_name_is_no_template() -> None:
 
 
 NOT_CHANGES = {
+    "batches.Apply": "each step writes its own records",
     "batches.delete_abandoned": "old rows",
     "batches.stage": "changes nothing yet",
     "batches.activate": "follows with changes",
@@ -108,6 +109,7 @@ NOT_CHANGES = {
     "backups.acquire_lease": "coordination between members",
     "backups.renew_lease": "coordination between members",
     "backups.record_outcome": "the outcome of a job",
+    "cached_files.record_removals": "the mirror's own work",
     "cached_files.record_uses": "a count",
     "cached_files.write": "the mirror's own work",
     "deliveries.delete_old": "old rows",
@@ -193,7 +195,13 @@ NOT_CHANGES = {
     "two_factor.use_time_step": "a step of signing in",
     "two_factor.use_recovery_code": "a step of signing in",
     "missing_admins.notify_administrators": "mails about a change",
+    "upstream_names.backfill_former": "derived from earlier changes",
+    "upstream_names.delete_exception": "a part of a change",
+    "upstream_names.delete_organization_exception": "a part of a change",
+    "upstream_names.move_exception": "a part of a change",
     "upstream_names.record_clash": "the mirror's own work",
+    "upstream_names.record_former_clash": "the mirror's own work",
+    "upstream_names.remember_deleted": "a part of a change",
     "users.confirm_by_link": "a step of signing in",
     "users.use_link": "a step of signing in",
     "retention.purge_expired": "old rows",
