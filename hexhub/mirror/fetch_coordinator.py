@@ -19,6 +19,7 @@ import structlog
 from cluster import ClusterError, Member
 from hexhub.errors import HubError, NotFound
 from hexhub.schema import PUBLIC, CachedFile
+from hexhub.storage.stream_pool import StreamPool
 from hexhub.telemetry import tracing
 
 if TYPE_CHECKING:
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
 
 SERVICE = "mirror"
 WAIT_S = 10.0
+IDLE_S = 5.0
+"""Streams are reused only within a burst: an idle one to a replaced host would hang."""
 SHARED = ("names", "versions", "packages/", "tarballs/", "docs/", "installs/")
 """Prefixes of coordinated paths. Each member fetches other paths directly."""
 
@@ -38,6 +41,7 @@ class FetchRequest(msgspec.Struct, frozen=True):
     newer_than: datetime | None
     carried: dict[str, str] = {}
     """Trace context of the client request."""
+    wants_body: bool = False
 
 
 class ValidatedFile(msgspec.Struct, frozen=True):
@@ -45,6 +49,8 @@ class ValidatedFile(msgspec.Struct, frozen=True):
 
     row: CachedFile
     checked_at: datetime
+    body: bytes | None = None
+    """The content of a small file, which saves the caller a request for the object."""
 
 
 class FetchReply(msgspec.Struct, frozen=True):
@@ -76,6 +82,9 @@ class FetchCoordinator:
         self._members = members
         self._get = get
         self._service = SERVICE if upstream == PUBLIC else f"{SERVICE}/{upstream}"
+        self._pool = StreamPool(streams, self._service)
+        self._pool_used_at = 0.0
+        self._closed = False
         streams.serve(self._service, self._serve)
 
     async def fetch(self, path: str, newer_than: datetime | None) -> ValidatedFile | None:
@@ -83,19 +92,33 @@ class FetchCoordinator:
         member = self.peer_for(path)
         if member is None:
             return None
+        # A replica needs the object in its disk cache, and a revalidation rarely finds a new one.
+        is_voter = any(each.name == self._me and not each.replica for each in self._members())
+        wants_body = is_voter and newer_than is None
+        request = _encode(FetchRequest(path, newer_than, tracing.context_headers(), wants_body))
+
+        async def exchange(reader: FrameReader, writer: FrameWriter) -> FetchReply:
+            await writer.write(request)
+            if (frame := await reader.read()) is None:
+                raise ConnectionResetError  # 0.3.0 closes each stream after one reply
+            return _answer.decode(frame)
+
         try:
-            async with asyncio.timeout(WAIT_S), self._streams.open(member, self._service) as stream:
-                reader, writer = stream
-                await writer.write(
-                    _encode(FetchRequest(path, newer_than, tracing.context_headers()))
-                )
-                frame = await reader.read()
-            answer = _answer.decode(frame or b"")
+            async with asyncio.timeout(WAIT_S):
+                answer = await (await self._recent_pool()).run_exchange(member, exchange)
         except (OSError, TimeoutError, ClusterError, msgspec.DecodeError, UnicodeDecodeError):
             return None
         if answer.missing:
             raise NotFound
         return answer.vouched
+
+    async def _recent_pool(self) -> StreamPool:
+        now = asyncio.get_running_loop().time()
+        idle_s, self._pool_used_at = now - self._pool_used_at, now
+        if idle_s > IDLE_S and not self._closed:
+            idle, self._pool = self._pool, StreamPool(self._streams, self._service)
+            await idle.close()
+        return self._pool
 
     def peer_for(self, path: str) -> str | None:
         """The other member that fetches a path, the same one for all files of a package."""
@@ -113,25 +136,35 @@ class FetchCoordinator:
         return _highest_ranked(capable, "versions") == self._me
 
     async def _serve(self, peer: StreamPeer, reader: FrameReader, writer: FrameWriter) -> None:
-        frame = await reader.read()
-        try:
-            ask = _ask.decode(frame or b"")
-        except (msgspec.DecodeError, UnicodeDecodeError):
-            return
         SERVING_PEER.set(True)
-        with tracing.continue_trace(ask.carried, "file for a peer"):
-            if tracing.request_id():
-                structlog.get_logger().info("fetching file for peer", peer=peer.name, path=ask.path)
-            answer = await self._answer(ask)
-        await writer.write(_encode(answer))
+        while (frame := await reader.read()) is not None:
+            if self._closed or all(each.name != peer.name for each in self._members()):
+                return  # the stream outlived this mirror or the peer's membership
+            try:
+                ask = _ask.decode(frame)
+            except (msgspec.DecodeError, UnicodeDecodeError):
+                return
+            with tracing.continue_trace(ask.carried, "file for a peer"):
+                if tracing.request_id():
+                    structlog.get_logger().info(
+                        "fetching file for peer", peer=peer.name, path=ask.path
+                    )
+                answer = await self._answer(ask)
+            await writer.write(_encode(answer))
 
     async def _answer(self, ask: FetchRequest) -> FetchReply:
         try:
-            return FetchReply(vouched=await self._get(ask.path, ask.newer_than))
+            found = await self._get(ask.path, ask.newer_than)
         except NotFound:
             return FetchReply(missing=True)
         except (HubError, ClusterError, TimeoutError):
             return FetchReply()
+        return FetchReply(found if ask.wants_body else msgspec.structs.replace(found, body=None))
+
+    async def close(self) -> None:
+        """Close the idle streams, and stop serving peers."""
+        self._closed = True
+        await self._pool.close()
 
 
 def _highest_ranked(members: Sequence[Member], subject: str) -> str | None:

@@ -20,9 +20,10 @@ import structlog
 from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable, Unreachable
+from hexhub.formats.checksum import sha256
 from hexhub.mirror.cache_index import CacheIndex
 from hexhub.mirror.fetch_coordinator import FetchCoordinator, ValidatedFile
-from hexhub.mirror.upstream import Fetched, Site, Upstream
+from hexhub.mirror.upstream import SMALL, Fetched, Site, Upstream
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage, open_referenced
 from hexhub.storage.damage import Damaged
@@ -369,6 +370,8 @@ class FileCache:
             return ValidatedFile(own, max(vouched.checked_at, self.checked_at(own)))
         if own is not None and own.fetched_at > vouched.row.fetched_at:
             return None  # the member lags, and did not compare its copy with this newer one
+        if vouched.body is not None and sha256(vouched.body) == vouched.row.checksum:
+            self._small.put(vouched.row.checksum, vouched.body)
         self._copies.put(vouched.row)
         return vouched
 
@@ -386,7 +389,8 @@ class FileCache:
         async with asyncio.timeout(COLD_WAIT_S):
             await self._copies.wait_until_stored(path)
             await open_referenced(self._storage, copy.row.checksum)  # storing may have failed
-        return ValidatedFile(copy.row, self.checked_at(copy.row))
+        body = self._small.get(copy.row.checksum) if copy.row.size <= SMALL else None
+        return ValidatedFile(copy.row, self.checked_at(copy.row), body)
 
     async def _fetch(
         self,
@@ -568,6 +572,8 @@ class FileCache:
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
+        if self.coordinator is not None:
+            await self.coordinator.close()
 
 
 async def _wait_for(fetch: tuple[asyncio.Future[CachedFile], float], wait_s: float) -> CachedFile:

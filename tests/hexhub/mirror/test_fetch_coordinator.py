@@ -31,34 +31,46 @@ class Wires:
         self.serving: dict[str, Handler] = {}
         self.dead: set[str] = set()
         self.opened: Counter[str] = Counter()
+        self.one_reply = False
+        """Whether a stream ends after its first reply, as in 0.3.0."""
 
     def of(self, me: str) -> Any:
         @asynccontextmanager
-        async def open_(member: str, service: str) -> AsyncIterator[tuple[Any, Any]]:
+        async def meet(member: str, service: str) -> AsyncIterator[tuple[Any, Any, Any]]:
             self.opened[member] += 1
             if member in self.dead:
                 raise ConnectionRefusedError
-            there: asyncio.Queue[bytes] = asyncio.Queue()
-            back: asyncio.Queue[bytes] = asyncio.Queue()
+            there: asyncio.Queue[bytes | None] = asyncio.Queue()
+            back: asyncio.Queue[bytes | None] = asyncio.Queue()
+
+            async def reply(frame: bytes) -> None:
+                back.put_nowait(frame)
+                if self.one_reply:
+                    there.put_nowait(None)
+                    back.put_nowait(None)
+
             serving = asyncio.create_task(
-                self.serving[member](SimpleNamespace(name=me), _reader(there), _writer(back))
+                self.serving[member](
+                    SimpleNamespace(name=me), _reader(there), SimpleNamespace(write=reply)
+                )
             )
             try:
-                yield _reader(back), _writer(there)
+                yield SimpleNamespace(name=member), _reader(back), _writer(there)
             finally:
+                there.put_nowait(None)
                 await serving
 
         def serve(service: str, handler: Handler) -> None:
             self.serving[me] = handler
 
-        return SimpleNamespace(open=open_, serve=serve)
+        return SimpleNamespace(meet=meet, serve=serve)
 
 
-def _reader(queue: asyncio.Queue[bytes]) -> SimpleNamespace:
+def _reader(queue: asyncio.Queue[bytes | None]) -> SimpleNamespace:
     return SimpleNamespace(read=queue.get)
 
 
-def _writer(queue: asyncio.Queue[bytes]) -> SimpleNamespace:
+def _writer(queue: asyncio.Queue[bytes | None]) -> SimpleNamespace:
     return SimpleNamespace(write=queue.put)
 
 
@@ -92,14 +104,18 @@ class Cluster:
             row = CachedFile(
                 path=path, checksum=b"1", size=1, upstream="u", etag=None, fetched_at=NOW
             )
-            return ValidatedFile(row, NOW)
+            return ValidatedFile(row, NOW, b"content")
 
         return get
 
 
 @pytest.fixture
-def cluster() -> Cluster:
-    return Cluster()
+async def cluster(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Cluster]:
+    monkeypatch.setattr("hexhub.mirror.fetch_coordinator.IDLE_S", 3600)
+    made = Cluster()
+    yield made
+    for member in made.members.values():
+        await member.close()
 
 
 async def test_all_members_name_the_same_one_and_it_alone_asks(cluster: Cluster) -> None:
@@ -155,7 +171,7 @@ async def test_what_is_not_shared_is_everybodys_own(cluster: Cluster) -> None:
 
 @pytest.mark.parametrize("excluded", NAMES)
 @pytest.mark.parametrize("reason", [{"schema": 3}, {"replica": True}, {"reachable": False}])
-def test_exactly_one_capable_voter_refreshes_packages(
+async def test_exactly_one_capable_voter_refreshes_packages(
     cluster: Cluster, excluded: str, reason: dict[str, Any]
 ) -> None:
     members = [replace(member, schema=4) for member in cluster._seen()]
@@ -166,3 +182,20 @@ def test_exactly_one_capable_voter_refreshes_packages(
         if name != excluded
     ]
     assert refreshers.count(True) == 1
+
+
+@pytest.mark.parametrize("one_reply", [False, True])
+async def test_streams_are_reused_if_the_member_keeps_them_open(
+    cluster: Cluster, one_reply: bool
+) -> None:
+    cluster.wires.one_reply = one_reply
+    member = cluster.members["a"]
+    paths = [path for path in PATHS if member.peer_for(path) == "b"]
+    found = [await member.fetch(path, None) for path in paths]
+    assert [each and (each.row.path, each.body) for each in found] == [
+        (path, b"content") for path in paths
+    ]
+    assert cluster.wires.opened["b"] == (len(paths) if one_reply else 1)
+    revalidated = await member.fetch(paths[0], NOW)
+    assert revalidated is not None
+    assert revalidated.body is None

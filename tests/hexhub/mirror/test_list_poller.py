@@ -161,6 +161,7 @@ async def test_list_from_a_lagging_member_does_not_replace_a_newer_one(polled):
 
     mirror.mirrored.coordinator = SimpleNamespace(peer_for=lambda path: "other", fetch=fetch)
     await poll(polled, seconds=30)
+    mirror.mirrored.coordinator = None
     assert mirror.copies.get("versions") == new != old
 
 
