@@ -70,11 +70,13 @@ async def filter_index(mirror: Mirror, path: str, entries: ListEntries) -> ListE
             if name in entries and row.removed_at is None:
                 cached.setdefault(name, set()).add(version)
         await asyncio.sleep(0)
-    if path == "names":
-        return await mirror.verified.on_thread(
-            lambda: ListEntries({name: entries[name] for name in cached})
-        )
-    return await mirror.verified.on_thread(lambda: ListEntries(_only_versions(entries, cached)))
+
+    def build() -> ListEntries:
+        if path == "names":
+            return ListEntries(wire.join((entries[name] for name in cached), PUBLIC))
+        return ListEntries(wire.join(_only_versions(entries, cached).values(), PUBLIC))
+
+    return await mirror.verified.on_thread(build)
 
 
 def _only_versions(entries: Mapping[str, bytes], wanted: dict[str, set[str]]) -> dict[str, bytes]:
