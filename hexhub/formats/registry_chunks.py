@@ -5,6 +5,8 @@ A registry of 20,000 packages is split and joined in milliseconds, and entries s
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from hexhub.errors import Malformed
 
 _PACKAGES = 0x0A  # field 1, length-delimited: the entries; in an entry, its name
@@ -17,6 +19,15 @@ def split(payload: bytes) -> tuple[str, dict[str, bytes]]:
     Raises Malformed, also if an entry's name is not its first field, which no encoder produces.
     """
     chunks: dict[str, bytes] = {}
+
+    def add(name: str, start: int, stop: int) -> None:
+        chunks[name] = payload[start:stop]
+
+    return scan(payload, add), chunks
+
+
+def scan(payload: bytes, visit: Callable[[str, int, int], None]) -> str:
+    """Like `split`, but pass each package's name and the bounds of its chunk to `visit`."""
     repository: str | None = None
     position, end = 0, len(payload)
     try:
@@ -27,7 +38,7 @@ def split(payload: bytes) -> tuple[str, dict[str, bytes]]:
             if stop > end:
                 raise Malformed("registry resource: truncated entry")
             if tag == _PACKAGES:
-                chunks[_name(payload, start, stop)] = payload[position:stop]
+                visit(_name(payload, start, stop), position, stop)
             elif tag == _REPOSITORY:
                 repository = payload[start:stop].decode()
             else:
@@ -37,7 +48,7 @@ def split(payload: bytes) -> tuple[str, dict[str, bytes]]:
         raise Malformed("registry resource: not a list of packages") from None
     if repository is None:
         raise Malformed("registry resource: without repository")
-    return repository, chunks
+    return repository
 
 
 def _name(payload: bytes, start: int, stop: int) -> str:

@@ -1,6 +1,7 @@
 """The entries of a `names` or `versions` list in compact form.
 
-Every node holds both lists in memory. As dictionaries, those of 25,000 packages take about 10 MB.
+Every node holds both lists in memory. As dictionaries, those of 25,000 packages take about 10 MB,
+and the allocator retains much of that even for a temporary one.
 """
 
 from __future__ import annotations
@@ -10,45 +11,73 @@ from bisect import bisect_left
 from collections.abc import Iterator, Mapping
 from itertools import accumulate
 
+from hexhub.formats import registry_chunks
+
 
 class ListEntries(Mapping[str, bytes]):
     """Encoded entries by package name, in name order. Lookups use binary search."""
 
-    def __init__(self, entries: Mapping[str, bytes]) -> None:
-        names = sorted(entries)
-        values = [entries[name] for name in names]
-        self._names, self._values = "".join(names), b"".join(values)
-        self._name_offsets = array("I", accumulate(map(len, names), initial=0))
-        self._value_offsets = array("I", accumulate(map(len, values), initial=0))
+    def __init__(self, payload: bytes) -> None:
+        """Index a list's payload. Raises Malformed."""
+        names, starts, stops = list[str](), array("I"), array("I")
+
+        def add(name: str, start: int, stop: int) -> None:
+            names.append(name)
+            starts.append(start)
+            stops.append(stop)
+
+        self.repository = registry_chunks.scan(payload, add)
+        order = array("I")
+        for index in sorted(range(len(names)), key=names.__getitem__):
+            if order and names[order[-1]] == names[index]:
+                order.pop()  # the last entry of a name wins
+            order.append(index)
+        self._payload = payload
+        self._names = "".join(map(names.__getitem__, order))
+        self._name_offsets = array("I", accumulate((len(names[at]) for at in order), initial=0))
+        self._starts = array("I", map(starts.__getitem__, order))
+        self._stops = array("I", map(stops.__getitem__, order))
 
     def __len__(self) -> int:
         return len(self._name_offsets) - 1
 
     def __iter__(self) -> Iterator[str]:
-        return map(self._names.__getitem__, _slices(self._name_offsets))
+        offsets = self._name_offsets
+        return map(self._names.__getitem__, map(slice, offsets, offsets[1:]))
 
     def __getitem__(self, name: str) -> bytes:
         index = bisect_left(range(len(self)), name, key=self._name_at)
         if index == len(self) or self._name_at(index) != name:
             raise KeyError(name)
-        return self._values[self._value_offsets[index] : self._value_offsets[index + 1]]
+        return self._payload[self._starts[index] : self._stops[index]]
 
     def _name_at(self, index: int) -> str:
         return self._names[self._name_offsets[index] : self._name_offsets[index + 1]]
 
+    def pairs(self) -> Iterator[tuple[str, bytes]]:
+        """Yield names and entries. Much faster than `items`, which searches for each name."""
+        values = map(self._payload.__getitem__, map(slice, self._starts, self._stops))
+        return zip(self, values, strict=True)
+
     def to_dict(self) -> dict[str, bytes]:
-        """Return all entries. Much faster than `dict(self)`, which searches for each name."""
-        values = map(self._values.__getitem__, _slices(self._value_offsets))
-        return dict(zip(self, values, strict=True))
+        """Return all entries."""
+        return dict(self.pairs())
 
     def changed_since(self, old: ListEntries) -> set[str]:
         """Return the names whose entry was added, removed or changed."""
+        changed: set[str] = set()
         if old is self:
-            return set()
-        before = old.to_dict()
-        changed = {name for name, new in self.to_dict().items() if before.pop(name, None) != new}
-        return changed | before.keys()
-
-
-def _slices(offsets: array[int]) -> Iterator[slice]:
-    return map(slice, offsets, offsets[1:])
+            return changed
+        olds = old.pairs()
+        before = next(olds, None)
+        for pair in self.pairs():
+            while before is not None and before[0] < pair[0]:
+                changed.add(before[0])
+                before = next(olds, None)
+            if before == pair:
+                before = next(olds, None)
+            else:
+                changed.add(pair[0])
+        if before is not None:
+            changed.add(before[0])
+        return changed.union(name for name, _ in olds)

@@ -6,6 +6,7 @@ Registry files are verified by signature, and tarballs by the checksum in a sign
 from __future__ import annotations
 
 import asyncio
+import ctypes
 import hashlib
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -16,7 +17,7 @@ import msgspec
 from cachetools import LRUCache
 
 from hexhub.errors import BadUpstreamResponse, HubError
-from hexhub.formats import registry as wire, registry_chunks
+from hexhub.formats import registry as wire
 from hexhub.formats.docs_archive import ARCHIVE_SIZE_MAX
 from hexhub.formats.tarball import TARBALL_SIZE_MAX
 from hexhub.mirror import verification
@@ -142,14 +143,19 @@ class VerifiedFiles:
         def check() -> ListEntries:
             new = _split(verification.verify_signature(fetched.read(), self.public_key))
             if before is not None:
-                entries = before.to_dict()
-                if listed is not None:
-                    # Packages that `names` no longer lists are confirmed removals.
-                    entries = {name: entries[name] for name in listed if name in entries}
-                verification.refuse_list_rollback(entries, new, dated=path == "names")
-            return ListEntries(new)
+                changed = new.changed_since(before)
+                # Packages that `names` no longer lists are confirmed removals.
+                compared = (name for name in changed if listed is None or name in listed)
+                verification.refuse_list_rollback(
+                    {name: before[name] for name in compared if name in before},
+                    {name: new[name] for name in changed if name in new},
+                    dated=path == "names",
+                )
+            return new
 
         self._lists[path] = (fetched.checksum, await self.on_thread(check))
+        if fetched.size > SMALL:
+            await self.on_thread(_release_free_memory)
 
     async def _verify_tarball(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
         name, _, rest = path.removeprefix("tarballs/").partition("-")
@@ -268,7 +274,7 @@ class VerifiedFiles:
 
     async def _split_list(self, row: CachedFile) -> ListEntries:
         payload = await self.payload(row)
-        entries = await self._if_large(lambda: ListEntries(_split(payload)), len(payload))
+        entries = await self._if_large(lambda: _split(payload), len(payload))
         self._lists[row.path] = (row.checksum, entries)
         return entries
 
@@ -284,13 +290,19 @@ class VerifiedFiles:
         self._executor.shutdown(wait=True)
 
 
-def _split(payload: bytes) -> dict[str, bytes]:
+def _split(payload: bytes) -> ListEntries:
     try:
-        repository, entries = registry_chunks.split(payload)
+        entries = ListEntries(payload)
     except HubError as error:
         raise BadUpstreamResponse(str(error)) from None
-    verification.verify_repository(repository)
+    verification.verify_repository(entries.repository)
     return entries
+
+
+def _release_free_memory() -> None:
+    """Return the buffers of a verified list to the system. glibc would retain several megabytes."""
+    if trim := getattr(ctypes.CDLL(None), "malloc_trim", None):
+        trim(0)
 
 
 def checksum_of(package: wire.RegistryPackage | None, version: str) -> bytes | None:

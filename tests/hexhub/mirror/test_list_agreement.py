@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hexhub.formats import registry as wire
+from hexhub.formats import registry as wire, registry_chunks
 from hexhub.mirror.list_agreement import compare
 from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.signed_lists import ListedPackage
@@ -69,16 +69,17 @@ def test_package_with_an_advisory_is_never_confirmed(flagged):
 
 def test_compact_entries_behave_like_a_dictionary():
     rng = random.Random(1)
-    names = ["", "a", "A", "a_b", "ab", "é", "z\n", *(f"p{number}" for number in range(20))]
+    names = ["a", "A", "a_b", "ab", "é", "z\n", *(f"p{number}" for number in range(20))]
 
     def sample():
-        chosen = rng.sample(names, rng.randrange(len(names)))
-        return {name: bytes(rng.randrange(3)) for name in chosen}
+        chosen = rng.choices(names, k=rng.randrange(len(names)))
+        versions = (wire.VersionsEntry(name, ("1.0.0",) * rng.randrange(2)) for name in chosen)
+        payload = wire.join(map(wire.versions_chunk, versions), "hexpm")
+        return registry_chunks.split(payload)[1], ListEntries(payload)
 
     for _ in range(100):
-        old, new = sample(), sample()
-        entries = ListEntries(new)
+        (old, old_entries), (new, entries) = sample(), sample()
         assert (entries.to_dict(), list(entries), len(entries)) == (new, sorted(new), len(new))
         assert [entries.get(name) for name in names] == [new.get(name) for name in names]
         changed = {name for name in names if old.get(name) != new.get(name)}
-        assert entries.changed_since(ListEntries(old)) == changed
+        assert entries.changed_since(old_entries) == changed
