@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import hashlib
 import json
 import tarfile
 import tempfile
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from datetime import datetime
 from itertools import chain, groupby
 from pathlib import Path
 from typing import Any
@@ -17,8 +19,10 @@ import click
 from hexhub.cli.mirror import (
     CONCURRENCY,
     FETCH_TIMEOUT_S,
+    UPGRADE_ADVICE,
     file_result,
     format_size,
+    is_unknown_route,
     mirror,
     progress,
     report_results,
@@ -35,6 +39,7 @@ MANIFEST_SIZE_MAX = 64 * 1024 * 1024
 IN_MEMORY_MAX = 1024 * 1024
 ORDER = ("names", "versions", "packages", "installs", "builds", "tarballs", "docs")
 """Files that others are checked against come first."""
+FRESHNESS_UNKNOWN = f"freshness is unknown: {UPGRADE_ADVICE}"
 
 
 @mirror.command("export")
@@ -57,12 +62,8 @@ def mirror_export(options: Options, file: str, as_json: bool) -> None:
         for row in rows
         if (result := refreshed.get(row["path"])) and result["status"] == "stale"
     ]
-    manifest = {
-        "format": FORMAT,
-        "files": rows,
-        "stale": stale,
-        "removed": options.request("GET", "/mirror/removed"),
-    }
+    _backdate_lists(rows, refreshed)
+    manifest = {"format": FORMAT, "files": rows, "stale": stale, "removed": _removals(options)}
     target = Path(file)
     try:
         with (
@@ -77,8 +78,10 @@ def mirror_export(options: Options, file: str, as_json: bool) -> None:
         raise Failed(f"{file}: {error.strerror or error}") from None
     size = sum(row["size"] for row in rows)
     text = f"Exported {len(rows)} files ({format_size(size)}) to {file}"
-    if stale:
-        text = f"{_describe_stale(stale)}\n{text}"
+    if failed := [row for row in stale if row["why"] != FRESHNESS_UNKNOWN]:
+        text = f"{_describe_stale(failed)}\n{text}"
+    if unknown := len(stale) - len(failed):
+        click.echo(f"hexhub: {unknown} files were not revalidated; {FRESHNESS_UNKNOWN}", err=True)
     show({"files": len(rows), "bytes": size, "stale": stale}, as_json, text)
 
 
@@ -92,7 +95,12 @@ def _refresh(options: Options, rows: list[dict[str, Any]]) -> dict[str, dict[str
 
     def refresh(row: dict[str, Any]) -> Any:
         body = {"path": row["path"]}
-        return options.request("POST", "/mirror/refresh", body=body, timeout_s=FETCH_TIMEOUT_S)
+        try:
+            return options.request("POST", "/mirror/refresh", body=body, timeout_s=FETCH_TIMEOUT_S)
+        except Failed as error:
+            if not is_unknown_route(error):
+                raise
+            return file_result(row["path"], "stale", FRESHNESS_UNKNOWN)
 
     rows = [row for row in rows if _kind(row) != "tarballs"]
     with ThreadPoolExecutor(CONCURRENCY) as pool:
@@ -100,6 +108,31 @@ def _refresh(options: Options, rows: list[dict[str, Any]]) -> dict[str, dict[str
         groups = groupby(rows, key=lambda row: _export_order(row)[:3])
         results = chain.from_iterable(pool.map(refresh, list(group)) for _, group in groups)
         return {each["path"]: each for each in progress(results, len(rows), "Revalidating")}
+
+
+def _backdate_lists(rows: list[dict[str, Any]], refreshed: Mapping[str, Mapping[str, str]]) -> None:
+    """Date the lists no later than the registry entries that were just revalidated.
+
+    Polling can revalidate the lists during an export. They may lag behind an entry, and an import
+    takes a release that newer lists lack for a removal.
+    """
+    times = [
+        row["checked_at"]
+        for row in rows
+        if _kind(row) == "packages" and refreshed.get(row["path"], {}).get("status") != "stale"
+    ]
+    for row in rows:
+        if row["path"] in ("names", "versions"):
+            row["checked_at"] = min([row["checked_at"], *times], key=datetime.fromisoformat)
+
+
+def _removals(options: Options) -> Any:
+    try:
+        return options.request("GET", "/mirror/removed")
+    except Failed as error:
+        if not is_unknown_route(error):
+            raise
+        return []  # such a hub only marks the retained tarballs, which an import also reads
 
 
 def _describe_stale(stale: list[dict[str, Any]]) -> str:
@@ -242,6 +275,9 @@ def _import_file(
     if isinstance(row.get("etag"), str):
         query["etag"] = row["etag"]
     if superseded:
+        # The hub accepts a mismatch with its newer checksums, so it would not report the damage.
+        if _is_damaged(row, data):
+            return file_result(path, "failed", "it is damaged: transfer the export again")
         query["superseded"] = "true"
 
     def upload() -> Any:
@@ -260,12 +296,25 @@ def _import_file(
     return _result_of(path, upload)
 
 
+def _is_damaged(row: Mapping[str, Any], data: Upload) -> bool:
+    digest = hashlib.sha256()
+    for chunk in data:
+        digest.update(chunk)
+    return row.get("sha256") not in (None, digest.hexdigest())
+
+
 def _import_removal(options: Options, name: str, version: str, at: str) -> dict[str, Any]:
     body = {"name": name, "version": version, "at": at}
-    return _result_of(
-        f"tarballs/{name}-{version}.tar",
-        lambda: options.request("POST", "/mirror/removed", body=body),
-    )
+
+    def record() -> Any:
+        try:
+            return options.request("POST", "/mirror/removed", body=body)
+        except Failed as error:
+            if not is_unknown_route(error):
+                raise
+            raise Failed(f"removed upstream; to apply this, {UPGRADE_ADVICE}") from None
+
+    return _result_of(f"tarballs/{name}-{version}.tar", record)
 
 
 def _result_of(path: str, send: Callable[[], Any]) -> dict[str, Any]:

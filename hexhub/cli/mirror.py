@@ -23,6 +23,7 @@ from hexhub.schema import PUBLIC
 CONCURRENCY = 8
 FETCH_TIMEOUT_S = 900.0
 """Outlasts the hub's own timeouts and retries for a download."""
+UPGRADE_ADVICE = "upgrade the hub to 0.4.0 or later"
 
 
 @click.group("mirror", cls=CommandGroup)
@@ -65,7 +66,8 @@ def mirror_add(
         except Failed as error:
             if error.aborts_batch:
                 raise
-            results.append(file_result(package, "failed", str(error)))
+            why = f"use --lock, or {UPGRADE_ADVICE}" if is_unknown_route(error) else str(error)
+            results.append(file_result(package, "failed", why))
             continue
         new = {(each["name"], each["version"]) for each in resolved} - known
         wanted += [LockedRelease(*each) for each in sorted(new)]
@@ -109,6 +111,11 @@ def _locked_releases(locks: Iterable[str]) -> tuple[list[LockedRelease], list[di
                 skipped.append(file_result(f"{each.name} {each.version}", "skipped", why))
         skipped += [file_result(each, "skipped", "it is not a Hex package") for each in lock.other]
     return list(wanted.values()), skipped
+
+
+def is_unknown_route(error: Failed) -> bool:
+    """Whether a route is missing, on a hub before 0.4.0. The newer routes explain their 404s."""
+    return error.exit_code == 3 and str(error) == "not found"
 
 
 def file_result(path: str, status: str, why: str = "") -> dict[str, Any]:

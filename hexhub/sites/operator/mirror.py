@@ -121,8 +121,9 @@ def _find_cached(call: Call, path: str) -> CachedFile:
 @Spec(body={"path": str})
 async def verify(call: Call) -> StreamResponse:
     """Check the hash of one cached file, and the signature of a registry resource."""
-    mirror = require_mirror(call)
-    row = _find_cached(call, str(call.body.get("path")))
+    mirror, path = require_mirror(call), str(call.body.get("path"))
+    await mirror.copies.wait_until_stored(path)
+    row = _find_cached(call, path)
     try:
         blob = await call.hub.storage.open(row.checksum)
         digest = hashlib.sha256()

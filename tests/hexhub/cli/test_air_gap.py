@@ -13,6 +13,7 @@ from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from hexhub.cli import bundle
@@ -142,15 +143,61 @@ async def test_export_and_import_report_stale_files(world):
     assert (done.code, "1 files were stale" in done.err) == (0, True)
 
 
-def without_new_keys(file):
-    """Rewrite an export's manifest as releases before 0.4.0 wrote it."""
+def rewrite(file, member, change):
     with tarfile.open(file) as archive:
         members = {each.name: archive.extractfile(each).read() for each in archive}
-    manifest = json.loads(members[bundle.MANIFEST])
-    members[bundle.MANIFEST] = json.dumps({"format": 1, "files": manifest["files"]}).encode()
+    members[member] = change(members[member])
     with tarfile.open(file, "w") as archive:
         for name, body in members.items():
             bundle._write(archive, name, [body], Path(file).parent)
+
+
+def without_new_keys(file):
+    """Rewrite an export's manifest as releases before 0.4.0 wrote it."""
+
+    def strip(manifest):
+        return json.dumps({"format": 1, "files": json.loads(manifest)["files"]}).encode()
+
+    rewrite(file, bundle.MANIFEST, strip)
+
+
+async def test_damaged_tarball_of_a_superseded_entry_fails_the_import(world):
+    await world.publish("oak")
+    first, second, inside = await world.hub(), await world.hub(), await world.hub(offline=True)
+    await succeed(first, "add", "oak")
+    older = await world.export(first)
+    world.advance()
+    await world.publish("oak", "1.1.0")
+    await succeed(second, "add", "oak")
+    await succeed(inside, "import", await world.export(second))
+    rewrite(older, "files/tarballs/oak-1.0.0.tar", lambda body: body[::-1])
+    done = await inside("mirror", "import", older)
+    assert (done.code, "it is damaged" in done.out) == (1, True), done
+
+
+async def test_lists_that_lag_behind_an_entry_of_the_same_export_remove_nothing(world, monkeypatch):
+    await world.publish("oak")
+    outside, inside = await world.hub(), await world.hub(offline=True)
+    await succeed(outside, "add", "oak")
+    mirror, refresh = outside.hub.hub.mirror, bundle._refresh
+    lagging = [mirror.copies.get(path) for path in ("names", "versions")]
+    await world.publish("oak", "1.1.0")
+    world.advance()
+    await succeed(outside, "add", "oak")
+    loop = asyncio.get_running_loop()
+
+    async def poll():
+        for row in lagging:
+            mirror.copies.put(msgspec.structs.replace(row, confirmed_at=mirror.now()))
+
+    def refresh_then_poll(*arguments):
+        results = refresh(*arguments)
+        asyncio.run_coroutine_threadsafe(poll(), loop).result()
+        return results
+
+    monkeypatch.setattr(bundle, "_refresh", refresh_then_poll)
+    await succeed(inside, "import", await world.export(outside))
+    assert await findings(inside, "oak", "1.1.0") == "passed"
 
 
 @pytest.mark.parametrize("earlier_release", [False, True])
