@@ -86,7 +86,10 @@ class Advisory:
 
 @dataclass(frozen=True, slots=True)
 class RegistryRelease:
-    """A release. Checksums are 32 raw bytes. `advisory_indexes` index the package's advisories."""
+    """A release. Checksums are 32 raw bytes. `advisory_indexes` index the package's advisories.
+
+    `backport_licenses` is as in the `Release` row. It is for license rules, and is not encoded.
+    """
 
     version: str
     inner_checksum: bytes
@@ -95,6 +98,7 @@ class RegistryRelease:
     retired: Retired | None = None
     advisory_indexes: tuple[int, ...] = ()
     published_at: datetime | None = None
+    backport_licenses: tuple[str, ...] | None = None
 
 
 @dataclass(frozen=True, slots=True)

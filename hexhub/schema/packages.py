@@ -91,6 +91,8 @@ class Release(Record, kw_only=True):
     """Whether the release was restored, which exempts it from retention policies."""
     superseded: tuple[bytes, ...] = ()
     """The last replaced tarballs and docs, which a removal erases. These are not references."""
+    backport_licenses: tuple[str, ...] | None = None
+    """The licenses of a backport that declared other licenses than its package."""
     created_at: datetime
     updated_at: datetime
 

@@ -94,6 +94,7 @@ def _release(release: Release, advisory_indexes: tuple[int, ...]) -> wire.Regist
         else None,
         advisory_indexes=advisory_indexes,
         published_at=release.created_at,
+        backport_licenses=release.backport_licenses,
     )
 
 

@@ -97,7 +97,10 @@ def put(
     release = objects.superseding(release, earlier)
     growth = release.size - (earlier.size if earlier else 0)
     quotas.charge(tx, repository, size=growth, packages=int(new))
+    declared = meta.licenses
     meta = license_rules.meta_after_release(tx, package, release.version, meta)
+    own = None if declared == meta.licenses else declared
+    release = msgspec.structs.replace(release, backport_licenses=own)
     package = packages.with_changes(package, now, meta=meta)
     tx.put(package)
     tx.put(release)

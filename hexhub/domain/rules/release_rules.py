@@ -105,6 +105,8 @@ class RuleSet:
         ]
         if of_licenses:
             blocking, why = license_rules.evaluate(package.licenses, of_licenses)
+            if blocking is None and release.backport_licenses is not None:
+                blocking, why = license_rules.evaluate(release.backport_licenses, of_licenses)
             verdicts.append(Verdict(blocking is not None, blocking, why))
         return max(
             (verdict for verdict in verdicts if verdict.refused),

@@ -6,15 +6,42 @@ import pytest
 
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.rules import release_rules
-from hexhub.formats import license_terms
+from hexhub.formats import license_terms, registry as wire, signing_key
 from tests.hexhub.packages import package
 
 
-async def test_only_the_highest_version_changes_the_licenses(hub):
+@pytest.fixture
+async def mara(hub):
+    """A member of `acme`, which denies the AGPL."""
     mara = await hub.user("mara")
     await hub.organization("acme", mara)
     rule = release_rules.build_rule("licence", "*", None, "deny AGPL-*", hub.hub.now(), "acme")
     await hub.hub.store.transact(release_rules.add, OPERATOR, rule)
+    return mara
+
+
+async def test_backport_under_a_denied_license_is_blocked_alone(hub, mara):
+    async def publish(version, name):
+        body = package("core", version, licenses=[name])
+        answer = await mara.post("/api/repos/acme/publish?replace=true", data=body)
+        assert answer.status in (200, 201)
+
+    async def status(version):
+        return (await mara.get(f"/repos/acme/tarballs/core-{version}.tar")).status
+
+    await publish("2.0.0", "MIT")
+    await publish("1.0.1", "AGPL-3.0-only")
+    await publish("3.0.0", "Apache-2.0")
+    assert (await status("1.0.1"), await status("2.0.0")) == (403, 200)
+    key = signing_key.load_public_key((await hub.nobody.get("/public_key")).body)
+    entry = wire.unseal((await mara.get("/repos/acme/packages/core")).body, key, size_max=100_000)
+    assert [each.version for each in wire.decode_package(entry).releases] == ["2.0.0", "3.0.0"]
+
+    await publish("1.0.1", "MIT")
+    assert await status("1.0.1") == 200
+
+
+async def test_only_the_highest_version_changes_the_licenses(mara):
     for version, name, status in (
         ("2.0.0", "AGPL-3.0-only", 403),
         ("1.0.1", "MIT", 403),
