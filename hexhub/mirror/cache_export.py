@@ -27,7 +27,7 @@ async def refresh(mirror: Mirror, path: str) -> FileResult:
         else:
             kind = await mirror.cache_policy(path)
             since = mirror.now() if kind.fresh is not None else None
-            copy = await mirror.mirrored.get(path, kind, newer_than=since)
+            copy = await mirror.mirrored.look_up(path, kind, since)  # not a use, for the quota
     except HubError as error:
         unlisted = isinstance(error, NotFound)
         if mirror.copies.get(path) is None or (is_build and unlisted):

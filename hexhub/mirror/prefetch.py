@@ -60,6 +60,8 @@ async def fetch_release(
     for each in release.dependencies if release else ():
         if each.optional and each.repository in (None, PUBLIC):
             found = await _fetch_entry(mirror, each.package)
+            if found.status == "failed" and mirror.upstream.settings.offline:
+                found = FileResult(found.path, "skipped", "it is optional, and not cached")
             if found.status != "missing":
                 results.append(found)
     return results

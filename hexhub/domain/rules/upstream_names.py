@@ -83,9 +83,11 @@ def remember_deleted(tx: Transaction, package: Package, now: datetime) -> None:
     name, so that package is no later imitation.
     """
     allowed = tx.get(AllowedName, package.name, package.repository)
+    # A name with only staged or expired releases has no row that records a clash.
+    is_hosted = tx.get(Package, package.repository, package.name) is not None
     is_fork = _upstream_wins(tx, package.name) or (
         allowed is not None
-        and package.clash == "exists"
+        and (package.clash == "exists" or not is_hosted)
         and allowed.created_at <= package.created_at
     )
     if is_fork and tx.get(FormerName, package.name) is not None:

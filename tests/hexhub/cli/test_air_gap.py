@@ -345,6 +345,31 @@ async def test_add_resolves_dependencies_and_offline_registry_offers_only_those(
     assert (await outside("mirror", "add")).code == 2
 
 
+async def test_offline_add_accepts_a_lock_file_without_the_optional_entries(world):
+    await world.publish("extra")
+    await world.publish("top", extra=Requirement("~> 1.0", optional=True))
+    outside, inside = await world.hub(), await world.hub(offline=True)
+    await succeed(outside, "add", "top")
+    await succeed(outside, "evict", "extra")  # as in an export from a release before 0.4.0
+    await succeed(inside, "import", await world.export(outside))
+    lock = world.folder / "mix.lock"
+    lock.write_bytes(mix_lock({"top": "1.0.0"}))
+    found = statuses(await succeed(inside, "add", "--lock", str(lock)))
+    assert (found["tarballs/top-1.0.0.tar"], found["packages/extra"]) == ("had", "skipped")
+
+
+async def test_export_is_not_a_use_of_the_documentation(world):
+    await world.publish("oak")
+    await world.author.post("/api/packages/oak/releases/1.0.0/docs", data=docs())
+    node, path = await world.hub(), "docs/oak-1.0.0.tar.gz"
+    await succeed(node, "add", "oak", "--with-docs")
+    copies = node.hub.hub.mirror.copies
+    before = copies.last_used(copies.get(path))
+    world.advance()
+    await world.export(node)
+    assert copies.last_used(copies.get(path)) == before
+
+
 async def test_add_skips_an_organization_package_in_a_rebar_lock(world):
     node, lock = await world.hub(), world.folder / "rebar.lock"
     mara = await node.hub.user("mara")

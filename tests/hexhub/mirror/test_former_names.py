@@ -12,7 +12,7 @@ from hexhub.domain.rules import upstream_names
 from hexhub.domain.rules.upstream_names import Conflict
 from hexhub.formats import registry as wire
 from hexhub.mirror.private_names import PrivateNames
-from hexhub.schema import FormerName
+from hexhub.schema import FormerName, PublishingRules
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirrors import Pair
 from tests.hexhub.packages import package
@@ -82,6 +82,17 @@ async def test_deleting_an_allowed_fork_serves_the_upstream_package(pair, how, w
     await host(pair, "hexpm", "pine")
     await delete(pair, how, "hexpm", "pine")
     await PrivateNames(pair.hub.hub.mirror, pair.hub.hub.store).backfill()
+    assert (await is_served(pair, "pine"), conflicts(pair)) == (True, [])
+
+
+async def test_removing_a_fork_that_awaits_approval_serves_the_upstream_package(pair):
+    await pair.publish("pine", "1.0.0")
+    await operate(pair, upstream_names.allow, "acme", "pine", "own")
+    rules = PublishingRules(repository="acme", package="", approvals=1)
+    await pair.hub.hub.store.transact(lambda tx: tx.put(rules))
+    await host(pair, "acme", "pine")
+    assert await is_served(pair, "pine")  # the fork is only staged
+    await delete(pair, "remove", "acme", "pine")
     assert (await is_served(pair, "pine"), conflicts(pair)) == (True, [])
 
 
