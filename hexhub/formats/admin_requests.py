@@ -12,6 +12,8 @@ NODE_HEADER = "Hexhub-Node"
 """In a request, the member that must handle it. In a response, the member that it describes."""
 KEY_HEADER = "Idempotency-Key"
 """Allows a long request to run as a job. Repeating the request returns the same job."""
+PREFER_HEADER, RESPOND_ASYNC = "Prefer", "respond-async"
+"""Asks an `opt_in` route for a job (RFC 7240)."""
 JOB_HEADER = "Hexhub-Job"
 """Marks a 202 response that describes a job instead of the route's result."""
 
@@ -41,6 +43,8 @@ class Behavior:
     """Whether the job can be canceled at any point. A GET always can."""
     idempotent: bool = False
     """Whether the request may be repeated after a lost response. A GET or a job always may."""
+    opt_in: bool = False
+    """Whether a job also needs RESPOND_ASYNC, because a released version ignored the key here."""
 
 
 ROUTES = {
@@ -83,8 +87,8 @@ ROUTES = {
     "GET /retention/{repository}": Behavior(job="retention show"),
     "PUT /retention/{repository}": Behavior(job="retention set"),
     "POST /retention/{repository}/run": Behavior(job="retention run", stoppable=True),
-    "POST /repos/{repository}/packages/{name}/move": Behavior(job="package move"),
-    "POST /repos/{repository}/packages/{name}/remove": Behavior(job="package remove"),
+    "POST /repos/{repository}/packages/{name}/move": Behavior(job="package move", opt_in=True),
+    "POST /repos/{repository}/packages/{name}/remove": Behavior(job="package remove", opt_in=True),
     "POST /orgs/{organization}/remove": Behavior(job="org delete"),
     "POST /secrets/scan": Behavior(idempotent=True),  # starts its own job, with the same key
     "POST /jobs/{id}/stop": Behavior(idempotent=True),

@@ -18,6 +18,8 @@ from hexhub.formats.admin_requests import (
     JOB_HEADER,
     KEY_HEADER,
     NODE_HEADER,
+    PREFER_HEADER,
+    RESPOND_ASYNC,
     Behavior,
     Scope,
     behavior_of,
@@ -51,6 +53,8 @@ class ClusterTransport:
             return
         behavior = behavior_of(request.method, request.path)
         headers = {**request.headers, KEY_HEADER: secrets.token_hex(16)}
+        if behavior.opt_in:
+            headers[PREFER_HEADER] = RESPOND_ASYNC
         # A pinned node is arbitrary, so it never replaces --node for a change.
         if node := self._selected or (behavior.scope is Scope.NODE_STATE and self.pinned):
             headers[NODE_HEADER] = node

@@ -14,7 +14,13 @@ from aiohttp.web import StreamResponse
 
 from hexhub import __version__
 from hexhub.domain.accounts import scopes
-from hexhub.formats.admin_requests import KEY_HEADER, NODE_HEADER, behavior_of
+from hexhub.formats.admin_requests import (
+    KEY_HEADER,
+    NODE_HEADER,
+    PREFER_HEADER,
+    RESPOND_ASYNC,
+    behavior_of,
+)
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Access, Route
 from hexhub.sites.operator import paging, response_schemas
@@ -117,8 +123,11 @@ def _parameters(route: Route, spec: Spec) -> Iterator[dict[str, object]]:
         yield {"name": "page", "in": "query", "schema": page}
         yield {"name": "per_page", "in": "query", "schema": size}
     headers = {NODE_HEADER: "The cluster member that handles the request."}
-    if behavior_of(route.method, route.pattern).job:
+    behavior = behavior_of(route.method, route.pattern)
+    if behavior.job:
         headers[KEY_HEADER] = "A random value. Allows the request to run as a job, at most once."
+    if behavior.opt_in:
+        headers[PREFER_HEADER] = f"`{RESPOND_ASYNC}`. Without it, `{KEY_HEADER}` is ignored."
     for name, text in headers.items():
         yield {"name": name, "in": "header", "description": text, "schema": {"type": "string"}}
 

@@ -6,7 +6,14 @@ from aiohttp.web import StreamResponse
 
 from hexhub.backup.incremental.schedule import BucketSchedule
 from hexhub.errors import NodeRequired
-from hexhub.formats.admin_requests import KEY_HEADER, NODE_HEADER, Scope, behavior_of
+from hexhub.formats.admin_requests import (
+    KEY_HEADER,
+    NODE_HEADER,
+    PREFER_HEADER,
+    RESPOND_ASYNC,
+    Scope,
+    behavior_of,
+)
 from hexhub.http import forwarding
 from hexhub.http.call import Call
 from hexhub.http.routes import ADMIN_API, Handler
@@ -29,9 +36,14 @@ async def execute(call: Call, handler: Handler) -> StreamResponse:
                 f"header). The nodes are {names}"
             )
         call.headers[NODE_HEADER] = node.settings.name
-    if behavior.job and headers.get(KEY_HEADER):
+    if behavior.job and headers.get(KEY_HEADER) and (not behavior.opt_in or _prefers_job(call)):
         return await command_jobs.run(call, behavior, handler)
     return await handler(call)
+
+
+def _prefers_job(call: Call) -> bool:
+    preferences = ",".join(call.request.headers.getall(PREFER_HEADER, ())).lower().split(",")
+    return RESPOND_ASYNC in map(str.strip, preferences)
 
 
 def _substitute(call: Call) -> str | None:

@@ -460,3 +460,19 @@ async def test_a_slow_backup_bucket_is_reported_through_a_job(pair, monkeypatch)
     assert result.code == 6
     assert "the backup bucket is unavailable" in result.err
     assert (await pair.newest_job())["kind"] == "backup list"
+
+
+async def test_package_move_and_removal_are_jobs_only_on_request(pair):
+    root, base = Person(pair.a, "root", pair.key), "/repos/{}/packages/plain"
+    await pair.a.organization("target", root)
+    publisher = await pair.a.key("root", "api")
+    assert (await publisher.publish(package("plain"), repository="acme")).status == 201
+    move, remove = base.format("acme") + "/move", base.format("target") + "/remove"
+
+    moved = await pair.start(move, node=None, body={"to": "target"})
+    assert (moved.status, moved.value["repository"]) == (200, "target")
+    assert (await pair.start(move, node=None, body={"to": "target"})).status == 404
+    for source, target in (("target", "acme"), ("acme", "target")):
+        assert (await pair("package", "move", f"{source}/plain", target)).code == 0
+        assert (await pair.newest_job())["kind"] == "package move"
+    assert (await pair.start(remove, node=None, body={"reason": "mistake"})).status == 200
