@@ -60,8 +60,9 @@ def export_config(view: View) -> HubFile:
     of: dict[str, dict[str, Any]] = defaultdict(dict)
     for (name,), _ in existing["organization"]:
         of[name]["members"] = {}
+    names = sorted(of)  # other rows may name an organization that is being deleted
     for (name, who), role in existing["member"]:
-        of[name]["members"][who] = role
+        of[name].setdefault("members", {})[who] = role
     for (name,), seats in existing["seats"]:
         of[name]["seats"] = seats
     for (name,), quota in existing["quota"]:
@@ -77,9 +78,10 @@ def export_config(view: View) -> HubFile:
         of[name or PUBLIC].setdefault("hooks", {})[hook] = value
     groups: dict[str, list[str]] = defaultdict(list)
     for (group, where), role in existing["group"]:
-        groups[group].append(f"{where}:{role}" if where else role)
+        if not where or where in names:
+            groups[group].append(f"{where}:{role}" if where else role)
     found: dict[str, Any] = {
-        "organizations": {name: part for name, part in sorted(of.items()) if name != PUBLIC},
+        "organizations": {name: of[name] for name in names},
         "groups": groups,
         "issuers": {name: value for (name,), value in existing["issuer"] if name != GITHUB},
         **of[PUBLIC],

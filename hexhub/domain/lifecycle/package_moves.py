@@ -101,9 +101,11 @@ class MovePackage(batches.Operation, frozen=True, kw_only=True):
         if state.phase == "reserve":
             state = state._copy_reservations(tx, batch)
         if state.phase == "finish":
-            for release in batch.take_releases(tx.scan(Release, self.repository, self.name)):
-                tx.delete(release)
-                batch.done += 1
+            # A 0.3.0 member ignores the locks, and may have accepted a new package with this name.
+            if tx.get(Package, self.repository, self.name) is None:
+                for release in batch.take_releases(tx.scan(Release, self.repository, self.name)):
+                    tx.delete(release)
+                    batch.done += 1
             cascade.cascade_versions(tx, "move", self.repository, self.name, batch, self.target)
         return state if batch.has_more else batches.Done("The package is moved.", state.grants)
 

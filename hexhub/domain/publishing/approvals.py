@@ -184,7 +184,7 @@ def find(view: View, repository: str, name: str, version: str) -> StagedRelease:
     parsed = str(releases.parse_version(version))
     row = view.get(StagedRelease, repository, name, parsed)
     if row is None:
-        if view.get(Release, repository, name, parsed) is not None:
+        if packages.get_release(view, repository, name, parsed) is not None:
             raise StateConflict(f"{name} {parsed} is not awaiting approval: it is published")
         raise NotFound
     return current(view, row)

@@ -9,7 +9,7 @@ from functools import partial
 
 from aiohttp.web import StreamResponse
 
-from hexhub.domain.catalog import owners
+from hexhub.domain.catalog import owners, packages
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.publishing import candidates, imports, releases, requirements
@@ -105,7 +105,7 @@ async def import_release(call: Call) -> StreamResponse:
         value = {"package": candidate.name, "version": candidate.version}
         with hub.store.view() as view:
             candidate = requirements.resolve(view, repository, candidate)
-            found = view.get(Release, repository, candidate.name, candidate.version)
+            found = packages.get_release(view, repository, candidate.name, candidate.version)
         if found is not None:
             if found.outer_checksum != spooled.checksum:
                 raise Invalid({"version": "already exists with different content"})
@@ -184,9 +184,9 @@ def _compare(call: Call, read: tarball.Tarball) -> None:
 @Spec(query={"repository": str | None, "package": str}, paginated=True)
 async def list_releases(call: Call) -> StreamResponse:
     """List the existing releases of `package`, so that an import can skip them."""
-    repository = _repository(call)
+    key = _repository(call), call.query.get("package", "")
     with call.hub.store.view() as view:
-        found = list(view.scan(Release, repository, call.query.get("package", "")))
+        found = list(view.scan(Release, *key)) if view.get(Package, *key) else []
     return list_response(
         call,
         [
@@ -217,7 +217,7 @@ async def import_docs(call: Call) -> StreamResponse:
         except Malformed as error:
             raise Invalid({"tar": str(error)}) from None
         with hub.store.view() as view:
-            found = view.get(Release, repository, package, version)
+            found = packages.get_release(view, repository, package, version)
         if found is not None and found.docs_checksum == spooled.checksum:
             return json_response({"state": "there"})
         if parameters.dry_run(call):

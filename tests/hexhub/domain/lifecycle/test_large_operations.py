@@ -13,8 +13,9 @@ from hexhub.domain.accounts import suspension
 from hexhub.domain.catalog import downloads, quotas
 from hexhub.domain.core import budget, objects
 from hexhub.domain.core.audit import OPERATOR
+from hexhub.domain.hub_config import hub_config
 from hexhub.domain.lifecycle import organization_removal, package_moves, removals
-from hexhub.domain.operations import batches, jobs
+from hexhub.domain.operations import batches, jobs, locks
 from hexhub.domain.publishing import releases
 from hexhub.domain.sso import group_roles
 from hexhub.errors import Invalid, MemberTooOld, NotFound, StateConflict
@@ -280,6 +281,64 @@ async def test_older_member_never_sees_releases_without_a_package(scene, monkeyp
     assert scene.downloads("zenith") == DOWNLOADS
     job = await scene.start(removals.remove_package, "zenith", "core", "malware")
     assert scene.rows(s.Release) == []
+    await scene.finish(job)
+
+
+@pytest.fixture
+def ignore_locks(monkeypatch):
+    """Every request is handled as by a 0.3.0 member, which does not know locks."""
+    monkeypatch.setattr(View, "schema_number", 3)
+    monkeypatch.setattr(locks, "require_free", lambda *_: None)
+
+
+async def test_move_retains_a_release_that_an_older_member_accepts(scene, ignore_locks):
+    job = await scene.start(package_moves.move, "acme", "core", "zenith")
+    assert (await scene.publish("acme", "2.0.0")).status == 201
+    await scene.store.transact(downloads.add, {("acme", "core", "2.0.0", DAYS[0]): 5})
+    await scene.finish(job)
+    assert [row.version for row in scene.rows(s.Release, "acme")] == ["2.0.0"]
+    assert (scene.downloads("acme"), scene.downloads("zenith")) == (5, DOWNLOADS)
+
+
+async def test_revert_retains_a_release_that_an_older_member_accepts(scene, ignore_locks):
+    await scene.publish(None, "2.0.0")
+    (release,), now = scene.rows(s.Release, "hexpm"), scene.hub.hub.now()
+    key = {"repository": "hexpm", "package": "core"}
+    await scene.put(
+        *(s.ExpiredRelease(**key, version=v, release=release, expired_at=now) for v in VERSIONS)
+    )
+    await scene.store.transact(releases.revert, OPERATOR, "hexpm", "core", "2.0.0", now)
+    assert (await scene.publish(None, "3.0.0")).status == 201
+    for operation in scene.rows(s.PendingOperation):
+        await scene.finish(operation.id)
+    assert [row.version for row in scene.rows(s.Release, "hexpm")] == ["3.0.0"]
+
+
+async def test_export_omits_a_half_deleted_organization(scene):
+    await scene.store.transact(
+        group_roles.put, OPERATOR, "developers", "acme", "admin", scene.hub.hub.now()
+    )
+    job = await scene.start(organization_removal.remove, "acme", "closed")
+    assert scene.rows(s.Membership, "acme")
+    with scene.store.view() as view:
+        exported = hub_config.export_config(view)
+    await scene.finish(job)
+    with scene.store.view() as view:
+        assert exported == hub_config.export_config(view)
+    assert list(exported.organizations) == ["zenith"]
+
+
+async def test_import_does_not_report_a_release_of_a_removed_package_as_present(scene):
+    root, archive = (
+        await scene.hub.user("root", admin=True, permissions=("admin",)),
+        package("core", "9.0.0"),
+    )
+    assert (await scene.mara.publish(archive, repository="acme")).status == 201
+    job = await scene.start(removals.remove_package, "acme", "core", "malware")
+    assert scene.rows(s.Release, "acme", "core", "9.0.0")
+    path = "/api/admin/import/release?repository=acme&user=mara"
+    assert (await root.post(path, data=archive)).errors == {"name": "is reserved"}
+    assert (await root.get("/api/admin/import/releases?repository=acme&package=core")).value == []
     await scene.finish(job)
 
 
