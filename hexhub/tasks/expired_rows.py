@@ -1,4 +1,4 @@
-"""Deletes expired keys, sessions, tokens, codes, links and unapproved releases.
+"""Deletes expired keys, sessions, tokens, codes, links, unapproved releases and old short URLs.
 
 Clients exchange a key for a new token every half hour, and each CI job gets a key, so those tables
 would otherwise grow forever.
@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from hexhub.derived import table_scans
 from hexhub.domain.accounts import grants
 from hexhub.domain.auth import expiry
+from hexhub.domain.catalog import short_urls
 from hexhub.domain.publishing import approvals
 from hexhub.schema import Key
 from hexhub.task_runner import Batch, Task
@@ -48,8 +49,15 @@ async def delete_expired(store: Store, now: datetime) -> int:
     return gone
 
 
+async def prune_short_urls(store: Store) -> None:
+    """Delete the oldest short URLs beyond the table's size limit."""
+    rows = await table_scans.read_in_thread(store, short_urls.excess)
+    while rows:
+        del rows[: await store.transact_in_thread(short_urls.delete_excess, rows)]
+
+
 def task(store: Store, now: Callable[[], datetime]) -> Task:
-    """Return the task that deletes expired credentials, staged releases and expired releases."""
+    """Return the task that deletes expired credentials, releases and short URLs."""
 
     async def step() -> None:
         with Batch() as batch:
@@ -60,5 +68,7 @@ def task(store: Store, now: Callable[[], datetime]) -> Task:
                     pass
             with batch.item("expired releases"):
                 await purge(store, now())
+            with batch.item("short URLs"):
+                await prune_short_urls(store)
 
     return Task("expired_rows", step, EVERY_S, leader_only=True)

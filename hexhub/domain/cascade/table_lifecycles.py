@@ -354,7 +354,7 @@ LIFECYCLES: Mapping[type[Record], tuple[Declaration, ...]] = {
     s.OperationLock: (WHEN_FINISHED,),
     s.KnownNetwork: (BY_ADMINISTRATORS,),
     s.Setting: (Managed("the code, under fixed names"),),
-    s.ShortUrl: (Accumulates("a shortened URL"),),
+    s.ShortUrl: (Expires("expired_rows", "once newer rows fill short_urls.TABLE_SIZE_MAX"),),
     # hub.yaml
     s.ApplyStep: (WHEN_APPLIED,),
     s.SetUpPart: (WHEN_APPLIED,),

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import hashlib
 from collections.abc import Sequence
-from datetime import datetime
+from datetime import datetime, timedelta
 from urllib.parse import urlsplit
+
+from msgspec.structs import replace
 
 from cluster import Transaction, View
 from hexhub.domain.core import validation
+from hexhub.domain.core.budget import Budget
 from hexhub.errors import Invalid, NotFound
 from hexhub.schema import ShortUrl
 
@@ -19,6 +22,10 @@ ALPHABET = "".join(
 )
 CODE_LENGTH = 5
 URL_LENGTH_MAX = 8_000
+TABLE_SIZE_MAX = 16 * 1024 * 1024
+"""In bytes. Anonymous callers can add rows, so the oldest ones beyond this size are deleted."""
+ROW_OVERHEAD = 200
+RENEW_AFTER = timedelta(days=1)
 FAMILIES = (".hex.pm", ".hexdocs.pm", ".hexorgs.pm")
 ROOTS = ("hexdocs.pm", "staging.hex.pm")
 
@@ -34,6 +41,9 @@ def shorten(
     digest = hashlib.sha256(str(url).encode()).hexdigest()
     known = next(tx.find(ShortUrl, "digest", digest), None)
     if known is not None:
+        if now - known.created_at > RENEW_AFTER:  # or the returned code could be deleted next
+            known = replace(known, created_at=now)
+            tx.put(known)
         return known
     code = next((code for code in codes if tx.get(ShortUrl, code) is None), None)
     if code is None:
@@ -49,6 +59,27 @@ def find(view: View, code: str) -> ShortUrl:
     if row is None:
         raise NotFound
     return row
+
+
+def excess(view: View) -> list[tuple[datetime, str]]:
+    """The creation times and codes of the oldest rows beyond TABLE_SIZE_MAX. Slow."""
+    rows = ((row.created_at, row.code, len(row.url)) for row in view.scan(ShortUrl))
+    size, found = 0, []
+    for created_at, code, length in sorted(rows, reverse=True):
+        size += length + ROW_OVERHEAD
+        if size > TABLE_SIZE_MAX:
+            found.append((created_at, code))
+    return found
+
+
+def delete_excess(tx: Transaction, rows: Sequence[tuple[datetime, str]]) -> int:
+    """Delete one batch of `excess`, except renewed rows. Returns how many were processed."""
+    taken = 0
+    for created_at, code in Budget(tx).take(rows):
+        taken += 1
+        if (row := tx.get(ShortUrl, code)) is not None and row.created_at == created_at:
+            tx.delete(row)
+    return taken
 
 
 def _problem(url: object, own: Sequence[str]) -> str | None:

@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 import re
+from datetime import timedelta
 
 import pytest
 
+from hexhub.domain.catalog import short_urls
+from hexhub.domain.core import budget
+from hexhub.tasks import expired_rows
 from tests.hexhub.hubs import TestHub
 
 LONG = "https://hex.pm/diffs?diffs[]=acorn:1.0.0:1.1.0&diffs[]=oak:1.0.0:2.0.0"
@@ -71,3 +75,22 @@ async def test_other_addresses_are_refused(hub: TestHub, url: object, text: str)
 
 async def test_an_unknown_code_leads_nowhere(hub: TestHub) -> None:
     assert (await hub.nobody.get("/l/abcde")).status == 404
+
+
+async def test_oldest_short_urls_beyond_the_size_limit_are_deleted(
+    hub: TestHub, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def shorten(number: int) -> str:
+        hub.clock.ahead += timedelta(days=2)
+        response = await hub.nobody.post("/api/short_url", {"url": f"{LONG}{number}"})
+        return str(response.value["url"]).removeprefix(hub.hub.url)
+
+    paths = [await shorten(number) for number in range(6)]
+    assert await shorten(0) == paths[0]
+    monkeypatch.setattr(short_urls, "TABLE_SIZE_MAX", 3 * (len(LONG) + 1 + short_urls.ROW_OVERHEAD))
+    monkeypatch.setattr(budget, "BATCH_SIZE", 1)
+
+    await expired_rows.prune_short_urls(hub.hub.store)
+
+    statuses = [(await hub.nobody.get(path)).status for path in paths]
+    assert statuses == [301, 404, 404, 404, 301, 301]
