@@ -16,7 +16,7 @@ from cluster import View
 from hexhub.domain.accounts import effective_credentials, grants
 from hexhub.domain.accounts.grants import HUB, Grant
 from hexhub.domain.core import cluster_version, scim_token
-from hexhub.schema import PUBLIC, Hook, Invitation, Key, Link, Membership, OauthClient, Publisher
+from hexhub.schema import PUBLIC, Hook, Invitation, Key, Link, OauthClient, Publisher
 
 
 class OnOffboarding(Enum):
@@ -81,12 +81,13 @@ def _candidate_keys(view: View, query: Query) -> Iterable[Key]:
     """Offboarding reads an index: CI jobs leave many keys, and each new one would be a conflict."""
     if query.username is None:
         return view.scan(Key)
-    found = {key.lookup: key for key in view.find(Key, "grant", f"user:{query.username}")}
-    if not cluster_version.all_members_run(view, "0.4.0"):  # the index lacks older members' keys
-        joined = (row.organization for row in view.find(Membership, "user", query.username))
-        for name in (query.organization,) if query.organization else joined:
-            found |= {key.lookup: key for key in view.find(Key, "owner", f"org:{name}")}
-    return sorted(found.values(), key=lambda key: (key.owner, key.name))
+    if cluster_version.all_members_run(view, "0.4.0"):  # until then, the index lacks older keys
+        found = view.find(Key, "grant", f"user:{query.username}")
+    elif query.organization:
+        found = view.find(Key, "owner", f"org:{query.organization}")
+    else:  # a hub administrator can create a key for any user or organization
+        found = (key for key in view.scan(Key) if key.made_by == f"user:{query.username}")
+    return sorted(found, key=lambda key: (key.owner, key.name))
 
 
 def _publishers(view: View, query: Query) -> Found:

@@ -15,7 +15,6 @@ from hexhub.domain.accounts import grant_kinds, grants, invitations, organizatio
 from hexhub.domain.accounts.grant_kinds import Entry
 from hexhub.domain.accounts.grants import Grant
 from hexhub.domain.auth import job_keys, key_permissions, keys
-from hexhub.domain.core import cluster_version
 from hexhub.domain.trusted_publishing import publishers
 from hexhub.schema import (
     PUBLIC,
@@ -52,6 +51,7 @@ def of_user(view: View, username: str, now: datetime) -> dict[str, Any]:
     name = user.username if user else username.lower()
     owner = f"user:{name}"
     members = list(view.find(Membership, "user", name))
+    created = grant_kinds.created_by(view, name, now)
     return {
         "username": name,
         "state": "deleted" if user is None else "disabled" if user.disabled else "active",
@@ -69,7 +69,7 @@ def of_user(view: View, username: str, now: datetime) -> dict[str, Any]:
             for row in view.scan(StagedRelease)
             if name in row.approvals
         ],
-        "grants": [asdict(each.grant) for each in _active(view, _created(view, name, now), now)],
+        "grants": [asdict(each.grant) for each in _active(view, created, now)],
     }
 
 
@@ -96,14 +96,6 @@ def _key(view: View, key: Key) -> dict[str, object]:
         "last_used_at": use.used_at if use else None,
         "expires_at": key.revoke_at,
     }
-
-
-def _created(view: View, username: str, now: datetime) -> list[Entry]:
-    if cluster_version.all_members_run(view, "0.4.0"):
-        return grant_kinds.created_by(view, username, now)
-    # Until then, `created_by` finds older members' keys only in the user's own organizations.
-    owner = f"user:{username}"
-    return [entry for entry in grant_kinds.entries(view, now) if entry.grant.created_by == owner]
 
 
 def _active(view: View, entries: Iterable[Entry], now: datetime) -> Iterator[Entry]:

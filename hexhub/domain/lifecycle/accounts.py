@@ -142,9 +142,9 @@ def _sole_responsibility(view: View, user: User) -> str | None:
         if organizations.is_only_administrator(view, member):
             return f"administrator of the organization {member.organization}"
     for owned in users.list_ownerships(view, user.username):
-        package = view.get(Package, owned.repository, owned.package)
-        if owned.repository != PUBLIC or owned.level != "full" or package is None:
+        if owned.repository != PUBLIC or owned.level != "full":
             continue
-        if [row.level for row in owners.all_of(view, package)].count("full") == 1:
+        package = view.get(Package, PUBLIC, owned.package)
+        if package and [row.level for row in owners.all_of(view, package)].count("full") == 1:
             return f"full owner of the package {owned.package}"
     return None
