@@ -20,6 +20,7 @@ from hexhub.schema import (
     PUBLIC,
     DayFindings,
     Membership,
+    Organization,
     ProjectDigest,
     ProjectFindings,
     ProjectLock,
@@ -98,6 +99,8 @@ def record_and_notify(
     """
     if tx.get(ProjectLock, lock.organization, lock.project, lock.ref) != lock:
         return  # A newer upload replaced the lock file, and was checked separately.
+    if tx.get(Organization, lock.organization) is None:
+        return  # A write would conflict with the batches that delete the organization's projects.
     if new_findings := record_findings(tx, lock, results, now):
         add_to_digests(tx, lock, new_findings, administrators, now)
         _announce(tx, lock, new_findings, now)

@@ -1,4 +1,4 @@
-"""A finding that affects many projects reads each package and member list once."""
+"""Rechecks of many projects share their work, and do not hold up other operations."""
 
 from unittest.mock import patch
 
@@ -7,7 +7,7 @@ from hexhub.domain.catalog import advisories
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.projects import lock_findings
 from hexhub.formats import osv
-from hexhub.schema import Mail, Membership, ProjectFindings
+from hexhub.schema import Mail, Membership, Organization, ProjectFindings
 from hexhub.tasks.projects_checks import CHECK_EVERY, ProjectChecks
 from tests.support import aged_hub as aged
 
@@ -33,3 +33,13 @@ async def test_projects_share_the_upgrade_candidates_and_administrators(hub):
         (digest,) = (row for row in view.scan(Mail) if row.template == "project_affected")
     assert digest.username == aged.ADMIN
     assert sum(f"{fixed} is clean" in line for line in digest.values.values()) == 5
+
+
+async def test_a_recheck_writes_nothing_while_the_organization_is_being_deleted(hub):
+    await aged.generate(hub.hub, aged.Size(projects=2))
+    store, proposed = hub.hub.store, []
+    await store.transact(lambda tx: tx.delete(tx.get(Organization, aged.LARGE_ORG)))
+    hub.clock.ahead += CHECK_EVERY
+    store.on_proposal = lambda name, size: proposed.append(name)
+    await ProjectChecks(hub.hub.node, lambda: hub.hub.lock_check, hub.hub.now).check_old()
+    assert proposed == []
