@@ -1,0 +1,27 @@
+"""The growth benchmark's limits and row selection."""
+
+import pytest
+
+from bench import growth
+from bench.growth_rows import CONSTANT, LINEAR, Row
+from bench.meter import Cost
+
+
+@pytest.mark.parametrize(
+    ("limit", "large", "problems"),
+    [
+        (CONSTANT, Cost(2, 0.1), []),
+        (CONSTANT, Cost(2.1, 0), ["ratio exceeded"]),
+        (LINEAR, Cost(12, 0.101), ["stall exceeded"]),
+        (LINEAR, Cost(13, 1), ["ratio exceeded", "stall exceeded"]),
+        (LINEAR, "413", ["fails: 413"]),
+    ],
+)
+def test_limits(limit, large, problems):
+    assert growth.problems(Row("subject", "name", limit, print), Cost(1, 0), large) == problems
+
+
+def test_titles_are_unique_and_select_rows():
+    titles = [row.title for row in growth.select([])]
+    assert len(set(titles)) == len(titles)
+    assert [row.name for row in growth.select(["retire ALL"])] == ["Retire all"]
