@@ -8,10 +8,10 @@ from pathlib import Path
 
 import structlog
 
-from cluster import ClusterError, TooLarge
+from cluster import ClusterError, TooLarge, View
 from hexhub.config import hub_config_files
 from hexhub.domain.core.audit import Origin
-from hexhub.domain.hub_config import applied_files
+from hexhub.domain.hub_config import applied_files, batches
 from hexhub.errors import Errors, HubError, Invalid, Malformed, MemberTooOld, StateConflict
 from hexhub.formats.hub_config_file import HubFile
 from hexhub.hub import Hub
@@ -91,7 +91,7 @@ async def apply_if_needed(
     with hub.store.view() as view:
         latest = applied_files.latest(view)
         if latest is not None and latest.digest == digest:
-            _set_state(hub, f"applied {latest.applied_at:%Y-%m-%d %H:%M} by {latest.node}", "ok")
+            _set_state(hub, *_state_of(view, latest))
             return latest
         if not applied_files.may_apply(view, digest, previous):
             _set_state(hub, REPLACED, "bad")
@@ -108,7 +108,9 @@ async def apply_if_needed(
         previous=previous,
     )
     try:
-        changes, _ = await apply(hub, BY_FILE, files, now, prune=of.prune, first=note)
+        changes, _ = await apply(
+            hub, BY_FILE, files, now, prune=of.prune, first=note, digest=digest
+        )
     except MemberTooOld as error:
         _set_state(hub, f"waiting for the upgrade: {error}", "note")
         return None
@@ -125,6 +127,20 @@ async def apply_if_needed(
         "hub configuration applied", file=str(of.path), changes=len(changes)
     )
     return await apply_if_needed(hub, files, digest)
+
+
+def _state_of(view: View, file: AppliedFile) -> tuple[str, str]:
+    """Return the state and level of the latest content."""
+    job = file.unfinished_job
+    if job is None:
+        return f"applied {file.applied_at:%Y-%m-%d %H:%M} by {file.node}", "ok"
+    if job == batches.running_job(view):
+        return f"being applied by job {job}", "note"
+    return (
+        f"partially applied: job {job} failed or was stopped. To apply the rest, edit the file "
+        "(a comment is enough)",
+        "bad",
+    )
 
 
 def _format_errors(errors: Errors) -> str:

@@ -46,6 +46,8 @@ class AppliedFile(Record, kw_only=True):
     digest: str
     node: str
     applied_at: datetime
+    unfinished_job: str | None = None
+    """The job of a large apply, until it has applied every change."""
 
 
 @schema.table("applied_parts", key=("id",))

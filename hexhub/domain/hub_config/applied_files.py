@@ -8,6 +8,8 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
+from msgspec.structs import replace
+
 from cluster import Transaction, View
 from hexhub.errors import StateConflict
 from hexhub.schema import AppliedFile
@@ -43,3 +45,9 @@ def record_applied(
     for row in rows[KEPT_MAX - 1 :]:
         tx.delete(row)
     tx.put(AppliedFile(digest=digest, node=node, applied_at=now))
+
+
+def set_unfinished_job(tx: Transaction, digest: str, job: str | None) -> None:
+    """Record the job that still has to apply this content, or None once it has succeeded."""
+    if (row := tx.get(AppliedFile, digest)) is not None:
+        tx.put(replace(row, unfinished_job=job))

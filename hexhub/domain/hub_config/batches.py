@@ -18,11 +18,11 @@ from cluster import Transaction, View
 from hexhub.domain.core import settings
 from hexhub.domain.core.audit import Origin
 from hexhub.domain.core.budget import Budget
-from hexhub.domain.hub_config import earlier_applies
+from hexhub.domain.hub_config import applied_files, earlier_applies
 from hexhub.domain.hub_config.steps import CurrentItems, Prune, Put, Step
 from hexhub.domain.operations import batches
 from hexhub.errors import StateConflict
-from hexhub.schema import ApplyStep, OperationLock, User
+from hexhub.schema import AppliedPart, ApplyStep, OperationLock, User
 
 CHANGES_MAX = 20_000
 LOCK = "hub.yaml"
@@ -40,6 +40,8 @@ class Apply(batches.Operation, frozen=True, kw_only=True):
     id: str
     generation: bytes
     """Identifies the root secret that encrypts the webhooks among the steps."""
+    file: str | None = None
+    """The digest of the HEXHUB_APPLY content that the steps come from."""
     discarding: bool = False
 
     @property
@@ -64,7 +66,11 @@ class Apply(batches.Operation, frozen=True, kw_only=True):
             step.run(tx, origin, current, batch.now + timedelta(microseconds=batch.done))
             tx.delete(row)
             batch.done += 1
-        return self if batch.has_more else batches.Done("Applied.")
+        if batch.has_more:
+            return self
+        if self.file is not None:
+            applied_files.set_unfinished_job(tx, self.file, None)
+        return batches.Done("Applied.")
 
     def count_items(self, view: View) -> int:
         return view.count(ApplyStep, self.id)
@@ -100,14 +106,32 @@ def _number(position: int) -> str:
     return f"{position:08d}"
 
 
+def revision(view: View) -> tuple[int, int]:
+    """Return a value that every apply changes, unless it has no effect."""
+    return view.revision(AppliedPart)
+
+
 def activate(
-    tx: Transaction, origin: Origin, id: str, count: int, now: datetime
+    tx: Transaction,
+    origin: Origin,
+    id: str,
+    count: int,
+    now: datetime,
+    *,
+    planned_at: tuple[int, int],
+    file: str | None,
 ) -> batches.Started:
-    """Start to apply `count` staged steps. Raises StateConflict."""
+    """Start to apply `count` steps, planned at this `revision`. Raises StateConflict."""
     require_none(tx)
+    tx.count(AppliedPart)  # unlike `revision`, this conflicts with a concurrent apply
+    if revision(tx) != planned_at:
+        raise StateConflict("another configuration was applied in the meantime: apply it again")
     if tx.count(ApplyStep, id) != count:
         raise StateConflict("storing the configuration took over an hour: apply it again")
-    return batches.start(tx, origin, Apply(id=id, generation=_generation(tx)), now)
+    started = batches.start(tx, origin, Apply(id=id, generation=_generation(tx), file=file), now)
+    if file is not None:
+        applied_files.set_unfinished_job(tx, file, started.job)
+    return started
 
 
 def running_job(view: View) -> str | None:

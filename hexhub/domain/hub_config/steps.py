@@ -80,10 +80,11 @@ class Put(_Step, frozen=True, kw_only=True):
         kind = _KINDS[self.kind]
         name = _current_name(tx, kind, self.name)
         managed = managed_row(self.kind, name, now)
-        if tx.get(AppliedPart, managed.id) is None:
-            tx.put(managed)
         existing = current.including(kind, name)
-        if has_value(tx, kind, existing, name, self.value):
+        same = has_value(tx, kind, existing, name, self.value)
+        if not same or tx.get(AppliedPart, managed.id) is None:
+            tx.put(managed)  # on every change, for `batches.revision`
+        if same:
             return None
         previous = name
         with naming_errors(self.kind, name):

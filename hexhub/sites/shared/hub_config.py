@@ -42,13 +42,15 @@ async def apply(
     prune: bool = False,
     plan: bool = False,
     first: Precondition = lambda tx: None,
+    digest: str | None = None,
 ) -> tuple[list[Change], str]:
     """Apply the files (a dry run with `plan`). Returns the changes and configuration version.
 
-    `first` runs in the same transaction and can abort it. Raises Invalid, StateConflict.
+    `first` runs in the same transaction and can abort it. `digest` is the `AppliedFile` that
+    `first` records, if any. Raises Invalid, StateConflict.
     """
     wanted = await asyncio.to_thread(hub_config.collect_items, files, now, prune=prune)
-    request = _Request(hub, origin, wanted, now, prune, first)
+    request = _Request(hub, origin, wanted, now, prune, first, digest)
     changes = (await request.dry_run()).changes if plan else await request.apply()
     return changes, await asyncio.to_thread(hub_config.version, await export_config(hub))
 
@@ -66,15 +68,17 @@ class _Request:
     now: datetime
     prune: bool
     first: Precondition
+    digest: str | None = None
 
     async def apply(self) -> list[Change]:
         store = self.hub.store
         try:
             changes = await store.transact_in_thread(self._apply_whole)
         except TooManyChanges:
+            revision = await table_scans.read_in_thread(store, batches.revision)
             planned = await self.dry_run()
             changes = planned.changes
-            await self._apply_in_batches(planned.steps)
+            await self._apply_in_batches(planned.steps, revision)
         await store.wait_for_revocation()
         if any(each.kind == config_items.GROUP for each in changes):
             await sso_group_roles.apply_to_all(store, self.hub.now())
@@ -105,7 +109,7 @@ class _Request:
         box, most = WebhookCipher(self.hub), batches.CHANGES_MAX
         hub_config.dry_run(tx, self.origin, self.wanted, box, self.now, prune=self.prune, most=most)
 
-    async def _apply_in_batches(self, steps: list[Step]) -> None:
+    async def _apply_in_batches(self, steps: list[Step], revision: tuple[int, int]) -> None:
         hub = self.hub
         id, staged = batches.new_id(hub.new_token(), hub.now()), 0
         while staged < len(steps):
@@ -113,7 +117,9 @@ class _Request:
 
         def activate(tx: Transaction, now: datetime) -> Started:
             self._check(tx)
-            return batches.activate(tx, self.origin, id, len(steps), now)
+            return batches.activate(
+                tx, self.origin, id, len(steps), now, planned_at=revision, file=self.digest
+            )
 
         # Not `operations.run`: it would wait for another apply, which outdates these steps.
         started = await hub.store.transact_in_thread(activate, hub.now())
