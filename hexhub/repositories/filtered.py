@@ -15,6 +15,7 @@ from hexhub.domain.catalog import registry
 from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import NotFound
 from hexhub.formats import registry as wire
+from hexhub.mirror.single_flight import SingleFlight
 from hexhub.repositories import SignedResource, signing
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey
@@ -36,6 +37,7 @@ class FilteredRepositories:
         self._store = store
         self._key = key
         self._memo = SignedMemo[tuple[str, str]](MEMO_MAX)
+        self._building = SingleFlight[Signed]()
 
     async def get(self, repository: str, path: str) -> SignedResource:
         """A registry file without blocked releases. Raises NotFound, RefusedByRule."""
@@ -48,8 +50,11 @@ class FilteredRepositories:
             rules = self.rules.for_repository(repository)
             make = partial(self._make, repository, path, rules, source)
             kind, _, name = path.partition("/")
-            small = kind == "packages" and not self._own.is_large(repository, name)
-            built = make() if small else await self._own.run_in_thread(make)
+            if kind == "packages" and not self._own.is_large(repository, name):
+                built = make()
+            else:
+                build = partial(self._own.run_in_thread, make)
+                built = await self._building.run((repository, path, source), build)
             made = self._memo.put((repository, path), built)
         return made.resource
 
