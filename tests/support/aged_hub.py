@@ -272,7 +272,9 @@ class History:
                 organizations.create(tx, OPERATOR, name, ADMIN, start)
             group_roles.put(tx, OPERATOR, CONTRACTORS, LARGE_ORG, "read", start)
             times = {"version": 0, "created_at": start, "updated_at": start}
-            scim.put_group(tx, s.ScimGroup(id=scim_id(EVERYONE), display_name=EVERYONE, **times), start)
+            scim.put_group(
+                tx, s.ScimGroup(id=scim_id(EVERYONE), display_name=EVERYONE, **times), start
+            )
 
         names = [BUSY, *map(member, range(size.members))]
 

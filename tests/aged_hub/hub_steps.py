@@ -1,0 +1,169 @@
+"""Hub-wide changes: configuration, rules, advisories, the mirror and jobs."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from datetime import timedelta
+
+from hexhub import schema as s
+from hexhub.domain.core.audit import OPERATOR
+from tests.aged_hub.nodes import until
+from tests.aged_hub.site import Site
+from tests.hexhub.hubs import Person
+from tests.support import aged_hub as aged
+from tests.support.aged_hub import ADMIN, LARGE_ORG
+
+CONFIGURED = "configured"
+MIRRORED = aged.DEPENDENCIES[0]
+
+
+async def apply_configuration(site: Site) -> None:
+    """Add every member to a second organization by email address, and prune a quarter."""
+    members = {f"{aged.member(n)}@example.org": "read" for n in range(site.size.members)}
+    await site.operator("POST", "/orgs", {"name": CONFIGURED, "admin": ADMIN})
+    before, file = site.count(s.Membership, CONFIGURED), site.node.folder / "hub.yaml"
+    file.write_text(json.dumps({"organizations": {CONFIGURED: {"members": members}}}))
+    await site.command("apply", "--file", str(file))
+    assert site.count(s.Membership, CONFIGURED) == before + len(members)
+    key = {"name": "configuration", "user": ADMIN, "permissions": [{"domain": "hub"}]}
+    secret = (await site.operator("POST", "/keys", key))["secret"]
+    kept = dict(list(members.items())[len(members) // 4 :])
+    pruned = json.dumps({"organizations": {CONFIGURED: {"members": kept}}}).encode()
+    await site.api("PUT", "/admin/configuration?prune=true", pruned, key=secret)
+    assert site.count(s.Membership, CONFIGURED) == before + len(kept)
+
+
+async def import_advisories(site: Site) -> None:
+    before, file = site.count(s.Advisory), site.node.folder / "advisories.json"
+    entries = [aged.advisory(f"NEXT-{n}", f"library_{n}") for n in range(site.size.advisories)]
+    file.write_text(json.dumps(entries))
+    await site.command("advisory", "import", str(file))
+    assert site.count(s.Advisory) == before + len(entries)
+
+
+async def change_rules(site: Site) -> None:
+    """A rule makes the leader recheck every project."""
+    rule = {"kind": "deny", "pattern": aged.OLD_PACKAGE, "repository": LARGE_ORG}
+    id = (await site.operator("POST", "/rules", rule))["id"]
+    release = {"name": aged.OLD_PACKAGE, "version": site.newest, "repository": LARGE_ORG}
+    assert (await site.operator("POST", "/rules/judge", release, writes=False))["refused"]
+    await site.operator("POST", "/rules/remove", {"id": id, "repository": LARGE_ORG})
+    await site.form("/admin/rules/new", rule)
+    await site.form("/admin/rules/remove", {"id": id, "repository": LARGE_ORG})
+
+
+async def change_names(site: Site) -> None:
+    allowed = {"repository": LARGE_ORG, "name": aged.OLD_PACKAGE, "wins": "own"}
+    await site.operator("POST", "/names/allowed", allowed)
+    await site.operator("DELETE", f"/names/allowed/{LARGE_ORG}/{aged.OLD_PACKAGE}")
+    await site.operator("POST", "/names/reserved", {"pattern": "service_*"})
+    await site.operator("DELETE", "/names/reserved/service_*")
+    for action in ("allow", "disallow", "reserve", "release"):
+        await site.form(f"/admin/names/{action}", allowed | {"pattern": "service_*"})
+
+
+async def change_small_settings(site: Site) -> None:
+    notice = {"text": "Maintenance on Sunday", "level": "warn"}
+    await site.operator("PUT", "/notice", notice)
+    await site.operator("DELETE", "/notice")
+    await site.form("/admin/notice", notice)
+    await site.form("/admin/notice/clear")
+    await site.operator("POST", "/networks", {"network": "192.0.2.0/24", "rule": "blocked"})
+    await site.operator("POST", "/networks/forget", {"network": "192.0.2.0/24"})
+    await site.api("POST", "/short_url", {"url": f"{site.node.hub.url}/packages"})
+
+
+async def retry_email(site: Site) -> None:
+    mailbox, address = site.services.mailbox, f"{aged.member(1)}@example.org"
+    await site.node.run_tasks()
+    mailbox.refuse = "550 no such user"
+    try:
+        await site.api("POST", f"/users/{aged.member(1)}/reset", key=None)
+        await until(
+            lambda: any(row.error and row.to == address for row in site.rows(s.Mail)),
+            "the email has failed",
+        )
+    finally:
+        mailbox.refuse = None
+    row = next(row for row in site.rows(s.Mail) if row.error and row.to == address)
+    await site.form("/admin/mails/again", {"moment": row.moment, "to": row.to, "n": row.n})
+
+
+async def stop_jobs(site: Site) -> None:
+    async def begin() -> str:
+        return await site.node.hub.jobs.begin(
+            OPERATOR, "release.scan", "all releases", lambda _: asyncio.Event().wait()
+        )
+
+    await site.operator("POST", f"/jobs/{await begin()}/stop")
+    await site.finish_jobs()
+    await site.form(f"/admin/jobs/{await begin()}/stop")
+    await site.finish_jobs()
+
+
+async def use_assistant_routes(site: Site) -> None:
+    """They only read, although their methods are POST and DELETE."""
+    admin = Person(site.hub, None, aged.secret_of(ADMIN))
+    for path in ("/mcp", "/mcp/oauth"):
+        message = {"jsonrpc": "2.0", "id": 1, "method": "tools/list"}
+        await site.checked(admin.post(path, message), writes=False)
+        await site.checked(admin.delete(path), writes=False, status=405)
+    client = {"redirect_uris": ["http://localhost/callback"]}
+    await site.checked(site.hub.nobody.post("/oauth/register", client), writes=False)
+
+
+async def change_mirror(site: Site) -> None:
+    """The mirror writes its index in the background, so each step waits for the rows."""
+    tarball = f"tarballs/{MIRRORED}-1.4.0.tar"
+
+    async def wait_for_rows(count: int) -> None:
+        await until(lambda: site.count(s.CachedFile, tarball) == count, f"{count} file is cached")
+
+    async def fetch() -> None:
+        release = {"name": MIRRORED, "version": "1.4.0"}
+        await site.operator("POST", "/mirror/fetch", release, writes=False)
+        await wait_for_rows(1)
+
+    await site.operator("POST", "/mirror/lists", writes=False)
+    await fetch()
+    await site.operator("POST", "/mirror/resolve", {"name": MIRRORED}, writes=False)
+    await site.operator("POST", "/mirror/refresh", {"path": f"packages/{MIRRORED}"}, writes=False)
+    await site.operator("POST", "/mirror/verify", {"path": tarball}, writes=False)
+    await site.operator("POST", "/mirror/evict", {"path": tarball}, writes=False)
+    await wait_for_rows(0)
+    data = (await site.services.upstream.nobody.get(f"/{tarball}")).body
+    at = f"{site.node.clock():%Y-%m-%dT%H:%M:%SZ}"
+    await site.operator("POST", f"/mirror/bring?path={tarball}&at={at}", data, writes=False)
+    await wait_for_rows(1)
+    await site.form(f"/admin/kept/{MIRRORED}/forget", {"version": "1.4.0"})
+    await wait_for_rows(0)
+    await fetch()
+    for action in ("refresh", "evict"):
+        await site.form(f"/admin/kept/{action}", {"all": "on"})
+        await site.finish_jobs()
+    await wait_for_rows(0)
+    removal = {"name": MIRRORED, "version": "1.3.0", "at": at}
+    await site.operator("POST", "/mirror/removed", removal, writes=False)
+    assert site.count(s.UpstreamRemoval)
+    await site.form("/admin/upstream", {"wait": "2000"})
+    await site.form("/admin/upstream/test", writes=False)
+
+
+async def let_history_expire(site: Site) -> None:
+    """After months, the background tasks delete tokens, keys, deliveries and expired releases."""
+    site.node.clock.ahead += timedelta(days=200)
+    await site.node.run_tasks()
+    assert not site.count(s.Token)
+    assert not [key for key in site.rows(s.Key) if key.provenance]
+
+
+STEPS = (
+    change_rules,
+    change_names,
+    change_small_settings,
+    retry_email,
+    stop_jobs,
+    use_assistant_routes,
+    change_mirror,
+)

@@ -1,0 +1,141 @@
+"""Backups, storage, secrets and cluster membership. Most of them change files instead of tables."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+from contextlib import AsyncExitStack
+from pathlib import Path
+
+from hexhub import schema as s
+from tests.aged_hub.nodes import Node, until
+from tests.aged_hub.site import Site
+from tests.end_to_end.minio import Minio
+from tests.ports import free_ports
+from tests.support import aged_hub as aged
+
+NEW_SECRET = "fedcba9876543210" * 4
+
+
+async def back_up(site: Site) -> None:
+    folder = site.node.folder / "backups"
+    await site.node.restart(HEXHUB_BACKUP_DIR=str(folder))
+    await site.node.run_tasks()
+    await site.operator("POST", "/backups/claim", {})
+    assert (await site.operator("POST", "/backups", {}))["complete"]
+    await site.form("/admin/backups/new")
+    await site.finish_jobs()
+    file = {"file": await asyncio.to_thread(_newest_file, folder)}
+    await site.form("/admin/backups/verify", file)
+    await site.finish_jobs()
+    await site.form("/admin/backups/download", file)
+    await site.operator("POST", "/backup", {"tables_only": True}, writes=False)
+    del site.node.settings["HEXHUB_BACKUP_DIR"]
+
+
+def _newest_file(folder: Path) -> str:
+    return max(folder.glob("*.tar.gz")).name
+
+
+async def check_storage(site: Site) -> None:
+    await site.operator("POST", "/storage/claim", {})
+    await site.operator("POST", "/storage/sweep", {}, writes=False)
+    lines = await site.operator("POST", "/storage/verify", {"deep": True}, writes=False)
+    assert not json.loads(lines.splitlines()[-1]).get("message")
+    await site.form("/admin/storage/test", writes=False)
+    await site.form("/admin/storage/count")
+    await site.finish_jobs()
+
+
+async def maintain_tables(site: Site) -> None:
+    for path in ("/tables/check", "/cluster/snapshot", "/compact"):
+        await site.operator("POST", path, writes=False)
+
+
+async def change_membership(site: Site) -> None:
+    first = site.node
+    target = {"target": f"{first.settings['NODE_NAME']}@127.0.0.1:{first.settings['CLUSTER_PORT']}"}
+
+    async def reopening(other: Site, request) -> None:
+        opened = other.node.opened
+        await request
+        await until(lambda: other.node.opened > opened, "the node has reopened")
+
+    async def is_member(other: Site) -> None:
+        await until(lambda: other.node.hub.store.applied >= first.hub.store.applied, "it caught up")
+        assert other.count(s.Release) == site.count(s.Release)
+
+    async with AsyncExitStack() as stack:
+
+        async def start(name: str) -> Site:
+            port, cluster_port = map(str, free_ports(2))
+            own = {"NODE_NAME": name, "PORT": port, "CLUSTER_PORT": cluster_port}
+            node = Node(first.folder / name, first.settings | own, first.ledger)
+            node.faults = first.faults
+            stack.push_async_callback(node.stop)
+            await node.start()
+            return Site(node, site.size, site.services, site.session)
+
+        second = await start("second")
+        await reopening(second, second.operator("POST", "/cluster/join", target, writes=False))
+        await is_member(second)
+        await site.operator("POST", "/cluster/members/second/demote?wait=300")
+        await reopening(second, second.operator("POST", "/tables/rebuild", writes=False))
+        await is_member(second)
+        await site.operator("POST", "/cluster/members/second/promote?wait=300")
+        for path in ("/cluster/drain", "/cluster/undrain"):
+            await second.operator("POST", path, writes=False)
+        await site.operator("POST", "/cluster/transfer", {"to": "second"}, writes=False)
+        await until(lambda: second.node.hub.node.leading, "the second node leads")
+        await second.operator("POST", "/cluster/transfer", {}, writes=False)
+        await until(lambda: first.hub.node.leading, "the first node leads")
+        await reopening(second, second.operator("POST", "/cluster/leave"))
+        await reopening(second, second.operator("POST", "/cluster/init", writes=False))
+
+        async def join_as_replica(other: Site) -> None:
+            admin = await other.hub.user("joiner", admin=True)
+            value = target | {"replica": True, "discard": other.node.settings["NODE_NAME"]}
+            join = other.api("POST", "/cluster/join", value, key=admin.authorization, writes=False)
+            await reopening(other, join)
+            await is_member(other)
+
+        await join_as_replica(second)
+        await site.operator("POST", "/cluster/members/second/remove")
+        third = await start("third")
+        await join_as_replica(third)
+        await third.api("POST", "/cluster/leave")
+
+
+async def migrate_storage(site: Site) -> None:
+    minio = Minio(site.node.folder / "minio")
+    await asyncio.to_thread(minio.start)
+
+    async def copy() -> None:
+        await site.command("storage", "migration", "start", "--to", "s3")
+
+    try:
+        await site.node.restart(**minio.settings | {"STORAGE_TYPE": "local"})
+        await site.operator("POST", "/storage/migration/start", {"to": "s3"})
+        await site.operator("POST", "/storage/migration/cancel", {})
+        await copy()
+        await site.node.restart(STORAGE_TYPE="s3")
+        await site.operator("POST", "/storage/migration/finish", {})
+        assert len(await asyncio.to_thread(minio.checksums)) > 2 * site.size.releases
+    finally:
+        await site.node.stop()
+        await asyncio.to_thread(minio.stop)
+
+
+async def rotate_secrets(site: Site) -> None:
+    """Every member has a session and a second factor, whose secret is encrypted."""
+    history, old = aged.History(site.node.hub), site.node.settings["SECRET_KEY_BASE"]
+    await history.add_oauth_sessions(aged.HEX_CLIENT.client_id, site.size.members)
+    await history.add_second_factors(site.size.members)
+    fingerprint = (await site.socket("GET", "/public-key")).value["fingerprint"]
+    await site.operator("POST", "/signing-keys/rotate", {"replaces": fingerprint})
+    rotated = await site.operator("POST", "/secret/rotate", {"secret": NEW_SECRET})
+    assert rotated["rewrapped"] > site.size.members
+    assert not site.count(s.Session)
+    await site.node.restart(SECRET_KEY_BASE=NEW_SECRET)
+    repaired = await site.operator("POST", "/secret/repair", {"secret": old}, writes=False)
+    assert not repaired["unreadable"]
