@@ -23,8 +23,10 @@ def mirror_of(pair) -> Mirror:
 
 
 async def poll(pair, *, refresh=False, **later):
-    pair.hub.clock.ahead += timedelta(**later)
     mirror = mirror_of(pair)
+    # A served file may still be in its fetch, which a refresh would join despite the later time.
+    await pair.hub.settled(lambda: mirror.mirrored.under_way == 0)
+    pair.hub.clock.ahead += timedelta(**later)
     await mirror.poller.poll()
     if refresh:
         await mirror.refresher.run()

@@ -152,6 +152,9 @@ async def test_lost_mirror_objects_are_refetched_although_a_peer_vouches(pair, a
         async def fetch(self, path, newer_than):
             return ValidatedFile(rows[path], mirror.now())
 
+        async def close(self):
+            pass
+
     mirror.mirrored.coordinator = Peer()
     pair.hub.clock.ahead = timedelta(seconds=age_s)
     for path in paths:
