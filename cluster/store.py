@@ -78,7 +78,7 @@ class Raft(Protocol):
 
     @property
     def sole_voter(self) -> bool:
-        """Whether this member is a majority by itself. It may have replicas."""
+        """Whether this member alone is a majority. It may have replicas."""
 
     @property
     def sole_lease_holder(self) -> bool:

@@ -120,7 +120,7 @@ async def _list(files: VerifiedFiles, name: str, wanted: str) -> CacheResult:
 
 
 async def _verify_list(path: str, fetched: Fetched, old: CachedFile | None) -> None:
-    """Validate a build list. An upstream hub with no mirror of its own sends an empty one."""
+    """Validate a build list. An upstream hub without a mirror sends an empty one."""
     if not fetched.size and (old is None or not old.size):
         return
     if not _rows(fetched.read()):

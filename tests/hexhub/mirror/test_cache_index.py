@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from typing import Any
 
 from hexhub.domain.operations import cached_files
@@ -45,4 +46,15 @@ async def test_a_file_that_is_still_being_stored_is_listed_and_can_be_evicted(hu
     index.drop(row.path)
     assert not index.is_storing(row)
     assert list(index.all()) == []
+    await index.close()
+
+
+async def test_flush_waits_for_a_file_that_is_still_being_stored(hub: TestHub) -> None:
+    index = CacheIndex(hub.hub.store)
+    row = file(hub, "tarballs/served-1.0.0.tar")
+    index.begin_store(row)
+    asyncio.get_running_loop().call_soon(index.put, row)  # runs only once `flush` waits
+    assert await index.flush()
+    with hub.hub.store.view() as view:
+        assert view.get(CachedFile, row.path) == row
     await index.close()
