@@ -1,4 +1,4 @@
-# Creates and updates the checkout's .venv. Sourced by cluster.sh, test.sh and .ci/run.
+# Creates and updates the checkout's .venv. Sourced by the other scripts and by .ci/run.
 # shellcheck shell=bash
 
 ROOT=$(cd -- "$(dirname -- "${BASH_SOURCE[0]}")/.." && pwd -P)
@@ -14,7 +14,7 @@ fail() {
 # Prints the path of Python 3.11 or newer. Runs each candidate, because it may be a broken shim.
 find_python() {
   local name
-  for name in ${PYTHON:-} python3.11 python3.12 python3.13 python3.14 python3 python; do
+  for name in ${PYTHON:-} python3.11 python3.12 python3.13 python3.14 python3.15 python3 python; do
     if "$name" -c 'import sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null; then
       command -v "$name"
       return
@@ -23,10 +23,10 @@ find_python() {
   fail "HexHub needs Python 3.11 or newer, and none was found on PATH (or name one: PYTHON=/path/to/python3)"
 }
 
-# The content of an installation stamp. A new checkout path or pyproject.toml forces a reinstall.
+# The content of an installation stamp. A new checkout path or dependency forces a reinstall.
 installed_from() {
   printf '%s\n' "$ROOT"
-  cat "$ROOT/pyproject.toml"
+  cat "$ROOT/pyproject.toml" "$ROOT/constraints.txt"
 }
 
 # is_installed STAMP...: succeeds if any of these stamps is up to date.
@@ -120,18 +120,25 @@ fetch_uv() {
   (cd "$ROOT" && PIP_USER=0 "$VENV/bin/python" -m pip install --retries 0 --timeout 15 uv) >>"$log" 2>&1 || true
 }
 
-# Installs with uv, using pip's index settings. The caller falls back to pip on failure.
-with_uv() {
-  local uv
-  uv=$(command -v uv || command -v "$VENV/bin/uv") || return 1
+find_uv() { command -v uv || command -v "$VENV/bin/uv"; }
+
+# Exports pip's index settings under the names that uv reads.
+use_pip_index() {
   local index=${PIP_INDEX_URL:-}
   [ -n "$index" ] || index=$(python3 -m pip config get global.index-url 2>/dev/null) || index=
+  [ -z "$index" ] || export UV_DEFAULT_INDEX=${UV_DEFAULT_INDEX:-$index}
+  [ -z "${PIP_FIND_LINKS:-}" ] || export UV_FIND_LINKS=${UV_FIND_LINKS:-$PIP_FIND_LINKS}
+  [ -z "${PIP_NO_INDEX:-}" ] || export UV_NO_INDEX=1
+}
+
+# The caller falls back to pip on failure.
+with_uv() {
+  local uv
+  uv=$(find_uv) || return 1
   (
     cd "$ROOT"
-    [ -z "$index" ] || export UV_DEFAULT_INDEX=${UV_DEFAULT_INDEX:-$index}
-    [ -z "${PIP_FIND_LINKS:-}" ] || export UV_FIND_LINKS=${UV_FIND_LINKS:-$PIP_FIND_LINKS}
-    [ -z "${PIP_NO_INDEX:-}" ] || export UV_NO_INDEX=1
-    "$uv" pip install --python "$VENV/bin/python" -e "$1" 2>&1 | narrate
+    use_pip_index
+    "$uv" pip install --python "$VENV/bin/python" -c constraints.txt -e "$1" 2>&1 | narrate
   )
 }
 
@@ -141,7 +148,7 @@ with_pip() {
     cd "$ROOT"
     export PIP_RETRIES=${PIP_RETRIES:-2} PIP_USER=0 PIP_NO_INPUT=1 PIP_DISABLE_PIP_VERSION_CHECK=1
     "$VENV/bin/python" -c 'import pip' 2>/dev/null || "$VENV/bin/python" -m ensurepip >>"$log" 2>&1
-    "$VENV/bin/python" -m pip install -e "$1" 2>&1 | narrate
+    "$VENV/bin/python" -m pip install -c constraints.txt -e "$1" 2>&1 | narrate
   )
 }
 

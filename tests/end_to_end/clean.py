@@ -41,15 +41,22 @@ class Checkout:
         self.root = root
         for name in ("hexhub", "cluster", "scripts"):
             shutil.copytree(ROOT / name, root / name, ignore=shutil.ignore_patterns("__pycache__"))
-        shutil.copy(ROOT / "pyproject.toml", root)
         binaries = root / ".venv" / "bin"
         binaries.mkdir(parents=True)
         for name, arguments in (("python", '"$@"'), ("hexhub", '-m hexhub "$@"')):
             file = binaries / name
             file.write_text(f"#!/bin/sh\nPYTHONPATH={root} exec {sys.executable} {arguments}\n")
             file.chmod(0o755)
-        stamp = f"{root.resolve()}\n{(root / 'pyproject.toml').read_text()}"
-        (root / ".venv" / ".installed-dev").write_text(stamp)
+        mark_installed(root, ".installed-dev")
+
+
+def mark_installed(root: Path, stamp: str) -> None:
+    """Copy the dependency files, and write the stamp with which scripts/lib.sh skips installing."""
+    copies = [
+        Path(shutil.copy(ROOT / name, root)) for name in ("pyproject.toml", "constraints.txt")
+    ]
+    content = "".join(each.read_text() for each in copies)
+    (root / ".venv" / stamp).write_text(f"{root.resolve()}\n{content}")
 
 
 class Machine:

@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from tests.end_to_end.clean import mark_installed
 from tests.ports import free_ports
 from tests.support.members import until
 from tests.support.node import PASSWORD, ROOT
@@ -90,13 +91,11 @@ def checkout(tmp_path: Path) -> Iterator[Checkout]:
     for part in ("cluster", "hexhub", "scripts"):
         ignored = shutil.ignore_patterns("__pycache__")
         shutil.copytree(ROOT / part, root / part, ignore=ignored)
-    shutil.copy(ROOT / "pyproject.toml", root)
     (root / ".venv" / "bin").mkdir(parents=True)
     python = f"exec {sys.executable}"
     script(root / ".venv" / "bin" / "python", f'{python} "$@"')
     script(root / ".venv" / "bin" / "hexhub", f'cd {root} && {python} -m hexhub "$@"')
-    stamp = f"{root}\n{(root / 'pyproject.toml').read_text()}"
-    (root / ".venv" / ".installed").write_text(stamp)
+    mark_installed(root, ".installed")
     made = Checkout(root, dict(zip(NAMES, map(str, free_ports(3)), strict=True)))
     yield made
     made.must(made.run("stop", "--all"))

@@ -20,12 +20,14 @@ SOURCE = Path(__file__).resolve().parents[2]
 TOOLS = (
     "bash",
     "cat",
+    "chmod",
     "cp",
     "dirname",
     "env",
     "grep",
     "head",
     "id",
+    "ln",
     "mkdir",
     "mv",
     "rm",
@@ -136,7 +138,8 @@ class Checkout:
             shutil.copy(SOURCE / "hexhub" / name, there)
         for name in ("config", "formats"):
             shutil.copytree(SOURCE / "hexhub" / name, self.root / "hexhub" / name)
-        shutil.copy(SOURCE / "pyproject.toml", self.root)
+        for name in ("pyproject.toml", "constraints.txt"):
+            shutil.copy(SOURCE / name, self.root)
         _script(self.root / "fake-hexhub", HEXHUB)
         self.bin.mkdir()
         for tool in TOOLS:

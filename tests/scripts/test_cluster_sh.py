@@ -78,7 +78,7 @@ def test_a_failed_installation_is_one_clear_line_and_tried_again(
 def test_only_the_first_start_installs(checkout: Checkout) -> None:
     for _ in range(2):
         assert checkout.run("cluster.sh", "start", FAKE_FAILS="1")[0] == 1
-    assert checkout.pip_calls() == ["-m pip install -e ."]
+    assert checkout.pip_calls() == ["-m pip install -c constraints.txt -e ."]
 
 
 def test_what_s3_needs_is_installed_where_the_settings_name_a_bucket(checkout: Checkout) -> None:
@@ -86,25 +86,29 @@ def test_what_s3_needs_is_installed_where_the_settings_name_a_bucket(checkout: C
     bucket = {"STORAGE_TYPE": "s3", "S3_BUCKET": "hub"}
     for settings in (bucket, bucket, {}):
         checkout.run("cluster.sh", "start", FAKE_FAILS="1", **settings)
-    assert checkout.pip_calls() == ["-m pip install -e .", "-m pip install -e .[s3]"]
+    assert checkout.pip_calls() == [
+        "-m pip install -c constraints.txt -e .",
+        "-m pip install -c constraints.txt -e .[s3]",
+    ]
 
 
 def test_uv_installs_where_it_is_there_and_pip_where_that_fails(checkout: Checkout) -> None:
     checkout.put_on_path("uv", UV)
     checkout.run("cluster.sh", "start", FAKE_FAILS="1", PIP_INDEX_URL="http://index")
     assert (checkout.root / "uv-calls").read_text() == (
-        f"http://index pip install --python {checkout.root}/.venv/bin/python -e .\n"
+        f"http://index pip install --python {checkout.root}/.venv/bin/python -c constraints.txt -e .\n"
     )
     assert checkout.pip_calls() == []
     with (checkout.root / "pyproject.toml").open("a") as file:
         file.write("# changed\n")
     checkout.run("cluster.sh", "start", FAKE_FAILS="1", UV_FAILS="1")
-    assert checkout.pip_calls() == ["-m pip install -e ."]
+    assert checkout.pip_calls() == ["-m pip install -c constraints.txt -e ."]
 
 
-def test_a_changed_pyproject_installs_again(checkout: Checkout) -> None:
+@pytest.mark.parametrize("name", ["pyproject.toml", "constraints.txt"])
+def test_changed_dependencies_are_installed_again(checkout: Checkout, name: str) -> None:
     checkout.run("cluster.sh", "start", FAKE_FAILS="1")
-    with (checkout.root / "pyproject.toml").open("a") as file:
+    with (checkout.root / name).open("a") as file:
         file.write("# changed\n")
     checkout.run("cluster.sh", "start", FAKE_FAILS="1")
     assert len(checkout.pip_calls()) == 2

@@ -1,0 +1,65 @@
+"""constraints.txt pins every dependency to a version that pyproject.toml allows."""
+
+import re
+import tomllib
+from importlib import metadata
+from pathlib import Path
+
+import pytest
+from packaging.requirements import Requirement
+from packaging.utils import canonicalize_name
+from packaging.version import Version
+
+ROOT = Path(__file__).resolve().parents[2]
+PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
+DECLARED = [
+    Requirement(line)
+    for group in (PROJECT["dependencies"], *PROJECT["optional-dependencies"].values())
+    for line in group
+]
+LINES = (ROOT / "constraints.txt").read_text().splitlines()
+UPDATE = "update constraints.txt: see Dependencies in CONTRIBUTING.md"
+
+
+@pytest.fixture(scope="module")
+def pins():
+    return dict(line.split("==") for line in LINES)
+
+
+def test_each_line_is_one_name_and_one_version(pins):
+    """An index URL, a hash or a marker would tie the file to one network or Python version."""
+    assert [line for line in LINES if not re.fullmatch(r"[a-z0-9-]+==[0-9][\w.]*", line)] == []
+    assert len(pins) == len(LINES)
+
+
+def test_each_declared_dependency_is_pinned_within_its_range(pins):
+    wrong = [
+        str(each)
+        for each in DECLARED
+        if (pin := pins.get(canonicalize_name(each.name))) is None or pin not in each.specifier
+    ]
+    assert wrong == [], UPDATE
+
+
+def test_each_indirect_dependency_is_pinned(pins):
+    pending = [each for each in DECLARED if not each.marker or each.marker.evaluate()]
+    seen = set()
+    while pending:
+        requirement = pending.pop()
+        name = canonicalize_name(requirement.name)
+        for extra in {"", *requirement.extras}:
+            if (name, extra) not in seen:
+                seen.add((name, extra))
+                pending += [
+                    each
+                    for each in map(Requirement, metadata.requires(name) or ())
+                    if not each.marker or each.marker.evaluate({"extra": extra})
+                ]
+    assert {name for name, _ in seen} - pins.keys() == set(), UPDATE
+
+
+def test_aiohttp_is_capped_below_its_next_minor_version(pins):
+    """A minor release may change the private names that the HTTP server uses."""
+    (aiohttp,) = (each for each in DECLARED if each.name == "aiohttp")
+    pinned = Version(pins["aiohttp"])
+    assert f"{pinned.major}.{pinned.minor + 1}.0" not in aiohttp.specifier
