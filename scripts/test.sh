@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Run the tests: ./scripts/test.sh [--release | --long] [--cov] [pytest arguments]
+# Run the tests: ./scripts/test.sh [--release | --long] [--cov] [--install] [pytest arguments]
 #   --release  the slower release tests and the full property tests; CI runs them second
 #   --long     every test
 #   --cov      report branch coverage of the code that runs in the test processes
-# Paths are relative to the checkout.
+#   --install  install the external programs even though only some tests are selected
+# Paths are relative to the checkout. With a path or -k, only the Python packages are installed.
 set -euo pipefail
 # shellcheck source=scripts/lib.sh
 . "$(dirname -- "${BASH_SOURCE[0]}")/lib.sh"
@@ -25,18 +26,35 @@ use_memory() {
   fi
 }
 
-options=()
+# Succeeds if these pytest arguments select tests by path or name.
+selects_tests() {
+  local each previous=
+  for each in "$@"; do
+    case "$previous $each" in
+      --deselect\ * | --ignore\ * | --ignore-glob\ *) ;;
+      *) [[ $each != -k* && ($each == -* || /$each != */tests/?*) ]] || return 0 ;;
+    esac
+    previous=$each
+  done
+  return 1
+}
+
+options=() tier=default install=
 while :; do
   case ${1:-} in # the last -m overrides the one in pyproject.toml
-    --release) options+=(-m "(release or hypothesis) and not long") ;;
-    --long) options+=(-m "long or not long") ;;
+    --release) options+=(-m "(release or hypothesis) and not long") tier=release ;;
+    --long) options+=(-m "long or not long") tier=release ;;
     --cov) options+=(--cov=hexhub --cov=cluster --cov-branch --cov-report=term:skip-covered) ;;
+    --install) install=true ;;
     *) break ;;
   esac
   shift
 done
 ensure_installed dev
-install_test_programs
+if [ -n "$install" ] || ! selects_tests "$@"; then
+  install_test_programs "$tier"
+fi
+select_mix
 cd -- "$ROOT"
 use_memory
 unset PYTHONDONTWRITEBYTECODE # cached bytecode halves the startup time of test nodes

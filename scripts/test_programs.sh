@@ -3,15 +3,30 @@
 # shellcheck shell=bash
 
 # PROGRAM or PROGRAM:PACKAGE
-APT_PROGRAMS=(rebar3 chromium nginx haproxy caddy faketime curl git jq npm groff:groff-base systemd-analyze:systemd)
+APT_PROGRAMS=(
+  rebar3 chromium nginx haproxy caddy faketime curl git jq npm openssl groff:groff-base
+  systemd-analyze:systemd
+)
+APT_RELEASE_PROGRAMS=(buildah mmdebstrap mkfs.ext4:e2fsprogs ip:iproute2)
 CONDA_PROGRAMS=(gleam minio:minio-server helm:kubernetes-helm kubectl:kubernetes-client actionlint)
+CONDA_RELEASE_PROGRAMS=(
+  kube-apiserver:kubernetes-server kube-controller-manager:kubernetes-server etcd
+  prometheus promtool:prometheus docker-compose
+)
+NEWEST_PYTHON=3.15
 PROGRAMS_DIR=${PROGRAMS_DIR:-$VENV/programs}
+export PATH="$PATH:$PROGRAMS_DIR/bin"
+export OLDEST_MIX_HOME="$PROGRAMS_DIR/mix" CURRENT_MIX_HOME="$PROGRAMS_DIR/mix-current"
 
+# install_test_programs default|release
 install_test_programs() {
-  export PATH="$PATH:$PROGRAMS_DIR/bin"
-  install_apt_programs
-  install_conda_programs
-  install_mix
+  install_apt_programs "${APT_PROGRAMS[@]}"
+  install_conda_programs tools "${CONDA_PROGRAMS[@]}"
+  install_hex_clients
+  [ "$1" = release ] || return 0
+  install_apt_programs "${APT_RELEASE_PROGRAMS[@]}"
+  install_conda_programs release-tools "${CONDA_RELEASE_PROGRAMS[@]}"
+  install_newest_python
 }
 
 # find_missing PROGRAM[:PACKAGE]...: fills the caller's `missing` and `packages`; fails if none is.
@@ -19,26 +34,69 @@ find_missing() {
   local each
   for each in "$@"; do
     command -v "${each%%:*}" >/dev/null && continue
-    missing+=("${each%%:*}") packages+=("${each##*:}")
+    missing+=("${each%%:*}")
+    [[ " ${packages[*]:-} " == *" ${each##*:} "* ]] || packages+=("${each##*:}")
   done
   [ ${#missing[@]} != 0 ]
 }
 
+# install_apt_programs PROGRAM[:PACKAGE]...
 install_apt_programs() {
   local missing=() packages=()
-  find_missing "${APT_PROGRAMS[@]}" || return 0
+  find_missing "$@" || return 0
   local needed="some tests need ${missing[*]}"
   if [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
     say "$needed (Debian, Ubuntu: apt install ${packages[*]})"
     return
   fi
   say "Installing ${packages[*]} …"
+  without_services apt_install "${packages[@]}" >/dev/null 2>&1 ||
+    say "${packages[*]} could not be installed; $needed"
+}
+
+apt_install() {
   local apt=(env DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=120 -qq -y)
-  local install=("${apt[@]}" install --no-install-recommends "${packages[@]}")
-  if ! "${install[@]}" >/dev/null 2>&1; then
-    { "${apt[@]}" update && "${install[@]}"; } >/dev/null 2>&1 ||
-      say "${packages[*]} could not be installed; $needed"
+  local install=("${apt[@]}" install --no-install-recommends "$@")
+  "${install[@]}" || { "${apt[@]}" update && "${install[@]}"; }
+}
+
+# without_services COMMAND...: Debian starts and enables the services of a new package, such as
+# nginx or Erlang's epmd. This prevents the start, and disables them. Other services are not changed.
+without_services() (
+  policy=${DPKG_ROOT:-}/usr/sbin/policy-rc.d temporary=
+  before=$(enabled_services)
+  trap 'disable_new_services "$before"; [ -z "$temporary" ] || rm -f "$policy"' EXIT
+  if [ ! -e "$policy" ] && [ ! -L "$policy" ]; then
+    temporary=true
+    # The policy applies only to this installation, so it is harmless if a crash leaves it behind.
+    # shellcheck disable=SC2016
+    printf '#!/bin/sh\n[ -z "$HEXHUB_INSTALLING" ] || exit 101\n' >"$policy"
+    chmod +x "$policy"
   fi
+  HEXHUB_INSTALLING=1 "$@"
+)
+
+# Prints the links with which systemd and System V init start a service at boot.
+enabled_services() {
+  local link
+  for link in "${DPKG_ROOT:-}"/etc/{systemd/system/*.wants/*,rc2.d/S*}; do
+    [ ! -L "$link" ] || printf '%s\n' "$link"
+  done
+}
+
+# disable_new_services LINKS: also stops them, because the machine's own policy may allow the start.
+disable_new_services() {
+  local link name
+  for link in $(enabled_services | grep -vxF -- "$1"); do
+    name=${link##*/}
+    if [[ $link == */rc2.d/* ]]; then
+      invoke-rc.d "${name#S??}" stop || true
+      update-rc.d "${name#S??}" disable || true
+    else
+      systemctl stop "$name" || true
+      rm -f "$link"
+    fi
+  done
 }
 
 # conda_install ENVIRONMENT PACKAGE...
@@ -57,27 +115,37 @@ conda_install() {
   return 1
 }
 
+# install_conda_programs ENVIRONMENT PROGRAM[:PACKAGE]...
 install_conda_programs() {
-  local missing=() packages=() each
-  find_missing "${CONDA_PROGRAMS[@]}" && conda_install tools "${packages[@]}" || return 0
+  local environment=$1 missing=() packages=() each
+  find_missing "${@:2}" && conda_install "$environment" "${packages[@]}" || return 0
   for each in "${missing[@]}"; do
-    ln -sf "../tools/bin/$each" "$PROGRAMS_DIR/bin/$each"
+    ln -sf "../$environment/bin/$each" "$PROGRAMS_DIR/bin/$each"
   done
 }
 
-# Installs two private Hex clients: Debian 13's (2.0.6) and Debian testing's. Tests use the first by
-# default, or the developer's mix if it has Hex.
-install_mix() {
-  export OLDEST_MIX_HOME="$PROGRAMS_DIR/mix" CURRENT_MIX_HOME="$PROGRAMS_DIR/mix-current"
-  local own=false each found=()
-  (cd / && HEX_OFFLINE=1 mix hex.info) </dev/null >/dev/null 2>&1 && own=true
+# The name avoids `python3.N`, which may be a version manager's shim that runs nothing.
+install_newest_python() {
+  local environment=python-$NEWEST_PYTHON
+  [ -x "$PROGRAMS_DIR/$environment/bin/python" ] ||
+    conda_install "$environment" "python=$NEWEST_PYTHON" || return 0
+  ln -sf "../$environment/bin/python" "$PROGRAMS_DIR/bin/newest-python"
+}
+
+# Installs two private Hex clients: Debian 13's (2.0.6) and Debian testing's.
+install_hex_clients() {
   mkdir -p "$PROGRAMS_DIR"
   {
     ! command -v flock >/dev/null || flock 9 # several checkouts may share PROGRAMS_DIR
     [ -d "$OLDEST_MIX_HOME/archives" ] || install_oldest_hex "$OLDEST_MIX_HOME" || true
     [ -d "$CURRENT_MIX_HOME/archives" ] || install_current_hex "$CURRENT_MIX_HOME" || true
   } 9>"$PROGRAMS_DIR/mix.lock"
-  if [ $own = false ] && [ -d "$OLDEST_MIX_HOME/archives" ]; then
+}
+
+# Tests use the developer's mix if it has Hex, and otherwise the oldest client.
+select_mix() {
+  local each found=()
+  if [ -d "$OLDEST_MIX_HOME/archives" ] && ! (cd / && HEX_OFFLINE=1 mix hex.info) </dev/null >/dev/null 2>&1; then
     export PATH="$OLDEST_MIX_HOME/bin:$PATH" MIX_HOME="$OLDEST_MIX_HOME"
   fi
   for each in "$OLDEST_MIX_HOME"/archives/hex-* "$CURRENT_MIX_HOME"/archives/hex-*; do

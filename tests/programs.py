@@ -12,7 +12,12 @@ def require(program: str) -> None:
     """Skip without it on a developer's machine; fail in CI, where it has to be."""
     if shutil.which(program) is not None:
         return
-    cannot(f"{program} is not installed")
+    not_installed(program)
+
+
+def not_installed(what: str) -> None:
+    """Skip or fail, and name the command that installs the programs."""
+    cannot(f"{what} is not installed (see ./scripts/test.sh --install)")
 
 
 def cannot(reason: str) -> None:

@@ -36,5 +36,5 @@ def require(name: str) -> HexClient:
     home = os.environ.get(f"{name.upper()}_MIX_HOME")
     client = HexClient(Path(home or os.devnull))
     if not client.version:
-        programs.cannot(f"the {name} Hex client is not installed: run ./scripts/test.sh")
+        programs.not_installed(f"the {name} Hex client")
     return client

@@ -27,7 +27,7 @@ def mix_home() -> str:
 def missing_mix() -> str | None:
     """Why the tests with mix cannot run here; None when they can."""
     if shutil.which("mix") is None:
-        return "mix is not installed"
+        return "mix is not installed (see ./scripts/test.sh --install)"
     environment = {
         "PATH": os.environ["PATH"],
         "HOME": str(Path.home()),

@@ -18,7 +18,7 @@ def checkout(tmp_path: Path) -> Checkout:
     copy.put_on_path("python3.11")
     for program in ("rebar3", "chromium", "nginx", "haproxy", "caddy", "faketime"):
         copy.put_on_path(program)
-    for program in ("curl", "git", "jq", "npm", "groff", "systemd-analyze"):
+    for program in ("curl", "git", "jq", "npm", "openssl", "groff", "systemd-analyze"):
         copy.put_on_path(program)
     return copy
 
@@ -37,13 +37,17 @@ def test_the_tools_of_the_tests_are_installed_once_and_serve_a_node_too(checkout
     for _ in range(2):
         assert checkout.run("test.sh")[0] == 0
     checkout.run("cluster.sh", "start", FAKE_FAILS="1")
-    assert checkout.pip_calls() == [FETCH_UV, "-m pip install -e .[dev]"]
+    assert checkout.pip_calls() == [FETCH_UV, "-m pip install -c constraints.txt -e .[dev]"]
 
 
 def test_a_node_s_libraries_are_not_enough_for_the_tests(checkout: Checkout) -> None:
     checkout.run("cluster.sh", "start", FAKE_FAILS="1")
     checkout.run("test.sh")
-    assert checkout.pip_calls() == ["-m pip install -e .", FETCH_UV, "-m pip install -e .[dev]"]
+    assert checkout.pip_calls() == [
+        "-m pip install -c constraints.txt -e .",
+        FETCH_UV,
+        "-m pip install -c constraints.txt -e .[dev]",
+    ]
 
 
 def test_a_missing_client_that_cannot_be_installed_does_not_stop_the_tests(
@@ -71,3 +75,107 @@ def test_installed_hex_clients_are_reported_and_not_installed_again(checkout, tm
     assert "Hex clients: 2.0.6 2.6.0" in errors
     assert "elixir" not in errors
     assert "current Hex" not in errors
+
+
+MICROMAMBA = '#!/bin/bash\necho "${*:6}" >>"$CALLS"\n'
+RECORD = '#!/bin/bash\necho "${0##*/} $*" >>"$CALLS"\n'
+APT_GET = """#!/bin/bash
+[[ $* == *" install "* ]] || exit 1
+echo "${*:7}" >>"$CALLS"
+ln -sf /lib/nginx.service "$DPKG_ROOT/etc/systemd/system/multi-user.target.wants/"
+ln -sf ../init.d/nginx "$DPKG_ROOT/etc/rc2.d/S01nginx"
+"$DPKG_ROOT/usr/sbin/policy-rc.d" nginx start
+echo "policy $?" >>"$CALLS"
+env -u HEXHUB_INSTALLING "$DPKG_ROOT/usr/sbin/policy-rc.d" ssh start
+echo "policy for others $?" >>"$CALLS"
+exit "${APT_EXIT:-0}"
+"""
+
+
+@pytest.fixture
+def machine(checkout, tmp_path):
+    """The root directory of a machine that lacks nginx and runs SSH, with mock installers."""
+    root = tmp_path / "machine"
+    for folder in ("usr/sbin", "etc/rc2.d", "etc/systemd/system/multi-user.target.wants"):
+        (root / folder).mkdir(parents=True)
+    (root / "etc/systemd/system/multi-user.target.wants/ssh.service").symlink_to("/lib/ssh.service")
+    (root / "etc/rc2.d/S01ssh").symlink_to("../init.d/ssh")
+    (root / "calls").touch()
+    for program in ("nginx", "id"):
+        (checkout.bin / program).unlink()
+    checkout.put_on_path("id", "#!/bin/bash\necho 0\n")
+    checkout.put_on_path("apt-get", APT_GET)
+    checkout.put_on_path("micromamba", MICROMAMBA)
+    for program in ("systemctl", "invoke-rc.d", "update-rc.d"):
+        checkout.put_on_path(program, RECORD)
+    for home in ("mix", "mix-current"):
+        (tmp_path / "programs" / home / "archives").mkdir(parents=True)
+    checkout.environ |= {
+        "DPKG_ROOT": str(root),
+        "CALLS": str(root / "calls"),
+        "PROGRAMS_DIR": str(tmp_path / "programs"),
+    }
+    return root
+
+
+def calls(machine):
+    return (machine / "calls").read_text().splitlines()
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        "tests/hexhub/domain",
+        "-n 0 ./tests/test_a.py::test_b[a=1]",
+        "--release /checkout/tests/test_a.py",
+        "-k name",
+        "-xq -kname",
+    ],
+)
+def test_selected_tests_install_no_programs(checkout, machine, arguments):
+    code, output, _ = checkout.run("test.sh", *arguments.split())
+    assert (code, output.startswith(RAN)) == (0, True)
+    assert calls(machine) == []
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    ["", "-x tests/", "--ignore tests/bench", "--deselect=./tests/bench", "--install tests/bench"],
+)
+def test_other_runs_install_only_the_programs_of_the_default_tier(checkout, machine, arguments):
+    assert checkout.run("test.sh", *arguments.split())[0] == 0
+    assert calls(machine)[0] == "nginx"
+    assert calls(machine)[-1] == "gleam minio-server kubernetes-helm kubernetes-client actionlint"
+
+
+@pytest.mark.parametrize("tier", ["--release", "--long"])
+def test_slower_tiers_install_their_programs(checkout, machine, tier):
+    assert checkout.run("test.sh", tier)[0] == 0
+    assert any("buildah mmdebstrap" in each for each in calls(machine))
+    assert calls(machine)[-2] == "kubernetes-server etcd prometheus docker-compose"
+    assert calls(machine)[-1].startswith("python=3.")
+
+
+@pytest.mark.parametrize("apt_exit", ["0", "100"])
+def test_new_services_are_neither_started_nor_enabled(checkout, machine, apt_exit):
+    code, _, errors = checkout.run("test.sh", APT_EXIT=apt_exit)
+    assert code == 0
+    assert ("nginx could not be installed" in errors) == (apt_exit != "0")
+    assert calls(machine)[1:6] == [
+        "policy 101",
+        "policy for others 0",
+        "systemctl stop nginx.service",
+        "invoke-rc.d nginx stop",
+        "update-rc.d nginx disable",
+    ]
+    assert [each.name for each in machine.glob("etc/systemd/system/*/*")] == ["ssh.service"]
+    assert list(machine.glob("usr/sbin/*")) == []
+
+
+def test_an_existing_service_policy_is_not_replaced(checkout, machine):
+    policy = machine / "usr/sbin/policy-rc.d"
+    policy.write_text("#!/bin/sh\nexit 0\n")
+    policy.chmod(0o755)
+    checkout.run("test.sh")
+    assert policy.read_text() == "#!/bin/sh\nexit 0\n"
+    assert "systemctl stop nginx.service" in calls(machine)
