@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack
 from dataclasses import dataclass
@@ -35,16 +36,21 @@ class StreamPool:
         self._closed = False
 
     async def run_exchange(
-        self, name: str, exchange: Callable[[FrameReader, FrameWriter], Awaitable[T]]
+        self,
+        name: str,
+        exchange: Callable[[FrameReader, FrameWriter], Awaitable[T]],
+        reused_timeout_s: float | None = None,
     ) -> T:
         """Run `exchange` on a pooled stream to a member. The stream is reused unless it raises.
 
         `exchange` must be idempotent: after a failure on an idle stream, it runs again on a new one.
+        Taking longer than `reused_timeout_s` on an idle stream is such a failure.
         """
         idle = self._idle.setdefault(name, [])
         if idle:
             try:
-                return await self._use(name, idle.pop(), exchange)
+                async with asyncio.timeout(reused_timeout_s):
+                    return await self._use(name, idle.pop(), exchange)
             except (OSError, TimeoutError, ClusterError):
                 await self._close_idle(name)
         return await self._use(name, await self._open(name), exchange)
