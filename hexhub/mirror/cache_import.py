@@ -10,7 +10,6 @@ import asyncio
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
-from itertools import takewhile
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -92,11 +91,7 @@ class CacheImport:
         self, path: str, kind: CachePolicy, fetched: Fetched, at: datetime
     ) -> FileResult:
         files, name = self._mirror.verified, path.removeprefix(PACKAGES)
-        new = await files.on_thread(
-            lambda: verification.verify_package(
-                verification.verify_signature(fetched.read(), files.public_key), name
-            )
-        )
+        new = await files.on_thread(lambda: files.unseal_package(fetched.read(), name))
         old, lists = self._mirror.copies.get(path), await self._lists()
         before = await self._mirror.releases.cached_entry(name)
         if old is not None and self._is_superseded(old, fetched, at):
@@ -112,6 +107,8 @@ class CacheImport:
             if old is not None and before is not None:
                 _refuse_rollback(before, self._removals.validated_at(old), new, at, lists)
                 await self._removals.record_changes(old, before, new, at)
+            else:
+                self._removals.evict_republished(new)
 
         result = await self._store_if_newer(path, replace(kind, verify=verify), fetched, at)
         for version in self._removals.versions(name):
@@ -165,19 +162,11 @@ class CacheImport:
 
     async def _apply_lists(self) -> None:
         """Apply the removals that the lists prove to every older cached package."""
-        lists, copies = await self._lists(), self._mirror.copies
+        lists = await self._lists()
         if lists is None:
             return
-        after = PACKAGES
-        while True:
-            with copies.store.view() as view:
-                rows = takewhile(
-                    lambda row: row.path.startswith(PACKAGES), copies.scan(view, after)
-                )
-                row = next(rows, None)
-            if row is None:
-                return
-            after, at = row.path, self._removals.validated_at(row)
+        async for (row,) in self._mirror.copies.batches(PACKAGES, 1):
+            at = self._removals.validated_at(row)
             if at < lists.as_of:
                 name = row.path.removeprefix(PACKAGES)
                 package = await self._mirror.releases.cached_entry(name)
@@ -185,7 +174,6 @@ class CacheImport:
                     package or wire.RegistryPackage(name, ""), at, lists
                 ):
                     await self._removals.evict_package(name, lists.as_of)
-            await asyncio.sleep(0)
 
 
 def _refuse_rollback(

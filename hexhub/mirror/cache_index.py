@@ -2,15 +2,17 @@
 
 An object is stored before its row is written. Rows are written in batches shortly afterwards.
 Until then, and while the cluster rejects writes, this node serves them from memory.
+
+An index sees only its upstream's rows, and its callers see paths instead of row keys.
 """
 
 from __future__ import annotations
 
 import asyncio
 import heapq
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from datetime import datetime, timedelta
-from itertools import islice
+from itertools import islice, takewhile
 from typing import TYPE_CHECKING
 
 import structlog
@@ -19,7 +21,8 @@ from cachetools import LRUCache
 from cluster import Change, ClusterError
 from hexhub.derived import table_scans
 from hexhub.domain.operations import cached_files
-from hexhub.schema import CachedFile, CachedFileUse
+from hexhub.domain.operations.cached_files import RowChange
+from hexhub.schema import PUBLIC, CachedFile, CachedFileUse
 
 if TYPE_CHECKING:
     from cluster import Store, View
@@ -30,14 +33,16 @@ ATTEMPTS_MAX = 720
 """Retry limit of one flush task. The next write starts a new task."""
 WAITING_MAX = 20_000
 BATCH_MAX = 500
+ROWS_AT_ONCE = 200
 USE_EVERY = timedelta(hours=1)
 
 
 class CacheIndex:
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, upstream: str = PUBLIC) -> None:
         self._store = store
-        self._waiting: dict[str, CachedFile | None] = {}
-        """Rows to write to the tables; None for one to delete."""
+        self._upstream = upstream
+        self._waiting: dict[str, RowChange] = {}
+        """Changes to write to the tables."""
         self._arriving: dict[str, tuple[CachedFile, asyncio.Event]] = {}
         """Rows whose bytes are verified and in memory, but not in storage yet."""
         self._uses: dict[str, CachedFileUse] = {}
@@ -46,8 +51,10 @@ class CacheIndex:
         self.removed: set[str] = set()
         """Paths of cached tarballs that the upstream removed. Filled by `load_removed`."""
         self._surveyed = False
-        self.on_change: Callable[[str], None] = lambda path: None
-        """Called with the path of each file that is added, replaced or removed."""
+        self.on_change: Callable[[str], None] = lambda key: None
+        """Called with the key of each file that is added, replaced or removed."""
+        self.changes = 0
+        """Incremented when any file may have changed."""
         store.subscribe(self._changed)
 
     @property
@@ -55,13 +62,27 @@ class CacheIndex:
         """The store that holds the index."""
         return self._store
 
+    def key(self, path: str) -> str:
+        """Return the key that identifies a file among those of all upstreams."""
+        return cached_files.row_key(self._upstream, path)
+
+    def path_of(self, key: str) -> str | None:
+        """Return the path in a key; None if it belongs to another upstream."""
+        upstream, path = cached_files.split_key(key)
+        return path if upstream == self._upstream else None
+
+    def invalidate(self, path: str) -> None:
+        """Invalidate the responses and other values derived from a file."""
+        self.changes += 1
+        self.on_change(self.key(path))
+
     async def load_removed(self) -> None:
         """Load the paths marked as removed, once per start or snapshot restore."""
         if self._surveyed:
             return
         self._surveyed = True  # set first: the subscription covers changes during the scan
         try:
-            async for rows in table_scans.rows(self._store, CachedFile):
+            async for rows in self.batches("tarballs/", pause_s=table_scans.PAUSE_S):
                 self.removed.update(row.path for row in rows if row.removed_at is not None)
         except BaseException:
             self._surveyed = False
@@ -71,16 +92,18 @@ class CacheIndex:
         if change.keys is None:
             self._surveyed = False
             self.removed.clear()
+            self.changes += 1
             return
-        paths = {key[0] for record, key in change.keys if record is CachedFile}
+        keys = {key[0] for record, key in change.keys if record is CachedFile}
+        paths = [path for key in keys if (path := self.path_of(key)) is not None]
         for path in paths:
-            self.on_change(path)
+            self.invalidate(path)
         tarballs = [path for path in paths if path.startswith("tarballs/")]
         if not tarballs:
             return
         with self._store.view() as view:
             for path in tarballs:
-                row = view.get(CachedFile, path)
+                row = view.get(CachedFile, self.key(path))
                 marked = row is not None and row.removed_at is not None
                 (self.removed.add if marked else self.removed.discard)(path)
 
@@ -89,24 +112,54 @@ class CacheIndex:
         if path in self._arriving:
             return self._arriving[path][0]
         if path in self._waiting:
-            return self._waiting[path]
+            return self._waiting[path].row
         with self._store.view() as view:
-            return view.get(CachedFile, path)
+            row = view.get(CachedFile, self.key(path))
+        return row and cached_files.with_path(row, path)
 
     def all(self) -> Iterator[CachedFile]:
         """Every row, by path, including files that were served and are still being stored."""
         with self._store.view() as view:
             return iter(list(self.scan(view)))
 
-    def scan(self, view: View, after: str = "") -> Iterator[CachedFile]:
-        """Lazily yield the rows whose path follows `after`, including unwritten changes."""
-        waiting = self._waiting | {path: row for path, (row, _) in self._arriving.items()}
-        stored = view.scan(CachedFile, after=(after,) if after else None)
+    def scan(self, view: View, after: str = "", prefix: str = "") -> Iterator[CachedFile]:
+        """Lazily yield the rows whose path follows `after` and extends `prefix`.
+
+        Unwritten changes are included.
+        """
+        after = max(after, prefix)
+        waiting = {
+            path: each.row for path, each in self._waiting.items() if path.startswith(prefix)
+        } | {path: row for path, (row, _) in self._arriving.items() if path.startswith(prefix)}
+        stored = takewhile(
+            lambda row: row.path.startswith(prefix), cached_files.scan(view, self._upstream, after)
+        )
         return heapq.merge(
             (row for row in stored if row.path not in waiting),
             (row for path, row in sorted(waiting.items()) if row is not None and path > after),
             key=lambda row: row.path,
         )
+
+    async def batches(
+        self, prefix: str = "", size: int = ROWS_AT_ONCE, *, pause_s: float = 0
+    ) -> AsyncIterator[list[CachedFile]]:
+        """Yield the rows whose path extends `prefix`, without blocking the event loop."""
+        after = prefix
+        while True:
+            with self._store.view() as view:
+                rows = list(islice(self.scan(view, after, prefix), size))
+            if not rows:
+                return
+            after = rows[-1].path
+            yield rows
+            await asyncio.sleep(pause_s)
+
+    def tarballs(self, name: str) -> dict[str, CachedFile]:
+        """Return a package's cached tarballs by version."""
+        prefix = f"tarballs/{name}-"
+        with self._store.view() as view:
+            rows = self.scan(view, prefix=prefix)
+            return {row.path.removeprefix(prefix).removesuffix(".tar"): row for row in rows}
 
     def last_used(self, row: CachedFile) -> datetime:
         """When a file was last used or downloaded, to the hour."""
@@ -114,16 +167,18 @@ class CacheIndex:
 
     def recorded_use(self, path: str) -> datetime | None:
         """When a client last requested a file from any node, to the hour."""
-        use: CachedFileUse | None = self._uses.get(path)
+        use: CachedFileUse | None = self._uses.get(self.key(path))
         if use is None:
             with self._store.view() as view:
-                use = view.get(CachedFileUse, path)
+                use = view.get(CachedFileUse, self.key(path))
         return use.used_at if use else None
 
-    def put(self, row: CachedFile) -> None:
-        """Add a file whose bytes are in storage."""
+    def put(self, row: CachedFile, replaces: CachedFile | None = None) -> None:
+        """Add a file whose bytes are in storage, unless a newer one arrived since `replaces`."""
         self.end_store(row)
-        self._write(row.path, row)
+        checksum = replaces.checksum if replaces else None
+        if not cached_files.is_outdated(row, self.get(row.path), checksum):
+            self._write(row.path, RowChange(row, checksum))
 
     def begin_store(self, row: CachedFile) -> None:
         """Serve a file from memory until `put` reports that it is stored."""
@@ -141,7 +196,7 @@ class CacheIndex:
             await self._arriving[path][1].wait()
 
     def _release_waiters(self, path: str) -> None:
-        self.on_change(path)
+        self.invalidate(path)
         if path in self._arriving:
             self._arriving.pop(path)[1].set()
 
@@ -153,7 +208,8 @@ class CacheIndex:
     def drop(self, path: str) -> None:
         """Remove a file from the index. Garbage collection deletes its object."""
         self._release_waiters(path)
-        self._write(path, None)
+        old = self.get(path)
+        self._write(path, RowChange(None, old.checksum if old else None))
 
     def record_use(self, path: str, now: datetime) -> None:
         """Record the use of a file, at most once an hour."""
@@ -161,15 +217,17 @@ class CacheIndex:
         if noted is not None and now - noted < USE_EVERY:
             return
         self._noted[path] = now
-        self._uses[path] = CachedFileUse(path=path, used_at=now)
+        key = self.key(path)
+        self._uses[key] = CachedFileUse(path=key, used_at=now)
 
-    def _write(self, path: str, row: CachedFile | None) -> None:
-        self.on_change(path)
+    def _write(self, path: str, change: RowChange) -> None:
+        self.invalidate(path)
         if len(self._waiting) >= WAITING_MAX:
             # Bound memory during a long write outage. A dropped file is fetched again.
             self._waiting.pop(next(iter(self._waiting)))
-        self._waiting.pop(path, None)
-        self._waiting[path] = row
+        if (unwritten := self._waiting.pop(path, None)) is not None:
+            change = RowChange(change.row, unwritten.replaces)  # the table still has that copy
+        self._waiting[path] = change
         if self._flushing is None or self._flushing.done():
             self._flushing = asyncio.get_running_loop().create_task(self._flush_soon())
 
@@ -198,10 +256,9 @@ class CacheIndex:
     async def _write_batch(self) -> bool:
         try:
             if batch := dict(islice(self._waiting.items(), BATCH_MAX)):
-                await self._store.transact(cached_files.write, batch)
-            for path, row in batch.items():
-                if self._waiting.get(path, row) is row:
-                    self._waiting.pop(path, None)
+                await self._store.transact(cached_files.write, self._upstream, batch)
+            for path, change in batch.items():
+                self._written(path, change.row)
             if uses := list(islice(self._uses.values(), BATCH_MAX)):
                 await self._store.transact(cached_files.record_uses, uses)
             for use in uses:
@@ -211,6 +268,17 @@ class CacheIndex:
             structlog.get_logger().warning("cache index write failed; will retry", error=str(error))
             return False
         return True
+
+    def _written(self, path: str, row: CachedFile | None) -> None:
+        latest = self._waiting.get(path)
+        if latest is None:
+            return
+        if latest.row is row:
+            del self._waiting[path]
+            if self.get(path) != row:  # the table had a newer row
+                self.invalidate(path)
+        elif row is not None:
+            self._waiting[path] = RowChange(latest.row, row.checksum)
 
     async def flush_uses(self) -> None:
         """Write pending times of use, unless a running flush will include them."""

@@ -27,8 +27,9 @@ if TYPE_CHECKING:
 
 SERVICE = "mirror"
 WAIT_S = 10.0
-IDLE_S = 5.0
-"""Streams are reused only within a burst: an idle one to a replaced host would hang."""
+REUSED_WAIT_S = 1.0
+"""An idle stream to a replaced host hangs. After this time, the request is repeated on a new stream,
+where it joins the member's running fetch."""
 SHARED = ("names", "versions", "packages/", "tarballs/", "docs/", "installs/")
 """Prefixes of coordinated paths. Each member fetches other paths directly."""
 
@@ -83,7 +84,6 @@ class FetchCoordinator:
         self._get = get
         self._service = SERVICE if upstream == PUBLIC else f"{SERVICE}/{upstream}"
         self._pool = StreamPool(streams, self._service)
-        self._pool_used_at = 0.0
         self._closed = False
         streams.serve(self._service, self._serve)
 
@@ -105,20 +105,12 @@ class FetchCoordinator:
 
         try:
             async with asyncio.timeout(WAIT_S):
-                answer = await (await self._recent_pool()).run_exchange(member, exchange)
+                answer = await self._pool.run_exchange(member, exchange, REUSED_WAIT_S)
         except (OSError, TimeoutError, ClusterError, msgspec.DecodeError, UnicodeDecodeError):
             return None
         if answer.missing:
             raise NotFound
         return answer.vouched
-
-    async def _recent_pool(self) -> StreamPool:
-        now = asyncio.get_running_loop().time()
-        idle_s, self._pool_used_at = now - self._pool_used_at, now
-        if idle_s > IDLE_S and not self._closed:
-            idle, self._pool = self._pool, StreamPool(self._streams, self._service)
-            await idle.close()
-        return self._pool
 
     def peer_for(self, path: str) -> str | None:
         """The other member that fetches a path, the same one for all files of a package."""

@@ -23,6 +23,7 @@ from hexhub.errors import BadUpstreamResponse, HubError, NotFound, Unavailable, 
 from hexhub.formats.checksum import sha256
 from hexhub.mirror.cache_index import CacheIndex
 from hexhub.mirror.fetch_coordinator import FetchCoordinator, ValidatedFile
+from hexhub.mirror.rejected_lists import RejectedLists
 from hexhub.mirror.upstream import SMALL, Fetched, Site, Upstream
 from hexhub.schema import CachedFile
 from hexhub.storage import Storage, open_referenced
@@ -109,13 +110,15 @@ class FileCache:
         self._fetches: dict[str, tuple[asyncio.Future[CachedFile], float]] = {}
         """The running fetches by path, and when they began."""
         self._tasks: set[asyncio.Task[None]] = set()
-        self._checked: LRUCache[str, datetime] = LRUCache(REMEMBERED_MAX)
+        self._checked: LRUCache[str, tuple[bytes, datetime]] = LRUCache(REMEMBERED_MAX)
+        """Checksum and time of each file's latest validation."""
         self._etags: LRUCache[str, tuple[bytes, str | None]] = LRUCache(REMEMBERED_MAX)
         """Checksum and latest ETag of files whose ETag changed although their content did not."""
         self._absent: LRUCache[str, datetime] = LRUCache(REMEMBERED_MAX)
         self._failed: LRUCache[str, tuple[datetime, HubError]] = LRUCache(REMEMBERED_MAX)
         self._unreadable: LRUCache[str, None] = LRUCache(REMEMBERED_MAX)
         """Paths whose next fetch must download and store the file again."""
+        self._rejected = RejectedLists(copies, now)
         self._storing = asyncio.Semaphore(STORE_CONCURRENCY)
         self.landing = 0
         """Small files that are being written to storage."""
@@ -143,6 +146,7 @@ class FileCache:
         newer_than: datetime | None = None,
         patient: bool = False,
         listed: ValidatedFile | None = None,
+        is_use: bool = True,
     ) -> CacheResult:
         """Return a file, fetching it if needed. `at` is its upstream path, if different.
 
@@ -152,15 +156,16 @@ class FileCache:
         Raises NotFound, Unreachable, BadUpstreamResponse, Unavailable.
         """
         copy = await self._get(path, kind, at or path, newer_than, patient=patient, listed=listed)
-        self.answers[copy.state] += 1
-        self._copies.record_use(path, self.now())
+        if is_use:
+            self.answers[copy.state] += 1
+            self._copies.record_use(path, self.now())
         return copy
 
     async def look_up(
         self, path: str, kind: CachePolicy, newer_than: datetime | None = None
     ) -> CacheResult:
         """Like a patient `get`, for the hub's own purposes: it counts as no response and no use."""
-        return await self._get(path, kind, path, newer_than, patient=True)
+        return await self.get(path, kind, newer_than=newer_than, patient=True, is_use=False)
 
     async def refresh(
         self,
@@ -323,7 +328,8 @@ class FileCache:
                 return
             self._absent.pop(path, None)
             self._failed.pop(path, None)
-            self._checked[path] = min(checked_at or self.now(), self.now())
+            self._rejected.discard(path)
+            self._checked[path] = (row.checksum, min(checked_at or self.now(), self.now()))
             self._fetches.pop(path, None)
             outcome.set_result(row)
 
@@ -372,7 +378,7 @@ class FileCache:
             return None  # the member lags, and did not compare its copy with this newer one
         if vouched.body is not None and sha256(vouched.body) == vouched.row.checksum:
             self._small.put(vouched.row.checksum, vouched.body)
-        self._copies.put(vouched.row)
+        self._copies.put(vouched.row, own)
         return vouched
 
     async def fetch_for_peer(
@@ -411,22 +417,31 @@ class FileCache:
             if old is not None and old.checksum == fetched.checksum:
                 self._etags[path] = (old.checksum, fetched.etag)  # not worth a replicated write
                 return old
-            await kind.verify(path, fetched, old)
+            try:
+                await kind.verify(path, fetched, old)
+            except BadUpstreamResponse as error:
+                if kind.is_list:
+                    self._rejected.add(path, fetched, error)
+                raise
             row = await self._store_and_index(path, fetched, old, early)
             if lost and old is not None:
                 self._storage.damage.discard(old.checksum)
             return row
 
+        rejected = None if lost else self._rejected.get(path)
+        etag = self._etag(old) if old and not lost else None
         try:
             new = await self._upstream.fetch(
                 kind.site,
                 at,
                 take,
                 size_max=kind.size_max,
-                etag=self._etag(old) if old and not lost else None,
+                etag=rejected.etag if rejected else etag,
                 accept=kind.accept,
                 urgent=old is None or lost or kind.is_list,
             )
+            if new is None and rejected is not None:
+                raise BadUpstreamResponse(rejected.reason)
         except NotFound:
             self._absent[path] = self.now() + kind.absent
             raise
@@ -464,8 +479,6 @@ class FileCache:
         at: datetime | None = None,
     ) -> CachedFile:
         """Store a verified file. Call `settle` first if the file can be served from memory."""
-        if old is not None and (old.checksum, old.etag) == (fetched.checksum, fetched.etag):
-            return old
         row = CachedFile(
             path=path,
             checksum=fetched.checksum,
@@ -489,7 +502,7 @@ class FileCache:
             raise
         if from_memory and not self._copies.is_storing(row):
             return row  # replaced or evicted during the write; do not restore the old row
-        self._copies.put(row)
+        self._copies.put(row, old)
         return row
 
     async def _store(self, fetched: Fetched, after_s: float) -> None:
@@ -527,7 +540,7 @@ class FileCache:
         await kind.verify(path, fetched, old)
         self._absent.pop(path, None)
         self._checked.pop(path, None)
-        row = await self._store_and_index(path, fetched, None, at=min(vouched_at, self.now()))
+        row = await self._store_and_index(path, fetched, old, at=min(vouched_at, self.now()))
         return row, True
 
     def evict(self, path: str) -> None:
@@ -547,7 +560,8 @@ class FileCache:
 
     def checked_at(self, row: CachedFile) -> datetime:
         """Return when a file was last validated upstream, as known to this node."""
-        times = (row.fetched_at, row.confirmed_at, self._checked.get(row.path))
+        checksum, checked_at = self._checked.get(row.path, (None, None))
+        times = (row.fetched_at, row.confirmed_at, checked_at if checksum == row.checksum else None)
         return max(time for time in times if time is not None)
 
     def _note_failure(self, path: str, error: HubError) -> None:

@@ -170,7 +170,7 @@ class ListPoller:
             )
         self._polled = _Polled(names, versions, min(names_at, versions_at))
         for name in changed:
-            self._files.index.on_change(PACKAGES + name)
+            self._files.index.invalidate(PACKAGES + name)
         self.on_confirmed(self._polled.as_of)
         if self._used_at is not None:
             self._files.index.record_use(USE_MARKER, self._used_at)

@@ -6,10 +6,10 @@ applies release rules and verifies content for both mirror URLs.
 
 from __future__ import annotations
 
-import asyncio
 import random
 import re
 from collections.abc import Callable, Iterable, Set
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, TypeVar
 
@@ -27,6 +27,7 @@ from hexhub.mirror.fetch_coordinator import ValidatedFile
 from hexhub.mirror.file_cache import CachePolicy, CacheResult, FileCache
 from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.list_poller import ListPoller
+from hexhub.mirror.offline import OfflineRegistry
 from hexhub.mirror.package_refresher import PackageRefresher
 from hexhub.mirror.private_names import PrivateNames
 from hexhub.mirror.release_status import ReleaseStatuses
@@ -47,7 +48,6 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 
 UPKEEP_EVERY_S = 60.0
-ROWS_AT_ONCE = 200
 NAMES: tuple[type[Record], ...] = (Package, FormerName, ReservedName, AllowedName)
 """Tables that determine which names are withheld."""
 PACKAGE_NAME = re.compile(rf"[A-Za-z][A-Za-z0-9_]{{0,{resource_path.NAME_MAX - 1}}}")
@@ -71,14 +71,12 @@ class Mirror:
     ) -> None:
         """`quota`: bytes of cached tarballs and documentation; 0 for no limit."""
         self.upstream = upstream
-        self.copies = CacheIndex(store)
+        self.copies = CacheIndex(store, upstream.name)
         self.mirrored = FileCache(upstream, self.copies, storage, small, now)
         self.verified = VerifiedFiles(self.copies, self.mirrored, storage, small, public_key)
         self.licenses = UpstreamLicenses(upstream, self.verified, active_rules, self.document)
         self.poller = ListPoller(upstream, self.verified)
-        self.refresher = PackageRefresher(
-            store, self.verified, self.poller, self.require_public_name
-        )
+        self.refresher = PackageRefresher(self.verified, self.poller, self.require_public_name)
         self.now = now
         self.active_rules = active_rules
         self.quota = quota
@@ -86,6 +84,7 @@ class Mirror:
         self.names = PrivateNames(self, store)
         self.search = UpstreamSearch(self)
         self.releases = ReleaseStatuses(self)
+        self.offline = OfflineRegistry(self)
         self.imports = CacheImport(self)
         self._own_names: set[str] | None = None
         self._preferred: tuple[int, frozenset[str]] | None = None
@@ -96,7 +95,7 @@ class Mirror:
     @property
     def rules(self) -> RuleSet:
         """The rules for upstream releases."""
-        return self.active_rules.for_repository(PUBLIC)
+        return self.active_rules.for_repository(self.upstream.name)
 
     def _changed(self, change: Change) -> None:
         records = {record for record, _ in change.keys} if change.keys is not None else set(NAMES)
@@ -137,7 +136,7 @@ class Mirror:
         self, name: str, version: str, package: wire.RegistryPackage | None
     ) -> None:
         """Raise RefusedByRule for a release of the upstream that a rule blocks."""
-        self.active_rules.require_unblocked(PUBLIC, name, version, package)
+        self.active_rules.require_unblocked(self.upstream.name, name, version, package)
 
     @property
     def preferred(self) -> frozenset[str]:
@@ -179,10 +178,11 @@ class Mirror:
 
         return await self.mirrored.read(find, lambda copy: self.verified.read_package(copy.row))
 
-    def count_hits(self, path: str, state: str, times: int) -> None:
-        """Count the responses that the response cache sent for a mirrored file."""
-        self.mirrored.answers[state] += times
-        self.poller.note_use(path)
+    def count_hits(self, key: str, state: str, times: int) -> None:
+        """Count the responses that the response cache sent for a file, if it is this upstream's."""
+        if (path := self.copies.path_of(key)) is not None:
+            self.mirrored.answers[state] += times
+            self.poller.note_use(path)
 
     async def tarball(self, name: str, version: str) -> CacheResult:
         """Return a tarball verified against the signed registry. Raises RefusedByRule."""
@@ -261,8 +261,11 @@ class Mirror:
             await self._package_with(name, rest.removesuffix(".tar"))
         return await self.mirrored.fetch_for_peer(path, kind, newer_than)
 
-    async def repair(self, path: str) -> None:
-        """Download a cached file whose object is missing or corrupt."""
+    async def repair(self, key: str) -> None:
+        """Download a cached file whose object is missing or corrupt. Raises NotFound."""
+        path = self.copies.path_of(key)
+        if path is None:
+            raise NotFound
         if path.startswith("api/"):
             self.require_public_name(path.removeprefix("api/packages/").partition("/")[0])
             kind = self.verified.document
@@ -276,10 +279,8 @@ class Mirror:
     async def files_to_evict(self, quota: int) -> list[CachedFile]:
         """Return the files to evict to meet a quota, least recently used first."""
         copies = []
-        for number, row in enumerate(self.copies.all()):
-            copies.append((row, self.copies.last_used(row)))
-            if number % ROWS_AT_ONCE == 0:
-                await asyncio.sleep(0)  # yield to the event loop
+        async for rows in self.copies.batches():
+            copies += [(row, self.copies.last_used(row)) for row in rows]
         return cached_files.to_evict(copies, quota)
 
     def evict(self, rows: Iterable[CachedFile]) -> None:
@@ -290,16 +291,21 @@ class Mirror:
     def tasks(self) -> Iterable[Task]:
         """Return the tasks that follow the upstream, check name collisions and enforce the quota."""
         interval_s = UPKEEP_EVERY_S * random.uniform(0.8, 1.2)  # members do not run in step
-        yield Task("mirror_survey", self._survey, interval_s, initial_delay_s=0)
-        yield self.poller.task()
-        yield self.refresher.task()
-        yield Task("mirror_names", self.names.check_names, interval_s)
-        yield Task("mirror_quota", self._enforce_quota, interval_s)
+        tasks = [
+            Task("mirror_survey", self._survey, interval_s, initial_delay_s=0),
+            self.poller.task(),
+            self.refresher.task(),
+            Task("mirror_quota", self._enforce_quota, interval_s),
+        ]
+        if self.upstream.name != PUBLIC:
+            return [replace(task, name=f"{task.name}/{self.upstream.name}") for task in tasks]
+        return [*tasks, Task("mirror_names", self.names.check_names, interval_s)]
 
     async def _survey(self) -> None:
         await self.copies.load_removed()
         await self.verified.removals.flush()
-        await self.names.backfill()
+        if self.upstream.name == PUBLIC:  # hosted names collide only with the public upstream's
+            await self.names.backfill()
 
     async def _enforce_quota(self) -> None:
         if self.quota:

@@ -1,7 +1,9 @@
 """Limits the merged registry to installable releases while the mirror is offline.
 
-A resolver picks the highest listed version, and fails if its tarball cannot be fetched.
-Dependencies are not considered, since a project can override them.
+A resolver picks the highest listed version, and fails if its tarball or one of its required
+dependencies is not cached. A project can override a dependency, though, and Hex refuses a locked
+version that the registry omits. So a release with an uncached dependency is omitted only if a
+resolver can then pick a lower, complete one, and any cached version satisfies a dependency.
 """
 
 from __future__ import annotations
@@ -10,73 +12,126 @@ import asyncio
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import timedelta
-from itertools import islice, takewhile
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeAlias
 
+from hexhub.errors import HubError
 from hexhub.formats import registry as wire
 from hexhub.mirror.file_cache import CacheResult
 from hexhub.mirror.list_entries import ListEntries
-from hexhub.schema import PUBLIC, CachedFile, UpstreamRemoval
+from hexhub.schema import PUBLIC
 
 if TYPE_CHECKING:
     from hexhub.mirror.mirror import Mirror
 
 TARBALLS = "tarballs/"
-ROWS_AT_ONCE = 500
+
+Releases: TypeAlias = dict[str, frozenset[str]]
+"""The versions with a cached tarball, lowest first, and the packages that each one requires."""
 
 
-def installable(mirror: Mirror, package: wire.RegistryPackage) -> frozenset[str] | None:
-    """Return the versions that can be installed offline; None if the mirror is online."""
-    if not mirror.upstream.settings.offline:
-        return None
-    prefix = f"{TARBALLS}{package.name}-"
-    with mirror.copies.store.view() as view:
-        rows = takewhile(lambda row: row.path.startswith(prefix), mirror.copies.scan(view, prefix))
-        cached = {row.path.removeprefix(prefix).removesuffix(".tar") for row in rows}
-    listed = mirror.releases.without_removed(package)
-    return frozenset(each.version for each in listed if each.version in cached)
+class OfflineRegistry:
+    def __init__(self, mirror: Mirror) -> None:
+        self._mirror = mirror
+        self._known: tuple[object, dict[str, Releases]] = (None, {})
+
+    @property
+    def revision(self) -> object:
+        """A value that changes whenever the installable releases may; None while online."""
+        mirror = self._mirror
+        if not mirror.upstream.settings.offline:
+            return None
+        return mirror.copies.changes, mirror.names_changes
+
+    async def installable(self, name: str) -> frozenset[str] | None:
+        """Return the versions to offer; None if the mirror is online."""
+        if not self._mirror.upstream.settings.offline:
+            return None
+        releases = await self._releases(name)
+        if len(releases) < 2:
+            return frozenset(releases)
+        unusable = await self._unusable_dependencies(name)
+        offered, has_fallback = set(), False
+        for version, required in releases.items():
+            complete = required.isdisjoint(unusable)
+            if complete or not has_fallback:
+                offered.add(version)
+            has_fallback = has_fallback or complete
+        return frozenset(offered)
+
+    async def _unusable_dependencies(self, name: str) -> set[str]:
+        """Return the direct and indirect dependencies that have no complete release."""
+        graph, pending = dict[str, Releases](), {name}
+        while pending:
+            each = pending.pop()
+            graph[each] = await self._releases(each)
+            pending |= set[str]().union(*graph[each].values()) - graph.keys()
+        unusable: set[str] = set()
+        while found := {
+            each
+            for each in graph.keys() - unusable
+            if not any(required.isdisjoint(unusable) for required in graph[each].values())
+        }:
+            unusable |= found
+        return unusable
+
+    async def _releases(self, name: str) -> Releases:
+        if self._known[0] != self.revision:
+            self._known = (self.revision, {})
+        known = self._known[1]  # discarded if the revision changes during the read
+        if name not in known:
+            try:
+                known[name] = await self._read_releases(name)
+            except HubError:
+                return {}
+        return known[name]
+
+    async def _read_releases(self, name: str) -> Releases:
+        mirror = self._mirror
+        await asyncio.sleep(0)
+        row, cached = mirror.copies.get(f"packages/{name}"), mirror.copies.tarballs(name)
+        if row is None or not cached:
+            return {}
+        package = await mirror.verified.read_package(row, remember=False)
+        return {
+            release.version: frozenset(
+                each.package
+                for each in release.dependencies
+                if not each.optional
+                and each.repository in (None, mirror.upstream.name)
+                and (each.package not in mirror.own_names or each.package in mirror.preferred)
+            )
+            for release in mirror.releases.without_removed(package)
+            if release.version in cached
+        }
+
+    async def filter_index(self, path: str, entries: ListEntries) -> ListEntries:
+        """Return the entries of `names` or `versions`; while offline, only installable releases."""
+        mirror = self._mirror
+        if not mirror.upstream.settings.offline:
+            return entries
+        cached: dict[str, set[str]] = {}
+        async for rows in mirror.copies.batches(TARBALLS):
+            for row in rows:
+                file = row.path.removeprefix(TARBALLS).removesuffix(".tar")
+                name, _, version = file.partition("-")
+                if name in entries and row.removed_at is None:
+                    cached.setdefault(name, set()).add(version)
+        for name, versions in cached.items():
+            if path == "versions" and len(versions) > 1:
+                versions.intersection_update(await self.installable(name) or ())
+                await asyncio.sleep(0)
+
+        def build() -> ListEntries:
+            if path == "names":
+                return ListEntries(wire.join((entries[name] for name in cached), PUBLIC))
+            return ListEntries(wire.join(_only_versions(entries, cached).values(), PUBLIC))
+
+        return await mirror.verified.on_thread(build)
 
 
 def short_lived(copy: CacheResult) -> CacheResult:
-    """Limit how long a filtered response is cached, since it also depends on the tarballs."""
+    """Limit how long a filtered response is cached, since it also depends on other files."""
     return replace(copy, listed=False, fresh_for=timedelta(seconds=1))
-
-
-def revision(mirror: Mirror) -> object:
-    """Return a value that changes whenever the result of `filter_index` may."""
-    if not mirror.upstream.settings.offline:
-        return None
-    with mirror.copies.store.view() as view:
-        return view.revision(CachedFile), view.revision(UpstreamRemoval)
-
-
-async def filter_index(mirror: Mirror, path: str, entries: ListEntries) -> ListEntries:
-    """Return the entries of `names` or `versions`; while offline, only installable releases."""
-    if not mirror.upstream.settings.offline:
-        return entries
-    cached: dict[str, set[str]] = {}
-    after = TARBALLS
-    while True:
-        with mirror.copies.store.view() as view:
-            found = mirror.copies.scan(view, after)
-            rows = list(
-                islice(takewhile(lambda row: row.path.startswith(TARBALLS), found), ROWS_AT_ONCE)
-            )
-        if not rows:
-            break
-        after = rows[-1].path
-        for row in rows:
-            name, _, version = row.path.removeprefix(TARBALLS).removesuffix(".tar").partition("-")
-            if name in entries and row.removed_at is None:
-                cached.setdefault(name, set()).add(version)
-        await asyncio.sleep(0)
-
-    def build() -> ListEntries:
-        if path == "names":
-            return ListEntries(wire.join((entries[name] for name in cached), PUBLIC))
-        return ListEntries(wire.join(_only_versions(entries, cached).values(), PUBLIC))
-
-    return await mirror.verified.on_thread(build)
 
 
 def _only_versions(entries: Mapping[str, bytes], wanted: dict[str, set[str]]) -> dict[str, bytes]:

@@ -7,11 +7,9 @@ on the first part: a package that the lists do not confirm is revalidated when i
 
 from __future__ import annotations
 
-import asyncio
 from collections.abc import Callable
 from contextlib import suppress
 from datetime import datetime, timedelta
-from itertools import islice, takewhile
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -21,7 +19,6 @@ from hexhub.mirror.list_poller import PACKAGES, ListPoller
 from hexhub.task_runner import Task, for_each
 
 if TYPE_CHECKING:
-    from cluster import Store
     from hexhub.mirror.verified_files import VerifiedFiles
     from hexhub.schema import CachedFile
 
@@ -40,12 +37,10 @@ IDLE_RUN_S = 300.0
 class PackageRefresher:
     def __init__(
         self,
-        store: Store,
         files: VerifiedFiles,
         poller: ListPoller,
         require_public_name: Callable[[str], None],
     ) -> None:
-        self._store = store
         self._files = files
         self._cache = files.cache
         self._poller = poller
@@ -68,22 +63,13 @@ class PackageRefresher:
 
     async def _due(self) -> list[str]:
         """Return the packages that a revalidation could bring into agreement with the lists."""
-        due, after = [], PACKAGES
-        while rows := self._rows(after):
+        due = []
+        async for rows in self._files.index.batches(PACKAGES, ROWS_AT_ONCE, pause_s=0.001):
             due += [row.path for row in rows if await self._is_due(row)]
-            after = rows[-1].path
-            await asyncio.sleep(0.001)
         self._retries = {path: self._retries[path] for path in due if path in self._retries}
         now = self._cache.now()
         ready = [path for path in due if path not in self._retries or self._retries[path][0] <= now]
         return ready[:BATCH_MAX]
-
-    def _rows(self, after: str) -> list[CachedFile]:
-        with self._store.view() as view:
-            rows = self._files.index.scan(view, after)
-            return list(
-                islice(takewhile(lambda row: row.path.startswith(PACKAGES), rows), ROWS_AT_ONCE)
-            )
 
     async def _is_due(self, row: CachedFile) -> bool:
         agreement = await self._poller.agreement(row)

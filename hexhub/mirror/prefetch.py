@@ -58,7 +58,7 @@ async def fetch_release(
     # mix requests the registry entries of optional dependencies, even if they are not locked.
     release = (await mirror.releases.cached(name, version)).release
     for each in release.dependencies if release else ():
-        if each.optional and each.repository in (None, PUBLIC):
+        if each.optional and each.repository in (None, mirror.upstream.name):
             found = await _fetch_entry(mirror, each.package)
             if found.status == "failed" and mirror.upstream.settings.offline:
                 found = FileResult(found.path, "skipped", "it is optional, and not cached")
@@ -74,7 +74,7 @@ async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[st
     """
 
     async def load(name: str) -> list[wire.RegistryRelease]:
-        if name not in mirror.preferred:
+        if mirror.upstream.name == PUBLIC and name not in mirror.preferred:
             with mirror.copies.store.view() as view:
                 if (hosted := registry.package(view, PUBLIC, name)) is not None:
                     return list(hosted.releases)
@@ -86,14 +86,14 @@ async def resolve(mirror: Mirror, name: str, requirement: str | None) -> dict[st
         rules, now = mirror.rules, mirror.now()
         if rules.asks_for_licenses:
             package = await mirror.licenses.require(package)
-        facts = mirror.active_rules.with_advisories(PUBLIC, package) or package
+        facts = mirror.active_rules.with_advisories(mirror.upstream.name, package) or package
         return [
             each
             for each in mirror.releases.without_removed(package)
             if not rules.evaluate(name, each.version, facts, now).refused
         ]
 
-    return await version_solver.solve(name, requirement, load)
+    return await version_solver.solve(name, requirement, load, mirror.upstream.name)
 
 
 async def wait_for_download(

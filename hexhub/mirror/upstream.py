@@ -70,7 +70,7 @@ class UpstreamSettings:
 
     urls: dict[Site, str]
     name: str = PUBLIC
-    """Identifies the upstream. One `Mirror` holds all state of one upstream."""
+    """The repository name in its signed files. One `Mirror` holds all state of one upstream."""
     timeout_s: float = 30.0
     wait_s: float = 2.0
     """Timeout for connecting and for revalidating a cached file."""

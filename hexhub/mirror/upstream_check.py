@@ -113,13 +113,12 @@ def _signed(mirror: Mirror) -> str:
 def _names(mirror: Mirror, fetched: Fetched) -> dict[str, bytes]:
     payload = verification.verify_signature(fetched.read(), mirror.verified.public_key)
     repository, entries = registry_chunks.split(payload)
-    verification.verify_repository(repository)
+    verification.verify_repository(repository, mirror.upstream.name)
     return entries
 
 
 def _releases(mirror: Mirror, fetched: Fetched, name: str) -> int:
-    payload = verification.verify_signature(fetched.read(), mirror.verified.public_key)
-    return len(verification.verify_package(payload, name).releases)
+    return len(mirror.verified.unseal_package(fetched.read(), name).releases)
 
 
 async def _document(fetched: Fetched) -> str:

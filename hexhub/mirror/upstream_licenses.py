@@ -18,7 +18,7 @@ from hexhub.domain.rules import license_rules
 from hexhub.errors import BadUpstreamResponse, HubError, Malformed, NotFound
 from hexhub.formats import registry as wire, tarball
 from hexhub.formats.version import is_stable
-from hexhub.schema import PUBLIC, CachedFile
+from hexhub.schema import CachedFile
 
 if TYPE_CHECKING:
     from hexhub.derived.active_rules import ActiveRules
@@ -67,7 +67,7 @@ class UpstreamLicenses:
 
         Raises the upstream's or the storage's error if that failure would otherwise become a 403.
         """
-        rules, name = self._rules.for_repository(PUBLIC), package.name
+        rules, name = self._rules.for_repository(self._upstream.name), package.name
         versions = [version] if version else [each.version for each in package.releases]
         affected = next((each for each in versions if rules.needs_licenses(name, each)), None)
         if affected is None:

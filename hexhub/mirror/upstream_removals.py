@@ -87,18 +87,43 @@ class UpstreamRemovals:
 
         Records removed releases, unmarks restored ones and evicts republished tarballs.
         """
+        self.evict_republished(new)
         before = {release.version: release.outer_checksum for release in old.releases}
         for release in new.releases:
-            if before.get(release.version) == release.outer_checksum:
-                continue
-            cached = self._copies.get(_tarball(new.name, release.version))
-            if cached is not None and cached.checksum != release.outer_checksum:
-                self._mirrored.evict(cached.path)
-            else:
+            if before.get(release.version) != release.outer_checksum:
                 self.unmark_tarball(new.name, release.version)
         await self.record_missing(
             old, self.validated_at(row), versions_of(new), at or self._mirrored.now()
         )
+
+    def evict_republished(self, package: wire.RegistryPackage) -> dict[str, CachedFile]:
+        """Evict the tarballs that a new registry entry contradicts. Return the rest by version."""
+        cached = self._copies.tarballs(package.name)
+        for release in package.releases:
+            row = cached.get(release.version)
+            if row is not None and row.checksum != release.outer_checksum:
+                self._mirrored.evict(cached.pop(release.version).path)
+        return cached
+
+    async def compare_tarballs(self, new: wire.RegistryPackage) -> None:
+        """Like `record_changes`, if the previous registry entry was evicted or is unreadable.
+
+        Each cached tarball was verified against a signed entry, which proves that it was listed.
+        """
+        cached, listed = self.evict_republished(new), versions_of(new)
+        for version in listed & cached.keys():
+            self.unmark_tarball(new.name, version)
+        missing = [
+            msgspec.structs.replace(
+                self.new_record(new.name, version, self._mirrored.now()),
+                checksum=row.checksum,
+                listed_at=row.fetched_at,
+            )
+            for version, row in cached.items()
+            if version not in listed and row.removed_at is None
+        ]
+        if missing and await self.confirm(new):
+            await self.record(missing)
 
     async def record_missing(
         self, package: wire.RegistryPackage, listed_at: datetime, remaining: Set[str], at: datetime

@@ -69,20 +69,20 @@ def verify_signature(body: bytes, key: RSAPublicKey) -> bytes:
         raise BadUpstreamResponse(str(error)) from None
 
 
-def verify_package(payload: bytes, name: str) -> wire.RegistryPackage:
+def verify_package(payload: bytes, name: str, repository: str = PUBLIC) -> wire.RegistryPackage:
     """Decode a package and check its name and repository. Raises BadUpstreamResponse."""
     try:
         found = wire.decode_package(payload)
     except Malformed as error:
         raise BadUpstreamResponse(str(error)) from None
-    _check("repository", found.repository, PUBLIC)
+    _check("repository", found.repository, repository)
     _check("name", found.name, name)
     return found
 
 
-def verify_repository(found: str) -> None:
+def verify_repository(found: str, repository: str = PUBLIC) -> None:
     """Check the repository's name in `names` or `versions`. Raises BadUpstreamResponse."""
-    _check("repository", found, PUBLIC)
+    _check("repository", found, repository)
 
 
 def _check(what: str, found: str, wanted: str) -> None:

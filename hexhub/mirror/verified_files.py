@@ -10,12 +10,14 @@ import ctypes
 import hashlib
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 from cachetools import LRUCache
 
+from hexhub.derived.single_flight import SingleFlight
 from hexhub.errors import BadUpstreamResponse, HubError
 from hexhub.formats import registry as wire
 from hexhub.formats.docs_archive import ARCHIVE_SIZE_MAX
@@ -25,7 +27,6 @@ from hexhub.mirror.cache_index import CacheIndex
 from hexhub.mirror.file_cache import CachePolicy, CacheResult, FileCache
 from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.signed_lists import SignedLists
-from hexhub.mirror.single_flight import SingleFlight
 from hexhub.mirror.upstream import SMALL, Fetched
 from hexhub.mirror.upstream_removals import UpstreamRemovals
 from hexhub.schema import CachedFile
@@ -60,6 +61,7 @@ class VerifiedFiles:
         self._storage = storage
         self._small = small
         self.public_key = public_key
+        self._repository = mirrored.upstream_name
         self._executor = ThreadPoolExecutor(1, "mirror")
         self._decoded: LRUCache[bytes, wire.RegistryPackage] = LRUCache(DECODED_MAX)
         self._lists: dict[str, tuple[bytes, ListEntries]] = {}
@@ -103,45 +105,41 @@ class VerifiedFiles:
             removed=self.removals.evict_if_removed,
         )
 
+    def unseal_package(self, body: bytes, name: str) -> wire.RegistryPackage:
+        """Verify and decode a package registry file. Raises BadUpstreamResponse."""
+        payload = verification.verify_signature(body, self.public_key)
+        return verification.verify_package(payload, name, self._repository)
+
     async def _verify_package(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
-        name = path.removeprefix("packages/")
-
-        def check() -> wire.RegistryPackage:
-            body = fetched.read()
-            return verification.verify_package(
-                verification.verify_signature(body, self.public_key), name
-            )
-
-        new = await self._if_large(check, fetched.size)
-        if old is not None and old.checksum != fetched.checksum:
-            await self._apply_update(path, old, new)
-        self._remember(fetched.checksum, new)
-
-    async def _apply_update(self, path: str, old: CachedFile, new: wire.RegistryPackage) -> None:
         """Reject a rollback, record removals, and evict republished tarballs."""
-        try:
-            before = await self.read_package(old)
-        except HubError:
-            return  # the cached bytes are lost, so there is nothing to compare with
-        try:
-            verification.refuse_rollback(before, new, self.cache.checked_at(old))
-        except verification.RolledBack:
-            if not await self.removals.confirm(new):
-                raise
-        await self.removals.record_changes(old, before, new)
+        name = path.removeprefix("packages/")
+        new = await self._if_large(lambda: self.unseal_package(fetched.read(), name), fetched.size)
+        before = None
+        with suppress(HubError):  # the cached bytes may be lost
+            before = await self.read_package(old) if old is not None else None
+        if old is None or before is None:
+            await self.removals.compare_tarballs(new)
+        else:
+            try:
+                verification.refuse_rollback(before, new, self.cache.checked_at(old))
+            except verification.RolledBack:
+                if not await self.removals.confirm(new):
+                    raise
+            await self.removals.record_changes(old, before, new)
+        self._remember(fetched.checksum, new)
 
     async def _verify_list(self, path: str, fetched: Fetched, old: CachedFile | None) -> None:
         before = listed = None
         if old is not None:
             try:
+                before = await self.read_list(old)
                 names = self.index.get("names") if path == "versions" else None
                 listed = await self.read_list(names) if names is not None else None
-                before = await self.read_list(old)
             except HubError:
                 pass  # the cached bytes are lost, so there is nothing to compare with
 
         def check() -> ListEntries:
-            new = _split(verification.verify_signature(fetched.read(), self.public_key))
+            new = self._split(verification.verify_signature(fetched.read(), self.public_key))
             if before is not None:
                 changed = new.changed_since(before)
                 # Packages that `names` no longer lists are confirmed removals.
@@ -218,7 +216,7 @@ class VerifiedFiles:
             lambda: verification.verify_signature(body, self.public_key), len(body)
         )
         package = await self._if_large(
-            lambda: verification.verify_package(payload, name), len(payload)
+            lambda: verification.verify_package(payload, name, self._repository), len(payload)
         )
         if remember:
             self._remember(row.checksum, package)
@@ -231,8 +229,8 @@ class VerifiedFiles:
 
     async def lists(self, newer_than: datetime | None = None) -> SignedLists:
         """Return both lists, fetched or revalidated as needed. Raises the errors of `FileCache.get`."""
-        names, named = await self._look_up_list("names", newer_than)
-        versions, listed = await self._look_up_list("versions", newer_than)
+        names, named = await self.entries("names", newer_than, is_use=False)
+        versions, listed = await self.entries("versions", newer_than, is_use=False)
         as_of = min(self.cache.checked_at(names.row), self.cache.checked_at(versions.row))
         return SignedLists(named, listed, as_of, names.failed or versions.failed)
 
@@ -248,20 +246,21 @@ class VerifiedFiles:
             return None
 
     async def entries(
-        self, path: str, newer_than: datetime | None = None, *, patient: bool = True
+        self,
+        path: str,
+        newer_than: datetime | None = None,
+        *,
+        patient: bool = True,
+        is_use: bool = True,
     ) -> tuple[CacheResult, ListEntries]:
-        """Return `names` or `versions` and its encoded entries by package."""
-        return await self.cache.read(
-            lambda: self.cache.get(path, self.listing, newer_than=newer_than, patient=patient),
-            lambda copy: self.read_list(copy.row),
-        )
+        """Return `names` or `versions` and its encoded entries by package.
 
-    async def _look_up_list(
-        self, path: str, newer_than: datetime | None
-    ) -> tuple[CacheResult, ListEntries]:
-        """Like `entries`, but not a use of the mirror, which would keep polling active."""
+        The hub's own lookups pass `is_use=False`, because a use keeps polling active.
+        """
         return await self.cache.read(
-            lambda: self.cache.look_up(path, self.listing, newer_than),
+            lambda: self.cache.get(
+                path, self.listing, newer_than=newer_than, patient=patient, is_use=is_use
+            ),
             lambda copy: self.read_list(copy.row),
         )
 
@@ -274,8 +273,16 @@ class VerifiedFiles:
 
     async def _split_list(self, row: CachedFile) -> ListEntries:
         payload = await self.payload(row)
-        entries = await self._if_large(lambda: _split(payload), len(payload))
+        entries = await self._if_large(lambda: self._split(payload), len(payload))
         self._lists[row.path] = (row.checksum, entries)
+        return entries
+
+    def _split(self, payload: bytes) -> ListEntries:
+        try:
+            entries = ListEntries(payload)
+        except HubError as error:
+            raise BadUpstreamResponse(str(error)) from None
+        verification.verify_repository(entries.repository, self._repository)
         return entries
 
     async def on_thread(self, work: Callable[[], T]) -> T:
@@ -288,15 +295,6 @@ class VerifiedFiles:
     def close(self) -> None:
         """Shut down the executor after its pending work finishes."""
         self._executor.shutdown(wait=True)
-
-
-def _split(payload: bytes) -> ListEntries:
-    try:
-        entries = ListEntries(payload)
-    except HubError as error:
-        raise BadUpstreamResponse(str(error)) from None
-    verification.verify_repository(entries.repository)
-    return entries
 
 
 def _release_free_memory() -> None:

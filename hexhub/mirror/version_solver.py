@@ -23,12 +23,14 @@ _Constraints = dict[str, tuple[tuple[str, Requirement], ...]]
 """For each package, the dependents and their requirements."""
 
 
-async def solve(name: str, requirement: str | None, load: Load) -> dict[str, str]:
+async def solve(
+    name: str, requirement: str | None, load: Load, repository: str = PUBLIC
+) -> dict[str, str]:
     """Return a version for each required package. Raises NotFound, Invalid, Malformed."""
     constraints: _Constraints = {
         name: (("", Requirement.parse(requirement)),) if requirement else ()
     }
-    search = _Search(load)
+    search = _Search(load, repository)
     if not await search.candidates(name):
         raise NotFound(f"{name} is not found upstream, is reserved, or is blocked by a rule")
     found = await search.extend({}, {name: ""}, constraints)
@@ -38,7 +40,8 @@ async def solve(name: str, requirement: str | None, load: Load) -> dict[str, str
 
 
 class _Search:
-    def __init__(self, load: Load) -> None:
+    def __init__(self, load: Load, repository: str) -> None:
+        self._repository = repository
         self._load = load
         self._candidates: dict[str, list[tuple[Version, wire.RegistryRelease]]] = {}
         self._steps = 0
@@ -97,7 +100,7 @@ class _Search:
     ) -> dict[str, Version] | set[str]:
         required, constraints = dict(required), dict(constraints)
         for each in release.dependencies:
-            if each.repository not in (None, PUBLIC):
+            if each.repository not in (None, self._repository):
                 continue
             try:
                 requirement = Requirement.parse(each.requirement)

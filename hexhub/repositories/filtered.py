@@ -11,11 +11,11 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from hexhub.derived.active_rules import ActiveRules
+from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.catalog import registry
 from hexhub.domain.rules.release_rules import RuleSet
 from hexhub.errors import NotFound
 from hexhub.formats import registry as wire
-from hexhub.mirror.single_flight import SingleFlight
 from hexhub.repositories import SignedResource, signing
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey

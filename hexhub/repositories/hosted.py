@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, TypeVar
 from cachetools import LRUCache
 
 from cluster import Change
+from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.catalog import registry
 from hexhub.domain.rules import policies
 from hexhub.errors import NotFound
@@ -51,8 +52,7 @@ class HostedRegistry:
         self._chunks: dict[str, Chunks] = {}
         self._changes: dict[str, int] = {}
         self._generation = 0
-        self._building: dict[tuple[str, str], asyncio.Task[SignedResource]] = {}
-        self._building_packages: dict[tuple[str, str], asyncio.Future[SignedResource | None]] = {}
+        self._building = SingleFlight[SignedResource]()
         store.subscribe(self._changed)
 
     async def get(self, repository: str, path: str) -> SignedResource:
@@ -103,35 +103,25 @@ class HostedRegistry:
             return view.count(Release, repository, name) > OFF_LOOP_RELEASES
 
     async def _package(self, repository: str, name: str) -> SignedResource:
-        key = repository, name
-        if key in self._building_packages or self.is_large(*key):
-            signed = await asyncio.shield(self._building_packages.get(key) or self._start(key))
-        elif signed := self._build_package(*key):
-            self._memo[repository, f"packages/{name}"] = signed
-        if signed is None:
-            raise NotFound
+        key = repository, f"packages/{name}"
+
+        async def build_large() -> SignedResource:
+            signed = await self.run_in_thread(lambda: self._build_package(repository, name))
+            if self._building.is_current(key):  # otherwise, a concurrent write outdated it
+                self._memo[key] = signed
+            return signed
+
+        if self.is_large(repository, name):
+            return await self._building.run(key, build_large)
+        signed = self._memo[key] = self._build_package(repository, name)
         return signed
 
-    def _start(self, key: tuple[str, str]) -> asyncio.Future[SignedResource | None]:
-        """Start a build that simultaneous callers share."""
-
-        def finish(done: asyncio.Future[SignedResource | None]) -> None:
-            if self._building_packages.get(key) is not done:
-                return  # a concurrent write may have outdated the result
-            del self._building_packages[key]
-            if not done.cancelled() and not done.exception() and (signed := done.result()):
-                self._memo[key[0], f"packages/{key[1]}"] = signed
-
-        loop = asyncio.get_running_loop()
-        future = loop.run_in_executor(self._executor, self._build_package, *key)
-        future.add_done_callback(finish)
-        self._building_packages[key] = future
-        return future
-
-    def _build_package(self, repository: str, name: str) -> SignedResource | None:
+    def _build_package(self, repository: str, name: str) -> SignedResource:
         with self._store.view() as view:
             package = registry.package(view, repository, name)
-        return None if package is None else self._sign(wire.encode_package(package))
+        if package is None:
+            raise NotFound
+        return self._sign(wire.encode_package(package))
 
     def _policy(self, repository: str, name: str) -> SignedResource:
         with self._store.view() as view:
@@ -142,11 +132,7 @@ class HostedRegistry:
 
     async def _get_list(self, repository: str, path: str) -> SignedResource:
         """`names` or `versions`; simultaneous callers share one build."""
-        task = self._building.get((repository, path))
-        if task is None or task.done():
-            task = asyncio.get_running_loop().create_task(self._build(repository, path))
-            self._building[repository, path] = task
-        return await asyncio.shield(task)
+        return await self._building.run((repository, path), lambda: self._build(repository, path))
 
     async def _build(self, repository: str, path: str) -> SignedResource:
         chunks = self._chunks_of(repository)
@@ -177,8 +163,7 @@ class HostedRegistry:
     def _changed(self, change: Change) -> None:
         if affects_key(change):
             self._memo.clear()
-            self._building.clear()
-            self._building_packages.clear()
+            self._building.forget_all()
             self._generation += 1
         if change.keys is None:
             for chunks in self._chunks.values():
@@ -192,10 +177,9 @@ class HostedRegistry:
 
     def _invalidate(self, repository: str, name: str) -> None:
         self._changes[repository] = self._changes.get(repository, 0) + 1
-        self._building_packages.pop((repository, name), None)
         for path in (f"packages/{name}", "names", "versions"):
             self._memo.pop((repository, path), None)
-            self._building.pop((repository, path), None)
+            self._building.forget((repository, path))
         if repository in self._chunks:
             self._chunks[repository].packages.invalidate((repository, name))
 

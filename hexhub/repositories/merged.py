@@ -9,6 +9,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
+from hexhub.derived.single_flight import SingleFlight
 from hexhub.domain.rules import upstream_names
 from hexhub.errors import HubError
 from hexhub.formats import registry as wire
@@ -16,7 +17,6 @@ from hexhub.mirror import offline
 from hexhub.mirror.file_cache import CacheResult
 from hexhub.mirror.list_entries import ListEntries
 from hexhub.mirror.mirror import Mirror
-from hexhub.mirror.single_flight import SingleFlight
 from hexhub.repositories import SignedResource, signing
 from hexhub.repositories.hosted import HostedRegistry
 from hexhub.repositories.registry_key import RegistryKey
@@ -53,7 +53,7 @@ class MergedRepository:
         now = self._mirror.now()
         if self._mirror.rules.asks_for_licenses:
             package = await self._mirror.licenses.require(package)
-        offered = offline.installable(self._mirror, package)
+        offered = await self._mirror.offline.installable(name)
         source = (
             copy.row.checksum,
             offered,
@@ -99,7 +99,7 @@ class MergedRepository:
             copy.row.checksum,
             self._mirror.active_rules.changes,
             self._mirror.names_changes,
-            offline.revision(self._mirror),
+            self._mirror.offline.revision,
             self._own.state(PUBLIC),
         )
         made = self._memo.get(path, source, self._mirror.now())
@@ -110,7 +110,7 @@ class MergedRepository:
         return MergedFile(made.resource, copy)
 
     async def _merge(self, path: str, entries: ListEntries, source: tuple[object, ...]) -> Signed:
-        entries = await offline.filter_index(self._mirror, path, entries)
+        entries = await self._mirror.offline.filter_index(path, entries)
         ours = await self._own.entries(PUBLIC, path)
         with self._store.view() as view:
             hidden = upstream_names.withheld_among(view, entries, self._mirror.own_names)

@@ -12,7 +12,8 @@ from hexhub.schema.base import schema
 class CachedFile(Record, kw_only=True):
     """A verified, cached copy of an upstream file. `checksum` identifies it in storage.
 
-    `path` is relative to the upstream repository, or starts with `installs/` or `api/`.
+    `path` is relative to the upstream repository, or starts with `installs/` or `api/`. In the
+    table, it starts with `~UPSTREAM/` for any upstream except `hexpm`.
     `fetched_at` is when this content was downloaded. For a tarball, `removed_at` is when its
     release disappeared from the upstream registry. For a package, `confirmed_at` is when the
     upstream confirmed this content after its releases could no longer be replaced.

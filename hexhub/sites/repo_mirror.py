@@ -59,7 +59,9 @@ async def serve_transparent(call: Call, mirror: Mirror, path: str, scope: str) -
         return (await mirror.package(_name(path), trust_lists=True))[0]
 
     topic = path.removeprefix("packages/") if "/" in path else ""
-    return await _serve(call, mirror, find, scope, FOR_A_MINUTE, _stamp(call, topic, path))
+    return await _serve(
+        call, mirror, find, scope, FOR_A_MINUTE, _stamp(call, topic, mirror.copies.key(path))
+    )
 
 
 async def serve_merged(call: Call, path: str, scope: str) -> StreamResponse:
@@ -67,7 +69,8 @@ async def serve_merged(call: Call, path: str, scope: str) -> StreamResponse:
     merged, mirror = call.hub.registry.merged, call.hub.mirror
     assert merged is not None
     assert mirror is not None
-    stamp = _stamp(call, path.removeprefix("packages/") if "/" in path else "", path)
+    topic = path.removeprefix("packages/") if "/" in path else ""
+    stamp = _stamp(call, topic, mirror.copies.key(path))
     if path in ("names", "versions"):
         found = await merged.list(path)
     else:
@@ -100,7 +103,7 @@ async def tarball(call: Call, mirror: Mirror, path: str, scope: str) -> StreamRe
             lambda: mirror.tarball(wanted.name, wanted.version),
             scope,
             age,
-            _stamp(call, wanted.name, path),
+            _stamp(call, wanted.name, mirror.copies.key(path)),
         )
 
 
@@ -150,9 +153,9 @@ def has_permanent_files(call: Call) -> bool:
     return isinstance(call.hub.storage, LocalStorage | PeerStorage)
 
 
-def _stamp(call: Call, package: str, path: str) -> Stamp:
+def _stamp(call: Call, package: str, key: str) -> Stamp:
     # Publishing `pine` here also withholds the upstream's `Pine`.
-    return call.hub.topics.stamp((PUBLIC, package.lower()), invalidation.file_slot(path))
+    return call.hub.topics.stamp((PUBLIC, package.lower()), invalidation.file_slot(key))
 
 
 def _record_response(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp) -> None:
@@ -166,13 +169,15 @@ def _record_response(call: Call, mirror: Mirror, copy: CacheResult, stamp: Stamp
     short = copy.failed or "/" not in copy.row.path or bool(mirror.rules.rules)
     if short:
         seconds = SHORT_TTL_S if seconds is None else min(seconds, SHORT_TTL_S)
+    # The shared word holds the time of the public upstream's polls.
+    renewed = copy.listed and not short and mirror.upstream.name == PUBLIC
     call.cache_terms = CacheTerms(
         stamp=stamp,
         until=None if seconds is None else now + seconds,
-        counted=hit_counts.mirrored_key(copy.row.path, copy.state),
+        counted=hit_counts.mirrored_key(mirror.copies.key(copy.row.path), copy.state),
         files=has_permanent_files(call),
         validated_at=now - copy.age.total_seconds(),
-        renewed_by=UPSTREAM_LISTS if copy.listed and not short else None,
+        renewed_by=UPSTREAM_LISTS if renewed else None,
     )
 
 

@@ -237,10 +237,8 @@ def _affected_versions(
     locked: Callable[[str, str], Iterable[str]],
 ) -> Iterator[tuple[str, str, str]]:
     """Yield (repository, package, version) for a changed release, removal, entry or advisory."""
-    if record is Release:
+    if record in (Release, UpstreamRemoval):
         yield key[0], key[1], key[2]
-    elif record is UpstreamRemoval:
-        yield PUBLIC, key[1], key[2]
     elif record is CachedFile:
         name = key[0].removeprefix(ENTRY)
         yield from ((PUBLIC, name, version) for version in locked(PUBLIC, name))

@@ -98,7 +98,7 @@ async def _answer(request: BaseRequest, faults: Faults, session: ClientSession) 
         status = response.status
     if fault == "truncate":
         return await _truncated(request, body, passed)
-    if fault == "wrong":
+    if fault == "wrong" and body:
         body = body[:-9] + bytes([body[-9] ^ 1]) + body[-8:]
     return Response(status=status, body=body, headers=passed)
 

@@ -1,8 +1,9 @@
-"""Mirror cache metadata: batched writes, usage tracking and eviction."""
+"""Mirror cache metadata: row keys, batched writes, usage tracking and eviction."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
 from datetime import datetime
 from itertools import takewhile
 
@@ -11,12 +12,57 @@ import msgspec
 from cluster import Transaction, View
 from hexhub.formats import resource_path
 from hexhub.formats.version import Version
-from hexhub.schema import CachedFile, CachedFileUse, UpstreamRemoval
+from hexhub.schema import PUBLIC, CachedFile, CachedFileUse, UpstreamRemoval
 
 DOCS = "docs/"
 EVICTABLE = ("tarballs/", "docs/", "builds/")
 LISTS = "/builds.txt"
 """Build lists, like the registry, are small and never evicted to free space."""
+OTHER_UPSTREAM = "~"
+"""Starts the keys of all upstreams except `hexpm`. It sorts after every path of `hexpm`."""
+
+
+@dataclass(frozen=True, slots=True)
+class RowChange:
+    """A row to store, or None to delete it."""
+
+    row: CachedFile | None
+    replaces: bytes | None
+    """The checksum of the copy that the writer verified the row against."""
+
+
+def row_key(upstream: str, path: str) -> str:
+    """Return the key of an upstream's file in `CachedFile` and `CachedFileUse`.
+
+    The keys of `hexpm` are plain paths, which every release reads. A client's path that resembles
+    another upstream's key is prefixed too, so that it matches no row.
+    """
+    if upstream == PUBLIC and not path.startswith(OTHER_UPSTREAM):
+        return path
+    return f"{OTHER_UPSTREAM}{upstream}/{path}"
+
+
+def split_key(key: str) -> tuple[str, str]:
+    """Return the upstream and the path in a row's key."""
+    if not key.startswith(OTHER_UPSTREAM):
+        return PUBLIC, key
+    upstream, _, path = key.removeprefix(OTHER_UPSTREAM).partition("/")
+    return upstream, path
+
+
+def with_path(row: CachedFile, path: str) -> CachedFile:
+    """Convert a row between its stored form, whose `path` is the key, and the mirror's form."""
+    return row if row.path == path else msgspec.structs.replace(row, path=path)
+
+
+def scan(view: View, upstream: str, after: str) -> Iterator[CachedFile]:
+    """Yield an upstream's rows whose path follows `after`, in the mirror's form."""
+    start = row_key(upstream, after)
+    for row in view.scan(CachedFile, after=(start,) if start else None):
+        owner, path = split_key(row.path)
+        if owner != upstream:
+            return
+        yield with_path(row, path)
 
 
 def packages_with_docs(view: View) -> set[str]:
@@ -48,17 +94,30 @@ def newest_docs(view: View, name: str) -> tuple[str, CachedFile] | None:
     return version, row
 
 
-def write(tx: Transaction, rows: Mapping[str, CachedFile | None]) -> None:
-    """Store mirror cache rows by path. None deletes the path's row and its access time."""
-    for path, row in rows.items():
-        old = tx.get(CachedFile, path)
-        if row is not None:
-            if old != row:
+def is_outdated(row: CachedFile, current: CachedFile | None, replaces: bytes | None) -> bool:
+    """Whether a different file, downloaded later, was cached while `row` was being stored.
+
+    Times decide only between concurrent writers. Otherwise, a row that a node with a wrong clock
+    wrote could not be replaced.
+    """
+    if current is None or current.checksum in (row.checksum, replaces):
+        return False
+    return current.fetched_at > row.fetched_at
+
+
+def write(tx: Transaction, upstream: str, changes: Mapping[str, RowChange]) -> None:
+    """Apply changes by path, except outdated ones. A deletion includes the access time."""
+    for path, change in changes.items():
+        key = row_key(upstream, path)
+        old = tx.get(CachedFile, key)
+        if change.row is not None:
+            row = with_path(change.row, key)
+            if old != row and not is_outdated(row, old, change.replaces):
                 tx.put(row)
             continue
         if old:
             tx.delete(old)
-        if use := tx.get(CachedFileUse, path):
+        if use := tx.get(CachedFileUse, key):
             tx.delete(use)
 
 

@@ -188,7 +188,8 @@ async def test_lists_that_lag_behind_an_entry_of_the_same_export_remove_nothing(
 
     async def poll():
         for row in lagging:
-            mirror.copies.put(msgspec.structs.replace(row, confirmed_at=mirror.now()))
+            confirmed = msgspec.structs.replace(row, confirmed_at=mirror.now())
+            mirror.copies.put(confirmed, replaces=mirror.copies.get(row.path))
 
     def refresh_then_poll(*arguments):
         results = refresh(*arguments)
@@ -343,6 +344,45 @@ async def test_add_resolves_dependencies_and_offline_registry_offers_only_those(
         done = await outside("mirror", "add", wanted)
         assert (done.code, reason in done.out) == (1, True), done
     assert (await outside("mirror", "add")).code == 2
+
+
+async def test_offline_registry_omits_a_release_whose_dependency_is_not_cached(world):
+    wanted = Requirement(">= 1.0.0")
+    await world.publish("deep")
+    await world.publish("mid", deep=wanted)
+    await world.publish("top", "0.9.0", deep=wanted)
+    await world.publish("top", "1.0.0")
+    await world.publish("top", "1.1.0", deep=Requirement("~> 1.0", optional=True))
+    await world.publish("top", "1.2.0", deep=wanted)
+    await world.publish("top", "1.3.0", mid=wanted)
+    every = ["0.9.0", "1.0.0", "1.1.0", "1.2.0", "1.3.0"]
+    outside, inside = await world.hub(), await world.hub(offline=True)
+    await succeed(outside, "add", *(f"top@{version}" for version in every))
+    export = await world.export(outside)
+    await succeed(inside, "import", export)
+    await succeed(inside, "evict", "deep")
+    # Without a lower alternative, a release remains for projects that override the dependency.
+    expected = {"mid": ["1.0.0"], "top": every[:3]}
+    assert {name: await offered(inside, name) for name in expected} == expected
+    versions = wire.decode_versions(await signed(inside, "/repo/versions")).packages
+    assert {each.name: list(each.versions) for each in versions} == expected
+
+    await succeed(inside, "import", export)
+    inside.hub.clock.ahead += timedelta(seconds=2)  # past the lifetime of the cached response
+    assert await offered(inside, "top") == every
+
+
+async def test_import_evicts_a_republished_tarball_without_the_previous_entry(world):
+    await world.publish("oak")
+    outside, inside = await world.hub(), await world.hub(offline=True)
+    await succeed(outside, "add", "oak")
+    await succeed(inside, "import", await world.export(outside))
+    body = package("oak", "1.0.0", "republished")
+    assert (await world.author.post("/api/publish?replace=true", data=body)).status == 200
+    world.advance()
+    inside.hub.hub.mirror.mirrored.evict("packages/oak")
+    await succeed(inside, "import", await world.export(outside))
+    assert inside.hub.hub.mirror.copies.get("tarballs/oak-1.0.0.tar") is None
 
 
 async def test_offline_add_accepts_a_lock_file_without_the_optional_entries(world):

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+from datetime import timedelta
 from typing import Any
+
+import msgspec
 
 from hexhub.domain.operations import cached_files
 from hexhub.mirror.cache_index import CacheIndex
@@ -58,3 +61,44 @@ async def test_flush_waits_for_a_file_that_is_still_being_stored(hub: TestHub) -
     with hub.hub.store.view() as view:
         assert view.get(CachedFile, row.path) == row
     await index.close()
+
+
+def versions_of_one_file(hub: TestHub) -> tuple[CachedFile, CachedFile]:
+    older = file(hub, "packages/pine")
+    later = older.fetched_at + timedelta(seconds=1)
+    return older, msgspec.structs.replace(older, checksum=b"1" * 32, fetched_at=later)
+
+
+async def test_delayed_write_does_not_replace_a_newer_row(hub: TestHub, monkeypatch) -> None:
+    monkeypatch.setattr("hexhub.mirror.cache_index.FLUSH_AFTER_S", 3600)
+    slow, fast = CacheIndex(hub.hub.store), CacheIndex(hub.hub.store)
+    older, newer = versions_of_one_file(hub)
+    slow.put(older)
+    fast.put(newer)
+    await fast.close()
+    invalidated: list[str] = []
+    slow.on_change = invalidated.append
+    await slow.close()
+    assert (slow.get(older.path), fast.get(older.path)) == (newer, newer)
+    assert invalidated == [older.path]
+
+
+async def test_slowly_stored_file_does_not_replace_a_newer_row(hub: TestHub) -> None:
+    index = CacheIndex(hub.hub.store)
+    older, newer = versions_of_one_file(hub)
+    index.put(newer)
+    index.put(older)
+    await index.close()
+    assert index.get(older.path) == newer
+
+
+async def test_row_from_a_clock_that_was_ahead_is_replaced(hub: TestHub) -> None:
+    index = CacheIndex(hub.hub.store)
+    current, future = versions_of_one_file(hub)
+    index.put(future)
+    await index.flush()
+    index.put(current, replaces=future)
+    confirmed = msgspec.structs.replace(current, confirmed_at=current.fetched_at)
+    index.put(confirmed)
+    await index.close()
+    assert index.get(current.path) == confirmed

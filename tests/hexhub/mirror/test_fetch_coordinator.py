@@ -33,6 +33,8 @@ class Wires:
         self.opened: Counter[str] = Counter()
         self.one_reply = False
         """Whether a stream ends after its first reply, as in 0.3.0."""
+        self.generation = 0
+        """Incremented when hosts are replaced. Earlier streams then drop every reply."""
 
     def of(self, me: str) -> Any:
         @asynccontextmanager
@@ -43,7 +45,11 @@ class Wires:
             there: asyncio.Queue[bytes | None] = asyncio.Queue()
             back: asyncio.Queue[bytes | None] = asyncio.Queue()
 
+            generation = self.generation
+
             async def reply(frame: bytes) -> None:
+                if generation != self.generation:
+                    return
                 back.put_nowait(frame)
                 if self.one_reply:
                     there.put_nowait(None)
@@ -111,7 +117,7 @@ class Cluster:
 
 @pytest.fixture
 async def cluster(monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Cluster]:
-    monkeypatch.setattr("hexhub.mirror.fetch_coordinator.IDLE_S", 3600)
+    monkeypatch.setattr("hexhub.mirror.fetch_coordinator.REUSED_WAIT_S", 3600)
     made = Cluster()
     yield made
     for member in made.members.values():
@@ -199,3 +205,18 @@ async def test_streams_are_reused_if_the_member_keeps_them_open(
     revalidated = await member.fetch(paths[0], NOW)
     assert revalidated is not None
     assert revalidated.body is None
+
+
+async def test_dead_idle_streams_are_replaced_after_the_first_one_hangs(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    member = cluster.members["a"]
+    paths = [path for path in PATHS if member.peer_for(path) == "b"][:3]
+    assert all(await asyncio.gather(*(member.fetch(path, None) for path in paths)))
+    assert cluster.wires.opened["b"] == 3
+    cluster.wires.generation += 1
+    with monkeypatch.context() as patch:
+        patch.setattr("hexhub.mirror.fetch_coordinator.REUSED_WAIT_S", 0.01)
+        assert await member.fetch(paths[0], None) is not None
+    assert all(await asyncio.gather(*(member.fetch(path, None) for path in paths)))
+    assert cluster.wires.opened["b"] == 6

@@ -275,3 +275,33 @@ async def test_api_responses_of_an_upstream_without_lists_survive_an_outage(pair
     pair.hub.clock.ahead = timedelta(hours=1)
     response = await pair.get(path)
     assert (response.status, response.body) == (200, cached.body)
+
+
+async def test_older_row_does_not_inherit_the_validation_time_of_a_newer_one(polled):
+    mirror = mirror_of(polled)
+    older = mirror.copies.get("packages/pine")
+    await polled.publish("pine", "1.1.0")
+    await poll(polled, minutes=10, refresh=True)
+    assert mirror.copies.get(older.path).checksum != older.checksum
+    await polled.hub.hub.store.transact(lambda tx: tx.put(older))  # as a delayed 0.3.0 member does
+    assert (await polled.get(PINE)).body == await theirs(polled)
+
+
+async def test_rejected_list_is_not_downloaded_on_every_poll(polled):
+    async def statuses_of_polls(count, **later):
+        before = len(polled.between.statuses)
+        for _ in range(count):
+            await poll(polled, **later)
+        return [status for path, status in polled.between.statuses[before:] if path == "/versions"]
+
+    poller = mirror_of(polled).poller
+    await polled.publish("pine", "1.1.0")
+    polled.between.fault, polled.between.only = "wrong", "versions"
+    assert await statuses_of_polls(5, seconds=30) == [200, 200, 304, 304, 304]
+    assert not poller.is_current
+    assert await statuses_of_polls(1, minutes=30) == [200]
+    assert await statuses_of_polls(1, seconds=30) == [304]
+    polled.between.fault = None
+    await polled.publish("pine", "1.2.0")
+    assert await statuses_of_polls(2, seconds=30) == [200, 304]
+    assert poller.is_current

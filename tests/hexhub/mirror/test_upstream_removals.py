@@ -10,13 +10,13 @@ import msgspec
 import pytest
 import pytest_asyncio
 
-from hexhub.derived import table_scans
 from hexhub.domain.core.audit import OPERATOR
 from hexhub.domain.lifecycle import removals
 from hexhub.domain.rules import release_rules
 from hexhub.sites.shared import rule_verdicts
 from tests.hexhub.browser import Browser
 from tests.hexhub.mirrors import Pair
+from tests.support.packages import tarball
 
 FACES = ("", "/repo")
 MONTH = timedelta(days=30)
@@ -152,7 +152,7 @@ async def test_kept_tarballs_of_removed_releases_are_marked_until_they_come_back
     # What is read anew after a start, or when another node's tables come as a whole.
     copies.removed.clear()
     copies._surveyed = False
-    with patch.object(table_scans, "rows", side_effect=MemoryError), pytest.raises(MemoryError):
+    with patch.object(copies, "batches", side_effect=MemoryError), pytest.raises(MemoryError):
         await copies.load_removed()
     await copies.load_removed()
     assert copies.removed == {"tarballs/larch-1.0.0.tar"}
@@ -181,3 +181,23 @@ async def test_a_release_that_is_back_at_the_upstream_loses_its_mark(staff: Staf
     back = copies.get("tarballs/pine-1.1.0.tar")
     assert back is not None
     assert back.removed_at is None
+
+
+@pytest.mark.parametrize("previous_entry", ["unreadable", "evicted"])
+async def test_changes_apply_to_tarballs_without_the_previous_entry(
+    staff: Staff, previous_entry: str
+) -> None:
+    pair, mirror = staff.pair, staff.pair.hub.hub.mirror
+    assert (await pair.get("/tarballs/pine-1.0.0.tar")).status == 200
+    await pair.hub.settled(lambda: not mirror.mirrored.under_way)
+    body = tarball("pine", "1.0.0", {"README.md": b"republished"})
+    assert (await pair.author.post("/api/publish?replace=true", data=body)).status == 200
+    await staff.remove("pine", "1.1.0")
+    row = mirror.copies.get("packages/pine")
+    if previous_entry == "evicted":
+        mirror.evict([row])
+    else:
+        mirror.copies.put(msgspec.structs.replace(row, checksum=bytes(32)))
+    assert await staff.later("/packages/pine") == 200
+    assert (await pair.get("/tarballs/pine-1.0.0.tar")).body == body
+    assert mirror.copies.get("tarballs/pine-1.1.0.tar").removed_at is not None

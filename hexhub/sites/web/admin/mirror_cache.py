@@ -8,7 +8,6 @@ from dataclasses import dataclass
 
 from aiohttp.web import StreamResponse
 
-from hexhub.derived import table_scans
 from hexhub.domain.core import audit
 from hexhub.errors import HubError, NotFound
 from hexhub.formats.version import Version
@@ -63,7 +62,9 @@ def package_of(path: str) -> str:
 async def totals_by_package(hub: Hub) -> dict[str, CachedPackage]:
     """Total the cached files by package, scanning in batches to keep the event loop free."""
     found: dict[str, CachedPackage] = {}
-    async for rows in table_scans.rows(hub.store, CachedFile, pause_s=0):
+    if hub.mirror is None:
+        return found
+    async for rows in hub.mirror.copies.batches():
         for row in rows:
             name = package_of(row.path)
             found.setdefault(name, CachedPackage(name)).add(row)

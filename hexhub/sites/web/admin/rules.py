@@ -103,7 +103,7 @@ async def _in_use(call: Call, repository: str) -> str:
     if repository != PUBLIC:
         with call.hub.store.view() as view:
             return pluralize(view.count(Package, repository), "package")
-    cached = await mirror_cache.totals_by_package(call.hub) if call.hub.mirror is not None else {}
+    cached = await mirror_cache.totals_by_package(call.hub)
     return pluralize(len([name for name in cached if name != mirror_cache.REGISTRY]), "package")
 
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from cluster.files import used_bytes
 from hexhub.derived import table_scans
+from hexhub.domain.operations import cached_files
 from hexhub.hub import Hub
 from hexhub.schema import CachedFile, Release
 
@@ -88,7 +89,7 @@ async def _read(hub: Hub) -> Sums:
             sums.docs += release.has_docs
     async for kept in table_scans.rows(hub.store, CachedFile, pause_s=0):
         for row in kept:
-            kind, below, _ = row.path.partition("/")
+            kind, below, _ = cached_files.split_key(row.path)[1].partition("/")
             sums.kept.setdefault(kind if below else "lists", Sum()).add(row.size)
     return sums
 

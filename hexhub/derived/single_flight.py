@@ -23,6 +23,18 @@ class SingleFlight(Generic[T]):
             task.add_done_callback(lambda done: self._finished(key, done))
         return await asyncio.shield(task)
 
+    def forget(self, key: Hashable) -> None:
+        """Make later callers start a new run, because the input of the current one changed."""
+        self._running.pop(key, None)
+
+    def forget_all(self) -> None:
+        """Call `forget` for every key."""
+        self._running.clear()
+
+    def is_current(self, key: Hashable) -> bool:
+        """Whether the calling operation is still the one for `key`, and may cache its result."""
+        return self._running.get(key) is asyncio.current_task()
+
     def _finished(self, key: Hashable, task: asyncio.Task[T]) -> None:
         if self._running.get(key) is task:
             del self._running[key]
