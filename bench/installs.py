@@ -7,7 +7,7 @@ An install requests 100 registry files, then 100 tarballs of 20 KB, on 8 connect
 have default settings; three nodes run behind the generated HAProxy configuration. `--checkout` runs
 the nodes from another checkout, to compare releases.
 
-Needs haproxy and mix, and takes about seven minutes. Exits with 1 if a target is missed.
+Needs haproxy, and takes about seven minutes. Exits with 1 if a target is missed.
 """
 
 from __future__ import annotations
@@ -15,7 +15,6 @@ from __future__ import annotations
 import argparse
 import asyncio
 import shutil
-import statistics
 import sys
 import tempfile
 import time
@@ -30,20 +29,18 @@ from bench.mock_upstream import VERSION, MockUpstream
 from bench.nodes import BenchNode
 from hexhub.formats import signing_key
 from tests.end_to_end import balancers
-from tests.end_to_end.mix import Mix, missing_mix, write_project
 
 Project = Sequence[str]
 
-PROJECTS = [[f"app{project}_dep{number}" for number in range(100)] for project in range(16)]
+PROJECTS = [[f"app{project}_dep{number}" for number in range(100)] for project in range(15)]
 BY_CONNECTIONS = {8: PROJECTS[:7], 32: PROJECTS[7:14]}
-FLAGGED, MIX_PROJECT = PROJECTS[14:]
-WITH_ADVISORY = {*FLAGGED[::10], *MIX_PROJECT[::10]}
+FLAGGED = PROJECTS[14]
+WITH_ADVISORY = FLAGGED[::10]
 PAUSE_S = 130
 """Longer than any registry file is served without a confirmation."""
 SLOW_S, HANGING_S = 1.5, 600.0
 HEX_TIMEOUT_S = 15
 BURST = 50
-MIX_ROUNDS = 5
 IDLE_REQUESTS_MAX = 30
 
 
@@ -195,7 +192,7 @@ def first_installs(hub: Deployment) -> None:
         hub.measure("first install", projects[:1], connections, 1.2)
         hub.measure("first install, four projects", projects[1:5], connections, 1.5)
         hub.run(hub.url, projects[5:])
-    hub.run(hub.url, [FLAGGED, MIX_PROJECT])
+    hub.run(hub.url, [FLAGGED])
 
 
 def pause(hubs: Sequence[Deployment]) -> None:
@@ -227,31 +224,6 @@ def degraded_installs(hub: Deployment) -> None:
     for connections, projects in BY_CONNECTIONS.items():
         hub.measure("upstream takes 1.5 s", projects[5:6], connections, 0.2, SLOW_S)
         hub.measure("upstream hangs", projects[6:7], connections, 0.2, HANGING_S)
-
-
-def real_mix(hub: Deployment, folder: Path, public_key: Path) -> None:
-    """Time `mix deps.get` with a lock file and an empty Hex cache, as in CI."""
-    deps = ", ".join(f'{{:{name}, "~> 1.0"}}' for name in MIX_PROJECT)
-    project = write_project(folder, "bench", "1.0.0", f"[{deps}]")
-
-    def deps_get(url: str) -> float:
-        for each in (project / "deps", folder / "home"):
-            shutil.rmtree(each, ignore_errors=True)
-        mix = Mix(folder / "home")
-        mix.run(project, "hex.repo", "set", "hexpm", "--url", url, "--public-key", str(public_key))
-        began = time.monotonic()
-        mix.run(project, "deps.get")
-        return time.monotonic() - began
-
-    deps_get(hub.upstream.url)  # writes the lock file
-    rounds = [(deps_get(hub.url), deps_get(hub.upstream.url)) for _ in range(MIX_ROUNDS)]
-    ours, direct = (statistics.median(each) for each in zip(*rounds, strict=True))
-    hub.figures.append(
-        (
-            "`mix deps.get`, 100 locked dependencies",
-            f"{ours:.2f} s (first after the pause: {rounds[0][0]:.2f} s); {direct:.2f} s without a mirror",
-        )
-    )
 
 
 def outage(hubs: Sequence[Deployment]) -> None:
@@ -295,12 +267,12 @@ def main() -> None:
     parser.add_argument("--delay-ms", type=int, default=50)
     parser.add_argument("--checkout", type=Path)
     options = parser.parse_args()
-    if reason := missing_mix():
-        sys.exit(reason)
     if shutil.which("haproxy") is None and options.nodes != [1]:
         sys.exit("haproxy is not installed; install it, or use --nodes 1")
     key = signing_key.generate()
-    files = mock_upstream.build([name for each in PROJECTS for name in each], WITH_ADVISORY, key)
+    files = mock_upstream.build(
+        [name for each in PROJECTS for name in each], WITH_ADVISORY, key, {}
+    )
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hexhub-bench-")))
         public_key = folder / "upstream.pem"
@@ -321,7 +293,6 @@ def main() -> None:
             cached_installs(hub)
             degraded_installs(hub)
             memory(hub)
-        real_mix(hubs[0], folder / "mix", public_key)
         outage(hubs)
         for hub in hubs:
             burst(hub)

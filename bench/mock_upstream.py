@@ -22,6 +22,7 @@ from tests.support import packages
 LISTED = 25_000
 VERSION = "1.0.0"
 """The newest version of each package, and the only one with a tarball."""
+REQUIREMENT = "~> 1.0"
 OLDER = tuple(f"0.{minor}.0" for minor in range(9))
 PUBLISHED = datetime(2024, 1, 1, tzinfo=UTC)
 TARBALL_SIZE = 20_000
@@ -36,15 +37,27 @@ class MockUpstream:
     requests: Synchronized[int]
 
 
+def mix_deps(names: Sequence[str]) -> str:
+    """Return the `deps` of a `mix.exs` that requires these packages."""
+    return "[" + ", ".join(f'{{:{name}, "{REQUIREMENT}"}}' for name in names) + "]"
+
+
 def build(
-    names: Sequence[str], with_advisory: Collection[str], key: RSAPrivateKey
+    names: Sequence[str],
+    with_advisory: Collection[str],
+    key: RSAPrivateKey,
+    dependencies: Mapping[str, Sequence[str]],
 ) -> dict[str, bytes]:
     """Return the upstream's files by path. The lists also name packages that have no files."""
     rng, files = random.Random(1), {}
     advisory = wire.Advisory("GHSA-0000", "A flaw", "https://example.org", "https://example.org")
     for name in names:
-        content = packages.mix_project(name, VERSION) | {"priv/data": rng.randbytes(TARBALL_SIZE)}
-        body = files[f"/tarballs/{name}-{VERSION}.tar"] = packages.tarball(name, VERSION, content)
+        required = dependencies.get(name, ())
+        content = packages.mix_project(name, VERSION, mix_deps(required))
+        content["priv/data"] = rng.randbytes(TARBALL_SIZE)
+        requirements = dict.fromkeys(required, packages.Requirement(REQUIREMENT))
+        body = packages.tarball(name, VERSION, content, requirements=requirements)
+        files[f"/tarballs/{name}-{VERSION}.tar"] = body
         flagged = name in with_advisory
         releases = [
             wire.RegistryRelease(
@@ -57,7 +70,8 @@ def build(
             for version in OLDER
         ]
         inner, outer = tarball.read_metadata(body).inner_checksum, hashlib.sha256(body).digest()
-        releases.append(wire.RegistryRelease(VERSION, inner, outer, published_at=PUBLISHED))
+        needs = tuple(wire.Dependency(each, REQUIREMENT) for each in required)
+        releases.append(wire.RegistryRelease(VERSION, inner, outer, needs, published_at=PUBLISHED))
         package = wire.RegistryPackage(name, "hexpm", tuple(releases), (advisory,) * flagged)
         files[f"/packages/{name}"] = wire.seal(wire.encode_package(package), key)
     entries = [
