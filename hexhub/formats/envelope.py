@@ -85,10 +85,7 @@ def _varint(number: int) -> bytes:
 
 def unseal(body: bytes, public_key: RSAPublicKey, *, size_max: int) -> bytes:
     """Decompress up to `size_max` bytes and return the verified payload. Raises Malformed."""
-    try:
-        signed = pb.Signed.FromString(_inflate(body, size_max))
-    except DecodeError:
-        raise Malformed("registry resource: not a signed message") from None
+    signed = _decode(body, size_max)
     if not signed.HasField("payload") or not signed.HasField("signature"):
         raise Malformed("registry resource: not signed")
     try:
@@ -96,6 +93,18 @@ def unseal(body: bytes, public_key: RSAPublicKey, *, size_max: int) -> bytes:
     except InvalidSignature:
         raise Malformed("registry resource: bad signature") from None
     return signed.payload
+
+
+def read_unverified(body: bytes, *, size_max: int) -> bytes:
+    """Return the payload without checking its signature. Raises Malformed."""
+    return _decode(body, size_max).payload
+
+
+def _decode(body: bytes, size_max: int) -> pb.Signed:
+    try:
+        return pb.Signed.FromString(_inflate(body, size_max))
+    except DecodeError:
+        raise Malformed("registry resource: not a signed message") from None
 
 
 def _inflate(body: bytes, size_max: int) -> bytes:

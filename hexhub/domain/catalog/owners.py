@@ -83,7 +83,14 @@ def put(
 
 
 def remove(
-    tx: Transaction, origin: Origin, repository: str, name: str, who: str, now: datetime
+    tx: Transaction,
+    origin: Origin,
+    repository: str,
+    name: str,
+    who: str,
+    now: datetime,
+    *,
+    tell: bool = True,
 ) -> None:
     """Remove an owner. A public package keeps a full owner."""
     package = _writable(tx, origin, repository, name)
@@ -98,8 +105,9 @@ def remove(
         raise Invalid({"username": "cannot remove the last full owner of package"})
     tx.delete(owner)
     _audit(tx, origin, "owner.remove", package, owner, now)
-    recipients = [*(other.username for other in others), username]
-    _notify(tx, recipients, "owner_removed", owner, now)
+    if tell:
+        recipients = [*(other.username for other in others), username]
+        _notify(tx, recipients, "owner_removed", owner, now)
 
 
 def _notify(

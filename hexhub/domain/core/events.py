@@ -27,6 +27,7 @@ CHANGES: Mapping[str, str] = {
     "release.revert": "reverted {package} {version}",
     "release.retire": "retired {package} {version}",
     "release.unretire": "unretired {package} {version}",
+    "release.repair": "corrected the dependency repositories of {package} {version}",
     "release.stage": "submitted {package} {version} for approval",
     "release.approve": "approved {package} {version}",
     "release.reject": "rejected {package} {version}",

@@ -21,6 +21,8 @@ from hexhub.schema import PUBLIC, PackageMeta, Requirement
 NUMBER_MAX = 99_999_999_999_999
 PRE_LENGTH_MAX = 64
 _APP_NAME = re.compile(r"[A-Za-z][A-Za-z0-9_-]*")
+BUILD_LENGTH_MAX = 128
+_REPOSITORY_NAME = re.compile(r"[A-Za-z0-9_.:-]{1,128}")
 REQUIREMENTS_MAX = 1000
 TEXT_LENGTH_MAX = 65_536
 LINK_LENGTH_MAX = 4_096
@@ -45,24 +47,29 @@ class Candidate:
     """Required packages whose repository the tarball omits; see `requirements.resolve`."""
 
 
-def check(tarball: Tarball, repository: str, *, new: bool) -> Candidate:
+def check(
+    tarball: Tarball, repository: str, *, new: bool, warnings: list[str] | None = None
+) -> Candidate:
     """Validate a tarball's metadata and return it as a `Candidate`. Raises Invalid.
 
     Reads no tables.
     `new`: its package does not exist yet, so its name must not be reserved.
+    `warnings`: for an import, receives the violations of rules that apply only to new releases.
     """
     metadata = tarball.metadata
     name_problem = validation.new_package_name(metadata.get("name"), repository)
     validation.check(
         {
             "name": name_problem if new or name_problem != validation.RESERVED else None,
-            "meta": _package_meta_problems(metadata, repository),
+            "meta": _package_meta_problems(metadata, repository, warnings),
         }
     )
-    requirements, requirement_problems = _requirements(metadata.get("requirements"), repository)
+    requirements, requirement_problems = _requirements(
+        metadata.get("requirements"), repository, warnings
+    )
     validation.check(
         {
-            "version": _version_problem(metadata.get("version")),
+            "version": _version_problem(metadata.get("version"), warnings),
             "meta": _release_meta_problems(metadata),
             "requirements": requirement_problems,
         }
@@ -82,6 +89,14 @@ def check(tarball: Tarball, repository: str, *, new: bool) -> Candidate:
     )
 
 
+def _waive(field: str, problem: str | None, warnings: list[str] | None) -> str | None:
+    """Return the problem of a new release. For an import, record it as a warning instead."""
+    if problem is None or warnings is None:
+        return problem
+    warnings.append(f"{field}: {problem}")
+    return None
+
+
 def _unqualified(requirements: object) -> frozenset[str]:
     if not isinstance(requirements, dict):
         return frozenset()
@@ -90,13 +105,17 @@ def _unqualified(requirements: object) -> frozenset[str]:
     )
 
 
-def _package_meta_problems(metadata: dict[str, object], repository: str) -> Errors | None:
+def _package_meta_problems(
+    metadata: dict[str, object], repository: str, warnings: list[str] | None
+) -> Errors | None:
     public = repository == PUBLIC
     description, licenses = metadata.get("description"), metadata.get("licenses")
     problems = {
-        "description": _text_problem(description, required=public),
-        "licenses": _licenses_problem(licenses, public),
-        "links": _links_problem(metadata.get("links")),
+        "description": _text_problem(description, required=False)
+        or _waive("description", _text_problem(description, required=public), warnings),
+        "licenses": _licenses_problem(licenses, public=False)
+        or _waive("licenses", _licenses_problem(licenses, public), warnings),
+        "links": _waive("links", _links_problem(metadata.get("links")), warnings),
         "maintainers": _maintainers_problem(metadata.get("maintainers")),
         "extra": None
         if isinstance(metadata.get("extra", {}), dict)
@@ -149,15 +168,17 @@ def _maintainers_problem(value: object) -> str | None:
     return None if value is None else validation.strings(value)
 
 
-def _version_problem(value: object) -> str | None:
+def _version_problem(value: object, warnings: list[str] | None) -> str | None:
     if problem := validation.text(value):
         return problem
     try:
         version = Version.parse(str(value))
     except Malformed:
         return "is invalid SemVer"
-    if version.build:
-        return "build number not allowed"
+    if version.build and (problem := _waive("version", "build number not allowed", warnings)):
+        return problem
+    if len(version.build or "") > BUILD_LENGTH_MAX:
+        return f"build number must be at most {BUILD_LENGTH_MAX} characters"
     numbers = [version.major, version.minor, version.patch]
     numbers += [part for part in version.pre if isinstance(part, int)]
     if max(numbers) > NUMBER_MAX:
@@ -201,7 +222,7 @@ def _is_requirement(text: str) -> bool:
 
 
 def _requirements(
-    value: object, repository: str
+    value: object, repository: str, warnings: list[str] | None
 ) -> tuple[tuple[Requirement, ...], dict[str, str] | None]:
     if value in (None, [], {}):
         return (), None
@@ -210,7 +231,7 @@ def _requirements(
     found: list[Requirement] = []
     problems: dict[str, str] = {}
     for name, fields in value.items():
-        outcome = _requirement(name, fields, repository)
+        outcome = _requirement(name, fields, repository, warnings)
         if isinstance(outcome, Requirement):
             found.append(outcome)
         else:
@@ -219,7 +240,9 @@ def _requirements(
     return tuple(found), problems or None
 
 
-def _requirement(name: object, fields: object, repository: str) -> Requirement | str:
+def _requirement(
+    name: object, fields: object, repository: str, warnings: list[str] | None
+) -> Requirement | str:
     """Parse one requirement, or return an error message."""
     if not isinstance(fields, dict):
         return "expected type map"
@@ -241,7 +264,9 @@ def _requirement(name: object, fields: object, repository: str) -> Requirement |
         allowed = f'public repository "{PUBLIC}"'
         if repository != PUBLIC:
             allowed += f' or current repository "{repository}"'
-        return f'dependencies can only belong to {allowed}, got: "{source[:200]}"'
+        problem = f'dependencies can only belong to {allowed}, got: "{source[:200]}"'
+        if not is_repository_name(source) or _waive(f"requirement {name}", problem, warnings):
+            return problem
     return Requirement(
         repository=source,
         package=name,
@@ -249,6 +274,11 @@ def _requirement(name: object, fields: object, repository: str) -> Requirement |
         requirement=str(fields["requirement"]),
         optional=bool(optional),
     )
+
+
+def is_repository_name(text: str) -> bool:
+    """Whether a client could have a repository with this name."""
+    return _REPOSITORY_NAME.fullmatch(text) is not None
 
 
 def _requirement_problem(value: object) -> str | None:
@@ -266,7 +296,12 @@ def _meta(metadata: dict[str, object]) -> PackageMeta:
     return PackageMeta(
         description=_optional(metadata.get("description")),
         licenses=tuple(_list(metadata.get("licenses"))),
-        links=dict(links) if isinstance(links, dict) else {},
+        # Only an imported tarball can have other links, and no page or client may offer them.
+        links={
+            name: url
+            for name, url in (links.items() if isinstance(links, dict) else ())
+            if isinstance(name, str) and isinstance(url, str) and _is_web_address(url)
+        },
         maintainers=tuple(_list(metadata.get("maintainers"))),
         extra={str(key): _plain(item) for key, item in extra.items()}
         if isinstance(extra, dict)

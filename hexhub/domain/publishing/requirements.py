@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 import msgspec
 
 from cluster import View
 from hexhub.domain.publishing.candidates import Candidate
-from hexhub.schema import PUBLIC, Package, StagedRelease
+from hexhub.schema import PUBLIC, Package, Requirement, StagedRelease
 
 
 def resolve(view: View, repository: str, candidate: Candidate) -> Candidate:
@@ -31,9 +31,24 @@ def assign(repository: str, candidate: Candidate, names: Collection[str]) -> Can
     private = candidate.unqualified_requirements.intersection(names)
     if repository == PUBLIC or not private:
         return candidate
-    requirements = [
-        msgspec.structs.replace(each, repository=repository) if each.package in private else each
-        for each in candidate.requirements
-    ]
-    requirements.sort(key=lambda each: (each.repository, each.package))
-    return dataclasses.replace(candidate, requirements=tuple(requirements))
+    return pin(candidate, dict.fromkeys(private, repository))
+
+
+def pin(candidate: Candidate, repositories: Mapping[str, str]) -> Candidate:
+    """Set the repository of each named requirement, whatever the tarball states."""
+    return dataclasses.replace(
+        candidate,
+        requirements=with_repositories(candidate.requirements, repositories),
+        unqualified_requirements=candidate.unqualified_requirements.difference(repositories),
+    )
+
+
+def with_repositories(
+    requirements: tuple[Requirement, ...], repositories: Mapping[str, str]
+) -> tuple[Requirement, ...]:
+    """Return the requirements in stored order, with the repositories given by package name."""
+    changed = (
+        msgspec.structs.replace(each, repository=repositories.get(each.package, each.repository))
+        for each in requirements
+    )
+    return tuple(sorted(changed, key=lambda each: (each.repository, each.package)))

@@ -1,0 +1,93 @@
+"""Operator routes that let an import compare a package with its source, and repair it."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import asdict
+
+from aiohttp.web import StreamResponse
+
+from cluster import Store
+from hexhub.domain.publishing import import_history, imports
+from hexhub.http.call import Call
+from hexhub.http.routes import Routes
+from hexhub.schema import Owner, Package, Release
+from hexhub.sites.operator.importing import import_origin, parse_dependencies, target_repository
+from hexhub.sites.operator.pipeline import READ, WRITE, json_response, operator_pipeline
+from hexhub.sites.operator.specs import Spec
+
+routes = Routes(operator_pipeline)
+
+
+@routes.get("/import/package", allow=READ)
+@Spec(query={"repository": str | None, "package": str})
+async def show_package(call: Call) -> StreamResponse:
+    """Return the releases and owners of `package`, and the `changes` that no import made."""
+    store, name = call.hub.store, call.query.get("package", "")
+    return json_response(await asyncio.to_thread(_read, store, target_repository(call), name))
+
+
+def _read(store: Store, repository: str, name: str) -> dict[str, object]:
+    with store.view() as view:
+        # Without a package, the remaining releases are being moved or removed.
+        exists = view.get(Package, repository, name) is not None
+        releases = view.scan(Release, repository, name) if exists else ()
+        changes = asdict(import_history.read(view, repository, name))
+        return {
+            "releases": {each.version: _release(each) for each in releases},
+            "owners": {each.username: each.level for each in view.scan(Owner, repository, name)},
+            "changes": {
+                key: sorted(value) if isinstance(value, set) else value
+                for key, value in changes.items()
+            },
+        }
+
+
+def _release(release: Release) -> dict[str, object]:
+    retirement = release.retirement
+    return {
+        "outer": release.outer_checksum.hex(),
+        "inner": release.inner_checksum.hex(),
+        "dependencies": {each.package: each.repository for each in release.requirements},
+        "retired": retirement is not None,
+        "reason": retirement.reason if retirement else None,
+        "message": retirement.message if retirement else None,
+        "docs": release.docs_checksum.hex() if release.docs_checksum else None,
+    }
+
+
+@routes.post("/import/dependencies", allow=WRITE)
+@Spec(
+    body={"package": str, "version": str, "outer": str, "dependencies": str},
+    query={"repository": str | None},
+)
+async def repair_dependencies(call: Call) -> StreamResponse:
+    """Correct the dependency repositories of the release with the checksum `outer`.
+
+    `dependencies` lists `REPOSITORY/PACKAGE`, separated by spaces.
+    """
+    body = call.body
+    changed = await call.hub.store.transact(
+        imports.repair_requirements,
+        import_origin(call),
+        target_repository(call),
+        *(str(body.get(field)) for field in ("package", "version", "outer")),
+        parse_dependencies(str(body.get("dependencies"))),
+        call.now,
+    )
+    return json_response({"state": "repaired" if changed else "there"})
+
+
+@routes.post("/import/owner/remove", allow=WRITE)
+@Spec(body={"package": str, "username": str}, query={"repository": str | None})
+async def remove_stand_in(call: Call) -> StreamResponse:
+    """Remove an owner that an import assigned only because the real owners were unavailable."""
+    removed = await call.hub.store.transact(
+        imports.remove_stand_in,
+        import_origin(call),
+        target_repository(call),
+        str(call.body.get("package")),
+        str(call.body.get("username")),
+        call.now,
+    )
+    return json_response({"state": "removed" if removed else "there"})
