@@ -13,13 +13,10 @@ import contextlib
 import ipaddress
 import socket
 import ssl
-import urllib.request
 from collections.abc import AsyncIterator, Callable, Mapping
 from datetime import datetime
-from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
 
 from aiohttp import ClientResponse, ClientSession, ClientTimeout, DummyCookieJar, TCPConnector
 from aiohttp.abc import AbstractResolver, ResolveResult
@@ -28,6 +25,8 @@ from cachetools import LRUCache
 from yarl import URL
 
 from hexhub import trust_store
+from hexhub.formats import retry_after
+from hexhub.proxies import proxy_for
 
 CONNECT_S = 3.0
 REDIRECTS = frozenset({301, 302, 303, 307, 308})
@@ -95,15 +94,6 @@ def is_public(address: str) -> bool:
 def is_ip_literal(host: str) -> bool:
     """Whether a host is an IP address in any notation, such as `127.1`."""
     return ":" in host or host.rpartition(".")[2][:1] in tuple("0123456789")
-
-
-def proxy_for(url: str) -> str | None:
-    """Return the proxy for a URL according to HTTPS_PROXY, HTTP_PROXY and NO_PROXY."""
-    parts = urlsplit(url)
-    proxies = urllib.request.getproxies_environment()
-    if urllib.request.proxy_bypass(parts.netloc.rpartition("@")[2]):
-        return None
-    return proxies.get(parts.scheme) or proxies.get("all")
 
 
 class Client:
@@ -242,13 +232,7 @@ class Client:
 
 def retry_after_s(response: ClientResponse, now: datetime) -> float | None:
     """Parse the Retry-After header, given in seconds or as a date; None if it is invalid."""
-    text = response.headers.get("Retry-After", "").strip()
-    if text.isascii() and text.isdigit():
-        return float(text[:9])
-    try:
-        return max(0.0, (parsedate_to_datetime(text) - now).total_seconds())
-    except (ValueError, TypeError, OverflowError):
-        return None
+    return retry_after.parse(response.headers.get("Retry-After", ""), now)
 
 
 async def read(response: ClientResponse, size_max: int) -> bytes:

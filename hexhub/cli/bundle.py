@@ -6,11 +6,13 @@ import hashlib
 import json
 import tarfile
 import tempfile
+import zlib
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import chain, groupby
+from lzma import LZMAError
 from pathlib import Path
 from typing import Any
 
@@ -176,8 +178,9 @@ def mirror_import(options: Options, file: str, as_json: bool) -> None:
     recently is retained, and upstream removals are applied.
     """
     try:
-        with tarfile.open(file, "r:") as bundle:
-            entries = {entry.name: entry for entry in bundle}
+        with tarfile.open(file) as bundle:
+            # A transfer may have compressed the export, or repacked it with `tar -C DIR .`.
+            entries = {entry.name.removeprefix("./"): entry for entry in bundle}
             manifest = _read_manifest(
                 _open_member(bundle, entries.get(MANIFEST), MANIFEST_SIZE_MAX)
             )
@@ -190,7 +193,7 @@ def mirror_import(options: Options, file: str, as_json: bool) -> None:
                 results.append(_import_file(options, row, data, subject in superseded))
                 if results[-1]["status"] in ("superseded", "removed"):
                     superseded |= _subjects_listed_in(row["path"])
-    except (tarfile.TarError, OSError, EOFError) as error:
+    except (tarfile.TarError, OSError, EOFError, zlib.error, LZMAError) as error:
         raise Failed(f"{file}: not a mirror export: {error}", 2) from None
     results += [_import_removal(options, *each) for each in manifest.removals]
     if manifest.stale:

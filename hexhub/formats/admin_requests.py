@@ -95,6 +95,8 @@ ROUTES = {
     "POST /import/release": Behavior(idempotent=True),
     "POST /import/docs": Behavior(idempotent=True),
     "POST /import/owner": Behavior(idempotent=True),
+    "POST /import/owner/remove": Behavior(idempotent=True),
+    "POST /import/dependencies": Behavior(idempotent=True),
     "POST /import/retirement": Behavior(idempotent=True),
     # A node replicates new cache entries in batches, so the next request may miss them elsewhere.
     "GET /mirror/kept": Behavior(Scope.NODE_STATE),

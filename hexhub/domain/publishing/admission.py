@@ -111,11 +111,11 @@ def bypassed_by_import(view: View, repository: str, name: str, settings: Setting
 
 def is_mutable(package: Package, release: Release, now: datetime) -> bool:
     """Whether a release may be replaced or reverted. Only public releases have a time limit."""
-    return (
-        package.repository != PUBLIC
-        or now - release.created_at <= RELEASE_WINDOW
-        or now - package.created_at <= PACKAGE_WINDOW
-    )
+    if package.repository != PUBLIC:
+        return True
+    if release.provenance is None and release.publisher is not None:
+        return False  # An imported release is in lock files already, however new it is here.
+    return now - release.created_at <= RELEASE_WINDOW or now - package.created_at <= PACKAGE_WINDOW
 
 
 def _check_trusted_publisher(view: View, submission: Submission, package: Package | None) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 
@@ -35,11 +36,24 @@ from hexhub.sites.operator.specs import Spec
 routes = Routes(operator_pipeline)
 
 
-def _importer(call: Call) -> Origin:
-    return operator_origin(call) if is_remote(call) else imports.IMPORTER
+def import_origin(call: Call) -> Origin:
+    """Return an origin that a later import recognizes in the audit log."""
+    if not is_remote(call):
+        return imports.IMPORTER
+    origin = operator_origin(call)
+    return replace(origin, user_agent=f"{imports.IMPORTER.user_agent} {origin.user_agent}")
 
 
-def _repository(call: Call) -> str:
+def parse_dependencies(text: str) -> dict[str, str]:
+    """Parse `REPOSITORY/PACKAGE` words into repositories by package. Raises BadRequest."""
+    pairs = [word.partition("/") for word in text.split()]
+    if not all(name and candidates.is_repository_name(source) for source, _, name in pairs):
+        raise BadRequest("dependencies must be REPOSITORY/PACKAGE, separated by spaces")
+    return {name: source for source, _, name in pairs}
+
+
+def target_repository(call: Call) -> str:
+    """Return the repository to import into. Raises NotFound."""
     name = call.query.get("repository", PUBLIC)
     with call.hub.store.view() as view:
         if name != PUBLIC and view.get(Organization, name) is None:
@@ -75,6 +89,7 @@ def _publisher(call: Call, repository: str, package: str) -> Actor:
         "inner": str | None,
         "published_at": str | None,
         "private_dependencies": str | None,
+        "dependencies": str | None,
         "dry_run": bool,
     },
     upload=True,
@@ -83,8 +98,9 @@ async def import_release(call: Call) -> StreamResponse:
     """Import a tarball. The returned `state` is "there" if the release already exists.
 
     The optional `outer`, `inner`, `package` and `version` are the source registry's values.
+    `dependencies` lists `REPOSITORY/PACKAGE`, separated by spaces, and overrides the tarball.
     """
-    hub, repository = call.hub, _repository(call)
+    hub, repository = call.hub, target_repository(call)
     async with bodies.spool_upload(call) as spooled:
         require_unrevoked(call)
         if call.query.get("outer") not in (None, spooled.checksum.hex()):
@@ -98,11 +114,14 @@ async def import_release(call: Call) -> StreamResponse:
         _compare(call, read)
         with hub.store.view() as view:
             new = view.get(Package, repository, name) is None
-        candidate = candidates.check(read, repository, new=new)
+        warnings: list[str] = []
+        candidate = candidates.check(read, repository, new=new, warnings=warnings)
         # These may be imported after this release.
         private = call.query.get("private_dependencies", "").split()
         candidate = requirements.assign(repository, candidate, private)
-        value = {"package": candidate.name, "version": candidate.version}
+        pinned = parse_dependencies(call.query.get("dependencies", ""))
+        candidate = requirements.pin(candidate, pinned)
+        value: dict[str, object] = {"package": candidate.name, "version": candidate.version}
         with hub.store.view() as view:
             candidate = requirements.resolve(view, repository, candidate)
             found = packages.get_release(view, repository, candidate.name, candidate.version)
@@ -111,10 +130,13 @@ async def import_release(call: Call) -> StreamResponse:
                 raise Invalid({"version": "already exists with different content"})
             return json_response(value | {"state": "there"})
         clash = await _clash(call, repository, candidate.name) if new else "none"
-        value["clash"] = clash
+        value |= {"clash": clash, "warnings": warnings}
+        published_at = _published_at(call)
         if parameters.dry_run(call):
+            named = "user" in call.query
+            publisher = _publisher(call, repository, candidate.name) if named else NOBODY
             with hub.store.view() as view:
-                imports.check_release(view, NOBODY, repository, candidate, clash, call.now)
+                imports.check_release(view, publisher, repository, candidate, clash, call.now)
             return json_response(value | {"state": "would be imported"})
         await hub.store.transact_after(
             partial(hub.storage.put, spooled),
@@ -123,10 +145,10 @@ async def import_release(call: Call) -> StreamResponse:
             repository,
             candidate,
             clash,
-            _published_at(call),
+            published_at,
             hub.admission_settings,
             call.now,
-            _importer(call),
+            import_origin(call),
         )
     return json_response(value | {"state": "imported"})
 
@@ -184,7 +206,7 @@ def _compare(call: Call, read: tarball.Tarball) -> None:
 @Spec(query={"repository": str | None, "package": str}, paginated=True)
 async def list_releases(call: Call) -> StreamResponse:
     """List the existing releases of `package`, so that an import can skip them."""
-    key = _repository(call), call.query.get("package", "")
+    key = target_repository(call), call.query.get("package", "")
     with call.hub.store.view() as view:
         found = list(view.scan(Release, *key)) if view.get(Package, *key) else []
     return list_response(
@@ -207,7 +229,7 @@ async def list_releases(call: Call) -> StreamResponse:
 )
 async def import_docs(call: Call) -> StreamResponse:
     """Import the docs archive of `package` and `version`."""
-    hub, repository = call.hub, _repository(call)
+    hub, repository = call.hub, target_repository(call)
     package, version = call.query.get("package", ""), call.query.get("version", "")
     async with bodies.spool_upload(call) as spooled:
         require_unrevoked(call)
@@ -221,29 +243,36 @@ async def import_docs(call: Call) -> StreamResponse:
         if found is not None and found.docs_checksum == spooled.checksum:
             return json_response({"state": "there"})
         if parameters.dry_run(call):
+            if found is not None:
+                with hub.store.view() as view:
+                    imports.check_docs(view, found, call.now)
             return json_response({"state": "would be imported"})
         await hub.store.transact_after(
             partial(hub.storage.put, spooled),
             imports.import_docs,
-            *(repository, package, version, spooled.checksum, call.now, _importer(call)),
+            *(repository, package, version, spooled.checksum, call.now, import_origin(call)),
         )
     return json_response({"state": "imported"})
 
 
 @routes.post("/import/owner", allow=WRITE)
-@Spec(body={"package": str, "username": str, "level": str | None}, query={"repository": str | None})
+@Spec(
+    body={"package": str, "username": str, "level": str | None, "replace": bool},
+    query={"repository": str | None},
+)
 async def import_owner(call: Call) -> StreamResponse:
-    """Make `username` an owner of `package`, unless they are one."""
-    body, repository = call.body, _repository(call)
+    """Make `username` an owner of `package`, unless they are one. `replace` sets their level."""
+    body, repository = call.body, target_repository(call)
     package, username = body.get("package"), body.get("username")
     if not isinstance(package, str) or not isinstance(username, str):
         raise BadRequest("package and username must be strings")
     with call.hub.store.view() as view:
-        if view.get(Owner, repository, package, username) is not None:
-            return json_response({"state": "there"})
+        found = view.get(Owner, repository, package, username)
+    if found and (found.level == body.get("level") or not parameters.flag(call, "replace")):
+        return json_response({"state": "there"})
     await call.hub.store.transact(
         owners.put,
-        _importer(call),
+        import_origin(call),
         repository,
         package,
         username,
@@ -262,11 +291,11 @@ async def import_owner(call: Call) -> StreamResponse:
 )
 async def import_retirement(call: Call) -> StreamResponse:
     """Retire `package` `version` for `reason`, with `message`."""
-    body, repository = call.body, _repository(call)
+    body, repository = call.body, target_repository(call)
     package = str(body.get("package"))
     await call.hub.store.transact(
         releases.retire,
-        _importer(call),
+        import_origin(call),
         repository,
         package,
         str(body.get("version")),

@@ -130,7 +130,13 @@ routes:
   GET /clients: [*client]
   POST /clients: {<<: *client, client_secret: str|null}
   POST /clients/{client}/remove: {sessions: int}
-  POST /import/release: {package: str, version: str, clash~: str, state: str}
+  POST /import/release: {package: str, version: str, clash~: str, warnings~: [str], state: str}
+  GET /import/package: {owners: {"*": str}, releases: {"*": {outer: str, inner: str,
+    dependencies: {"*": str}, retired: bool, reason: str|null, message: str|null, docs: str|null}},
+    changes: {moved_to: str|null, reverted: [str], published: [str], retirements: [str],
+    docs: [str], owners: [str], transferred: bool, stand_in: str|null}}
+  POST /import/dependencies: {state: str}
+  POST /import/owner/remove: {state: str}
   GET /import/releases: [{version: str, outer: str, retired: bool, docs: bool}]
   POST /import/docs: {state: str}
   POST /import/owner: {state: str}
