@@ -74,6 +74,8 @@ def verify(file: BinaryIO, as_json: bool) -> None:
         )
     except (Malformed, ValueError, AttributeError) as error:
         raise Failed(f"the hash chain is broken: {error}", 5) from None
+    if not count:
+        raise Failed("the export has no records, so nothing was verified: export it again", 5)
     show({"records": count, "holds": True}, as_json, f"{count} records, the hash chain is intact")
 
 

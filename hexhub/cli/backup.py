@@ -103,6 +103,8 @@ def create(
     """
     if (passphrase_file is None) == (not without_secrets):
         raise Failed("specify either --passphrase-file or --without-secrets", 2)
+    if str(file) == "-":
+        raise Failed("a backup is verified as a file and cannot go to standard output: name one", 2)
     if file.exists() and not force:
         raise Failed(f"{file} already exists; use --force to replace it", 5)
     body = {"passphrase": _passphrase(passphrase_file), "tables_only": tables_only}

@@ -11,12 +11,12 @@ import click
 import msgspec
 from aiohttp import ClientError
 
-from hexhub import __version__
+from hexhub.cli.http_client import create_client
 from hexhub.cli.node import Failed, Options, as_json
 from hexhub.cli.remote.package_access import PackageAccess, select_access
 from hexhub.domain.projects.lock_findings import LEVELS
 from hexhub.formats.control_characters import for_terminal, json_for_terminal
-from hexhub.outbound import Client, NotAllowed, TooLarge, read
+from hexhub.outbound import NotAllowed, TooLarge, read
 
 RESPONSE_SIZE_MAX = 32 * 1024 * 1024
 REQUEST_TIMEOUT_S = 60.0
@@ -130,9 +130,7 @@ def _message(body: bytes) -> str:
 async def _request(
     access: PackageAccess, data: bytes, query: dict[str, str]
 ) -> tuple[int, str | None, bytes]:
-    client = Client(
-        user_agent=f"HexHub/{__version__} (check)", time_s=REQUEST_TIMEOUT_S, ca_file=access.ca_file
-    )
+    client = create_client("check", time_s=REQUEST_TIMEOUT_S, ca_file=access.ca_file)
     secret = access.key
     headers = {"Content-Type": "application/octet-stream"}
     headers |= {"Authorization": secret} if secret else {}

@@ -115,8 +115,15 @@ def check_root_secret(config: Config) -> Iterator[Finding]:
 
 def check_key_files(config: Config) -> Iterator[Finding]:
     """Check that the configured key files are valid and that the signing key is private."""
+    from hexhub import trust_store
     from hexhub.formats import signing_key
 
+    if (authorities := config.upstream_ca_file) is not None:
+        try:
+            trust_store.client_context(authorities)
+        except OSError as error:
+            fix = f"put CA certificates (PEM) into {authorities}"
+            yield Finding("keys", "bad", f"HEXHUB_UPSTREAM_CA_FILE: {error}", fix)
     for name, path, load in (
         ("SIGNING_KEY_FILE", config.signing_key_file, signing_key.load_private_key),
         ("UPSTREAM_PUBLIC_KEY_FILE", config.upstream_public_key_file, signing_key.load_public_key),

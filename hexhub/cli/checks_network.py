@@ -5,18 +5,15 @@ from __future__ import annotations
 import asyncio
 import json
 import socket
-import ssl
-import urllib.error
-import urllib.request
 from collections.abc import Iterator
 from datetime import datetime
 from email.utils import parsedate_to_datetime
 from urllib.parse import urlsplit
 
-from hexhub import trust_store
 from hexhub.cli import health
 from hexhub.cli.checks_local import Finding, now
 from hexhub.cli.cluster_state import read_state
+from hexhub.cli.http_client import create_client
 from hexhub.cli.node import Failed, Options
 from hexhub.config import Config
 from hexhub.errors import HubError
@@ -216,13 +213,15 @@ def check_upstream(config: Config) -> Iterator[Finding]:
         from hexhub.mirror.upstream import KEY_COMMAND, KEY_UNKNOWN
 
         yield Finding("upstream", "bad", f"{config.upstream_url}: {KEY_UNKNOWN}", KEY_COMMAND)
+    from aiohttp import ClientError, ClientSSLError  # deferred for startup time
+
     host = urlsplit(config.upstream_repo_url).hostname
     before = now()
     try:
-        date = _fetch_upstream_time(config)
-    except (OSError, ValueError) as error:
-        reason = getattr(error, "reason", None) or error
-        if isinstance(reason, ssl.SSLError):
+        date = asyncio.run(_fetch_upstream_time(config))
+    except (ClientError, Failed, OSError, ValueError) as error:
+        reason = str(error) or type(error).__name__
+        if isinstance(error, ClientSSLError | Failed):
             fix = "set HEXHUB_UPSTREAM_CA_FILE to its CA certificates"
         else:
             fix = "allow it in the firewall, set HTTPS_PROXY, or set OFFLINE=true"
@@ -235,15 +234,13 @@ def check_upstream(config: Config) -> Iterator[Finding]:
         yield _clock(f"of {host}", (date - between).total_seconds() + 0.5)
 
 
-def _fetch_upstream_time(config: Config) -> datetime | None:
-    """Return the time in the upstream's Date header, if it sends one."""
-    request = urllib.request.Request(config.upstream_repo_url + "/", method="HEAD")
-    context = trust_store.client_context(config.upstream_ca_file)
+async def _fetch_upstream_time(config: Config) -> datetime | None:
+    """Return the time in the upstream's Date header, if it sends one. Errors have one too."""
+    client = create_client("doctor", time_s=DIAL_S, ca_file=config.upstream_ca_file)
     try:
-        with urllib.request.urlopen(request, timeout=DIAL_S, context=context) as answer:
-            text = answer.headers.get("Date")
-    except urllib.error.HTTPError as error:  # error responses have a Date header too
-        text = error.headers.get("Date")
-        error.close()
+        async with client.open("HEAD", config.upstream_repo_url + "/") as response:
+            text = response.headers.get("Date")
+    finally:
+        await client.close()
     found = parsedate_to_datetime(text) if text else None
     return found if found is None or found.tzinfo else None

@@ -10,7 +10,7 @@ import click
 import msgspec
 from aiohttp import ClientError
 
-from hexhub import __version__
+from hexhub.cli.http_client import create_client
 from hexhub.cli.node import Options
 from hexhub.cli.remote.package_access import PackageAccess, select_access
 from hexhub.formats import mcp as protocol
@@ -35,9 +35,7 @@ def mcp(options: Options, hub: str | None) -> None:
 
 
 async def _serve(access: PackageAccess) -> None:
-    client = Client(
-        user_agent=f"HexHub/{__version__} (mcp)", time_s=REQUEST_TIMEOUT_S, ca_file=access.ca_file
-    )
+    client = create_client("mcp", time_s=REQUEST_TIMEOUT_S, ca_file=access.ca_file)
     try:
         while line := await asyncio.to_thread(sys.stdin.buffer.readline):
             if line.strip() and (answer := await _forward_message(client, access, line)):

@@ -8,48 +8,62 @@ from __future__ import annotations
 
 import asyncio
 import json
+import time
+import zlib
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
+from datetime import UTC, datetime
+from email.utils import parsedate_to_datetime
 from pathlib import Path
 from urllib.parse import quote, urlsplit
 
 import aiohttp
+import click
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 from yarl import URL
 
-from hexhub import __version__, trust_store
+from hexhub import outbound
+from hexhub.cli.http_client import create_client
+from hexhub.cli.imports.source import (
+    FILE_SIZE_MAX,
+    OwnersHidden,
+    SourceUnavailable as SourceUnavailable,
+    Unverifiable,
+)
+from hexhub.cli.progress import Progress
 from hexhub.config.values import http_url
 from hexhub.errors import Malformed
 from hexhub.formats import envelope, registry, signing_key
-from hexhub.formats.registry_values import RegistryPackage
+from hexhub.formats.registry_values import RegistryPackage, Versions
 
 TRIES = 4
 WAIT_S = 1.0
 WAIT_MAX_S = 30.0
-CONNECT_S, SILENCE_S = 15.0, 60.0
+PATIENCE_S = 2 * 3600.0
+"""The longest that one request of an import waits for a rate limit."""
+REDIRECTS = 10
+TIMEOUT = aiohttp.ClientTimeout(total=None, sock_connect=15.0, sock_read=60.0)
+"""A large download may take any time, as long as it progresses."""
 RESOURCE_SIZE_MAX = 64 << 20
-FILE_SIZE_MAX = 64 << 20
 JSON_SIZE_MAX = 16 << 20
 PEM_SIZE_MAX = 64 << 10
 ABSENT = (403, 404, 410)
 RETRY_STATUSES = (408, 429, 500, 502, 503, 504)
-
-
-class SourceUnavailable(Exception):
-    """The source server is unreachable or returned an unexpected response."""
+GZIP_MAGIC = b"\x1f\x8b"
 
 
 @dataclass(frozen=True, slots=True)
 class SourceLocation:
     """The location of a source repository. Its registry must be signed for `repository`.
 
+    Without `repository`, the first signed resource determines the name.
     URLs have no trailing slash. `key` is the value of the Authorization header.
     """
 
     registry_url: str
     api_url: str
-    repository: str
+    repository: str | None
     organization: str | None
     key: str | None
 
@@ -85,8 +99,11 @@ def validate_url(url: str, *, key: bool) -> str:
 class SourceClient:
     """Reads a source repository. Raises SourceUnavailable, or Malformed for invalid data."""
 
-    def __init__(self, session: aiohttp.ClientSession, place: SourceLocation) -> None:
-        self._session = session
+    def __init__(self, client: outbound.Client, place: SourceLocation, patience_s: float) -> None:
+        self._client = client
+        self._patience_s = patience_s
+        self._announced_until = 0.0
+        self.repository = place.repository
         self.place = place
         self.key: RSAPublicKey | None = None
 
@@ -116,6 +133,15 @@ class SourceClient:
         self._same(names.repository)
         return [entry.name for entry in names.packages]
 
+    async def versions(self) -> Versions | None:
+        """The index of all releases; None if the server has none."""
+        payload = await self._signed("versions")
+        if payload is None:
+            return None
+        index = registry.decode_versions(payload)
+        self._same(index.repository)
+        return index
+
     async def package(self, name: str) -> RegistryPackage | None:
         """The registry's entry of a package; None when there is no such package."""
         payload = await self._signed(f"packages/{_quoted(name)}")
@@ -133,87 +159,140 @@ class SourceClient:
         return await self._get(f"{self.place.tree}/{path}", FILE_SIZE_MAX)
 
     async def docs(self, name: str, version: str) -> bytes | None:
-        """The documentation of a release; None when there is none."""
-        path = f"docs/{_quoted(name)}-{_quoted(version)}.tar.gz"
-        return await self._get(f"{self.place.tree}/{path}", FILE_SIZE_MAX)
+        """The documentation of a release; None when there is none. Raises Unverifiable."""
+        url = f"{self.place.tree}/docs/{_quoted(name)}-{_quoted(version)}.tar.gz"
+        status, body = await self._fetch(url, FILE_SIZE_MAX, gzipped=True)
+        if status in (404, 410):
+            return None
+        if status != 200:
+            raise Unverifiable(f"the source returned {status}: check the key, or use --no-docs")
+        return body
 
-    async def owners(self, name: str) -> list[tuple[str, str]] | None:
-        """Return each owner's username and level, or None if they are not available."""
-        body = await self._get(
-            f"{self.place.api}/packages/{_quoted(name)}/owners", JSON_SIZE_MAX, refused=(401,)
-        )
-        if body is None:
-            return None
-        try:
-            rows = json.loads(body)
-        except (ValueError, RecursionError):
-            return None
-        if not isinstance(rows, list):
-            return None
-        return [
-            (str(row["username"]), str(row.get("level") or "full"))
-            for row in rows
-            if isinstance(row, dict) and row.get("username")
-        ]
+    async def owners(self, name: str) -> dict[str, str]:
+        """Return each owner's level. Raises Unverifiable."""
+        url = f"{self.place.api}/packages/{_quoted(name)}/owners"
+        status, body = await self._fetch(url, JSON_SIZE_MAX, accept="application/json")
+        if status != 200:
+            advice = "check --api and --key-file, or use --no-owners"
+            raise OwnersHidden(f"the source's API returned {status}: {advice}")
+        with suppress(ValueError, RecursionError, TypeError, KeyError):
+            if isinstance(rows := json.loads(body), list):
+                return {str(row["username"]): str(row.get("level") or "full") for row in rows}
+        raise Unverifiable("the response is not a list of owners: check --api, or use --no-owners")
 
     def _same(self, repository: str) -> None:
-        if repository != self.place.repository:
-            raise Malformed(
-                f"the registry is signed for {repository!r}, not {self.place.repository!r}"
-            )
+        self.repository = self.repository or repository
+        if repository != self.repository:
+            raise Malformed(f"the registry is signed for {repository!r}, not {self.repository!r}")
 
     async def _signed(self, path: str) -> bytes | None:
         assert self.key is not None
-        body = await self._get(f"{self.place.tree}/{path}", RESOURCE_SIZE_MAX)
+        body = await self._get(f"{self.place.tree}/{path}", RESOURCE_SIZE_MAX, gzipped=True)
         if body is None:
             return None
         return await asyncio.to_thread(envelope.unseal, body, self.key, size_max=RESOURCE_SIZE_MAX)
 
-    async def _get(self, url: str, size_max: int, refused: tuple[int, ...] = ()) -> bytes | None:
-        """Return the response body, or None if not found. Retries transient failures."""
-        headers = {"Accept": "application/json"} if size_max == JSON_SIZE_MAX else {}
-        if self.place.key is not None:
-            headers["Authorization"] = self.place.key
-        reason = ""
-        for attempt in range(TRIES):
-            if attempt:
-                await asyncio.sleep(min(WAIT_S * 2 ** (attempt - 1), WAIT_MAX_S))
+    async def _get(self, url: str, size_max: int, *, gzipped: bool = False) -> bytes | None:
+        """Return the response body, or None if not found."""
+        status, body = await self._fetch(url, size_max, gzipped=gzipped)
+        if status != 200 and status not in ABSENT:
+            raise _unavailable(url, f"HTTP {status} for {urlsplit(url).path}")
+        return body if status == 200 else None
+
+    async def _fetch(
+        self, url: str, size_max: int, *, gzipped: bool = False, accept: str = "*/*"
+    ) -> tuple[int, bytes]:
+        """Return the final status and body. Retries transient failures and awaits rate limits."""
+        headers = {"Accept": accept} | ({"Authorization": self.place.key} if self.place.key else {})
+        failures, attempts, waited_s = 0, 0, 0.0
+        while True:
+            limited, delay_s = False, None
             try:
-                async with self._session.get(URL(url, encoded=True), headers=headers) as answer:
-                    if answer.status == 200:
-                        return await _read_limited(answer, size_max)
-                    if answer.status in (*ABSENT, *refused):
-                        return None
-                    reason = f"HTTP {answer.status} for {urlsplit(url).path}"
-                    if answer.status not in RETRY_STATUSES:
-                        break
+                async with self._client.open(
+                    "GET",
+                    URL(url, encoded=True),
+                    headers=headers,
+                    redirects=REDIRECTS,
+                    timeout=TIMEOUT,
+                ) as response:
+                    status = response.status
+                    if status == 200:
+                        return status, await _read_body(response, size_max, gzipped=gzipped)
+                    if status not in RETRY_STATUSES:
+                        return status, b""
+                    reason = f"HTTP {status} for {urlsplit(url).path}"
+                    limited, delay_s = status == 429, _requested_delay_s(response)
+            except (outbound.NotAllowed, outbound.TooManyRedirects, ValueError):
+                raise _unavailable(url, "invalid redirect or proxy URL") from None
             except (aiohttp.ClientError, TimeoutError, OSError) as error:
                 reason = str(error) or type(error).__name__
-        raise SourceUnavailable(f"the request to {urlsplit(url).netloc} failed: {reason}")
+            backoff_s = min(WAIT_S * 2 ** min(attempts, 10), WAIT_MAX_S)
+            delay_s = max(delay_s, WAIT_S) if delay_s is not None else backoff_s
+            attempts, failures, waited_s = (
+                attempts + 1,
+                failures + (not limited),
+                waited_s + delay_s,
+            )
+            if failures == TRIES or waited_s > self._patience_s:
+                raise _unavailable(url, reason)
+            if limited:
+                self._announce(url, delay_s)
+            await asyncio.sleep(delay_s)
+
+    def _announce(self, url: str, delay_s: float) -> None:
+        """Print one line for each wait, however many requests share it."""
+        if time.monotonic() >= self._announced_until:
+            self._announced_until = time.monotonic() + delay_s
+            done = f" ({Progress.reached})" if Progress.reached else ""
+            host = urlsplit(url).netloc
+            click.echo(f"rate limited by {host}; retrying in {delay_s:.0f} s{done}", err=True)
 
 
-async def _read_limited(answer: aiohttp.ClientResponse, size_max: int) -> bytes:
-    body = bytearray()
-    async for piece in answer.content.iter_chunked(1 << 16):
-        body += piece
+def _unavailable(url: str, reason: str) -> SourceUnavailable:
+    return SourceUnavailable(f"the request to {urlsplit(url).netloc} failed: {reason}")
+
+
+def _requested_delay_s(response: aiohttp.ClientResponse) -> float | None:
+    """Return the wait from Retry-After, or from X-RateLimit-Reset, which hex.pm sends instead."""
+    now = datetime.now(UTC)
+    with suppress(ValueError, OverflowError):  # prefer the server's clock
+        now = parsedate_to_datetime(response.headers.get("Date", "")).astimezone(UTC)
+    delay_s = outbound.retry_after_s(response, now)
+    reset = response.headers.get("X-RateLimit-Reset", "")
+    if delay_s is None and response.status == 429 and reset.isdecimal() and len(reset) == 10:
+        return max(0.0, int(reset) - now.timestamp())
+    return delay_s
+
+
+async def _read_body(response: aiohttp.ClientResponse, size_max: int, *, gzipped: bool) -> bytes:
+    """Read a body, which a proxy may have compressed unasked. `gzipped`: the file itself is."""
+    try:
+        body = await outbound.read(response, size_max)
+        if response.headers.get("Content-Encoding", "").lower() not in ("gzip", "x-gzip"):
+            return body
+        # Some servers label a gzip file as an encoding of its content.
+        if gzipped and zlib.decompressobj(envelope.GZIP).decompress(body, 2) != GZIP_MAGIC:
+            return body
+        inflate = zlib.decompressobj(envelope.GZIP)
+        body = inflate.decompress(body, size_max + 1)
         if len(body) > size_max:
-            raise Malformed(f"{answer.url.path} is more than {size_max} bytes")
-    return bytes(body)
+            raise outbound.TooLarge
+        if not inflate.eof:
+            raise zlib.error
+        return body
+    except outbound.TooLarge:
+        raise Malformed(f"{response.url.path} is more than {size_max} bytes") from None
+    except zlib.error:
+        raise Malformed(f"{response.url.path} has an invalid gzip encoding") from None
 
 
 @asynccontextmanager
 async def connect_source(
-    place: SourceLocation, ca_file: Path | None
+    place: SourceLocation, ca_file: Path | None, *, patient: bool = False
 ) -> AsyncIterator[SourceClient]:
-    """Open a client for the source, honoring the proxy environment variables."""
-    context = trust_store.client_context(ca_file)
-    timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_S, sock_read=SILENCE_S)
-    async with aiohttp.ClientSession(
-        connector=aiohttp.TCPConnector(limit=8, ssl=context),
-        timeout=timeout,
-        trust_env=True,
-        # Registry resources are gzip files, which envelope.unseal decompresses.
-        auto_decompress=False,
-        headers={"User-Agent": f"HexHub/{__version__} (import)"},
-    ) as session:
-        yield SourceClient(session, place)
+    """Open a client for the source. A `patient` one waits for long rate limits. Raises Failed."""
+    client = create_client("import", time_s=PATIENCE_S, ca_file=ca_file)
+    try:
+        yield SourceClient(client, place, PATIENCE_S if patient else WAIT_MAX_S)
+    finally:
+        await client.close()

@@ -10,13 +10,13 @@ from typing import Any
 import click
 from aiohttp import ClientError
 
-from hexhub import __version__
 from hexhub.cli import input_files
+from hexhub.cli.http_client import create_client
 from hexhub.cli.node import Failed, Options, as_json, quote_segment, show
 from hexhub.cli.remote.package_access import PackageAccess, select_access
 from hexhub.errors import Malformed
 from hexhub.formats import attestation, envelope, registry, signing_key, tarball
-from hexhub.outbound import Client, NotAllowed, TooLarge
+from hexhub.outbound import NotAllowed, TooLarge
 from hexhub.schema import PUBLIC
 
 FILE_MAX = 64 * 1024 * 1024
@@ -92,11 +92,7 @@ async def _verify_release(
     saved: bytes | None,
 ) -> dict[str, str | None]:
     """Verify the release and return its details. Raises Malformed on any mismatch."""
-    client = Client(
-        user_agent=f"HexHub/{__version__} (verify)",
-        time_s=REQUEST_TIMEOUT_S,
-        ca_file=access.ca_file,
-    )
+    client = create_client("verify", time_s=REQUEST_TIMEOUT_S, ca_file=access.ca_file)
     hub, secret = access.url, access.key
     headers = {"Authorization": secret} if secret else {}
     where = f"/repos/{quote_segment(organization)}" if organization else ""

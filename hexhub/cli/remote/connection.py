@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+import math
 import ssl
 import time
-import urllib.request
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from datetime import UTC, datetime
 from itertools import count
 from urllib.parse import unquote, urlsplit
 
@@ -14,11 +15,14 @@ import click
 import urllib3
 from urllib3.exceptions import ConnectTimeoutError, HTTPError, ProxyError
 
-from hexhub import __version__, trust_store
+from hexhub import __version__
 from hexhub.cli.failures import ConnectionFailed, Failed, NotConnected
+from hexhub.cli.http_client import tls_context
 from hexhub.cli.remote.urls import is_loopback, require_encryption
 from hexhub.cli.transfers import Upload
 from hexhub.cli.transport import CHUNK_SIZE, EXIT_CODES, Request, Response
+from hexhub.formats import retry_after
+from hexhub.proxies import proxy_for
 
 CONNECT_TIMEOUT_S = 10.0
 RETRY_DELAYS_S = (0.2, 1.0)
@@ -63,8 +67,8 @@ class Connection:
                 self._wait_for_rate_limit(response, may_retry)
 
     def _wait_for_rate_limit(self, response: Response, may_retry: bool) -> None:
-        header = response.headers.get("retry-after", "")
-        delay_s = int(header) if header.isdecimal() and len(header) < 10 else None
+        seconds = retry_after.parse(response.headers.get("retry-after", ""), datetime.now(UTC))
+        delay_s = None if seconds is None else math.ceil(seconds)
         if not may_retry or delay_s is None or delay_s > RATE_LIMIT_WAIT_MAX_S:
             reason = response.failure() if is_json(response) else "too many requests"
             when = f"in {delay_s} s" if delay_s else "later"
@@ -185,17 +189,13 @@ def _root_cause(error: BaseException) -> BaseException:
 
 def _create_pool(url: str, ca_file: str | None) -> urllib3.PoolManager:
     parts = urlsplit(url)
-    try:
-        tls = trust_store.client_context(ca_file) if parts.scheme == "https" else None
-    except OSError as error:
-        raise Failed(f"cannot load the CA file {ca_file}: {error.strerror or error}", 2) from None
-    proxies = urllib.request.getproxies_environment()
-    proxy = proxies.get(parts.scheme) or proxies.get("all")
+    tls = tls_context(ca_file) if parts.scheme == "https" else None
+    proxy = proxy_for(url)
     # Plain HTTP is allowed on loopback only because it does not leave this machine.
-    if not proxy or is_loopback(url) or urllib.request.proxy_bypass(parts.netloc):
+    if not proxy or is_loopback(url):
         return urllib3.PoolManager(maxsize=POOL_SIZE, ssl_context=tls)
     try:
-        parsed = urllib3.util.parse_url(proxy if "://" in proxy else f"http://{proxy}")
+        parsed = urllib3.util.parse_url(proxy)
         headers = urllib3.make_headers(proxy_basic_auth=parsed.auth and unquote(parsed.auth))
         return urllib3.ProxyManager(
             parsed.url, proxy_headers=headers, maxsize=POOL_SIZE, ssl_context=tls

@@ -22,11 +22,11 @@ REFRESH_MARGIN_S = 120
 ATTEMPTS_MAX = 3
 
 
-def environment_key() -> str | None:
-    """Return the API key in HEXHUB_API_KEY, if any. Raises Failed."""
-    key = os.environ.get("HEXHUB_API_KEY", "").strip()
+def environment_key(variable: str = "HEXHUB_API_KEY") -> str | None:
+    """Return the API key in an environment variable, if any. Raises Failed."""
+    key = os.environ.get(variable, "").strip()
     if not (key.isascii() and key.isprintable()):
-        raise Failed("HEXHUB_API_KEY contains invalid characters: set it to the key alone", 2)
+        raise Failed(f"{variable} contains invalid characters: set it to the key alone", 2)
     return key or None
 
 

@@ -25,7 +25,7 @@ class PackageAccess:
 
 def select_access(options: Options, hub: str | None, *, hex_url: bool) -> PackageAccess:
     """Use `--hub`, then HEX_API_URL if `hex_url` is set, then HEXHUB_HUB. Raises Failed."""
-    key = os.environ.get("HEX_API_KEY")
+    key = environment_key("HEX_API_KEY")
     ca_file = Path(options.hub_ca_file) if options.hub_ca_file else None
     url = hub or options.hub
     if not url and hex_url and (url := os.environ.get("HEX_API_URL")):

@@ -1,0 +1,138 @@
+"""Compares a package on the hub with its source.
+
+The same comparison selects the writes of an import and verifies their result.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Literal
+
+from hexhub.cli.imports.source import SourceRelease
+from hexhub.cli.imports.target import HubChanges, HubPackage, HubRelease
+
+Part = Literal["release", "dependencies", "retirement", "docs", "owner", "owner/remove"]
+CHANGED = "was changed on the hub, which an import does not undo"
+PLACEHOLDER = "retired in the source registry"
+"""Earlier versions stored this for a retirement without a message."""
+
+
+@dataclass(frozen=True)
+class Expected:
+    """A package as the source has it, with repositories named as on the hub."""
+
+    name: str
+    releases: dict[str, SourceRelease]
+    owners: dict[str, str] | None
+    """The levels of the owners that have an account; None if owners are not compared."""
+    docs: dict[str, str] = field(default_factory=dict)
+    """The checksums by version, once they are downloaded."""
+
+
+@dataclass(frozen=True)
+class Difference:
+    """A difference in one part. `key` is a version or a username."""
+
+    part: Part
+    key: str
+    text: str
+    fixable: bool
+
+    def label(self, expected: Expected) -> str:
+        """Return the item's name in the report."""
+        if self.part.startswith("owner"):
+            return f"owner {self.key} of {expected.name}"
+        if self.part != "release":
+            return f"{self.part} of {expected.name} {self.key}"
+        release = expected.releases.get(self.key)
+        return release.file if release else f"{expected.name}-{self.key}.tar"
+
+
+def compare(expected: Expected, hub: HubPackage) -> Iterator[Difference]:
+    """Yield every difference that the hub's report can show."""
+    for release in expected.releases.values():
+        yield from compare_release(release, expected.docs.get(release.version), hub)
+    for version in hub.releases.keys() - expected.releases.keys():
+        yield Difference("release", version, "is on the hub, but not in the source", False)
+    if hub.releases and not hub.limited:
+        yield from compare_owners(expected.owners, hub)
+
+
+def is_same_release(release: SourceRelease, found: HubRelease | None) -> bool:
+    """Whether the hub has this tarball. Old registries sign only the inner checksum."""
+    if found is None:
+        return False
+    return found.outer == release.outer if release.outer else found.inner == release.inner
+
+
+def compare_release(
+    release: SourceRelease, docs: str | None, hub: HubPackage
+) -> Iterator[Difference]:
+    """Compare a release. The parts of a missing one are listed only if it can be imported."""
+    version, changes = release.version, hub.changes
+    found = hub.releases.get(version)
+    if found is None and version in changes.reverted:
+        text = "was reverted on the hub: publish it again if you need it"
+        yield Difference("release", version, text, False)
+        return
+    if found is None:
+        yield Difference("release", version, "is missing on the hub", True)
+    elif hub.limited and release.outer is None:
+        pass  # The import uploads this tarball again, and the hub compares it.
+    elif not is_same_release(release, found):
+        yield Difference("release", version, "has another checksum on the hub", False)
+        return
+    found = found or HubRelease(outer="", retired=False, docs=None)
+    if wrong := _wrong_dependencies(release, found):
+        yield _unless_changed("dependencies", version, wrong, version in changes.published)
+    yield from _compare_retirement(release, found, changes)
+    if docs is not None and found.docs not in (docs, True):
+        text = "the hub has another archive" if found.docs else "missing on the hub"
+        yield _unless_changed("docs", version, text, version in changes.docs)
+
+
+def _unless_changed(part: Part, key: str, text: str, changed: bool) -> Difference:
+    return Difference(part, key, f"{text}; this {CHANGED}" if changed else text, not changed)
+
+
+def _wrong_dependencies(release: SourceRelease, found: HubRelease) -> str:
+    return ", ".join(
+        f"requires {actual}/{name} instead of {release.dependencies[name]}/{name}"
+        for name, actual in found.dependencies.items()
+        if release.dependencies.get(name, actual) != actual
+    )
+
+
+def _compare_retirement(
+    release: SourceRelease, found: HubRelease, changes: HubChanges
+) -> Iterator[Difference]:
+    version, wanted = release.version, release.retirement
+    if wanted is None:
+        if found.retired:
+            yield Difference("retirement", version, "retired on the hub only", False)
+        return
+    if found.retired and found.reason is None:
+        return  # a hub before 0.4.0 reports no reason
+    if found.reason == wanted[0] and found.message in (wanted[1], wanted[1] or PLACEHOLDER):
+        return
+    text = "the hub has another reason or message" if found.retired else "not retired on the hub"
+    yield _unless_changed("retirement", version, text, version in changes.retirements)
+
+
+def compare_owners(owners: Mapping[str, str] | None, hub: HubPackage) -> Iterator[Difference]:
+    """Compare owners. Full owners come first, so that the package always has one."""
+    if owners is None:
+        return
+    changes = hub.changes
+    for name, level in sorted(owners.items(), key=lambda owner: owner[1] != "full"):
+        actual = hub.owners.get(name)
+        if actual == level or (name == changes.stand_in and "full" not in owners.values()):
+            continue
+        text = f"is {actual} on the hub instead of {level}" if actual else "missing on the hub"
+        yield _unless_changed("owner", name, text, changes.transferred or name in changes.owners)
+    for name in sorted(hub.owners.keys() - owners.keys()):
+        # `--user` stands in for as long as no full owner has an account.
+        if "full" in owners.values() or name in changes.owners:
+            text = "is an owner on the hub only"
+            yield Difference("owner/remove", name, text, name == changes.stand_in)

@@ -1,0 +1,119 @@
+"""Reads a backup archive of the Phoenix HexHub."""
+
+from __future__ import annotations
+
+import json
+import tarfile
+from collections import defaultdict
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Any
+
+from hexhub.cli.imports import source
+from hexhub.cli.imports.report import UNVERIFIED, Report
+from hexhub.cli.imports.source import FILE_SIZE_MAX, Account, SourceRelease, Unverifiable
+from hexhub.cli.node import Failed
+from hexhub.schema import PUBLIC
+
+TABLES = ("users.json", "owners.json", "releases.json")
+
+
+class PhoenixBackup:
+    """The backup is unsigned, so its tarballs provide the checksums. Raises Failed."""
+
+    def __init__(self, archive: tarfile.TarFile, report: Report) -> None:
+        self._archive = archive
+        self._members = {info.name.removeprefix("./"): info for info in archive if info.isreg()}
+        if "header.json" in self._members:
+            text = "this is a backup of HexHub itself: use `hexhub backup restore`"
+            raise Failed(text, UNVERIFIED)
+        if "manifest.json" not in self._members:
+            text = "this is not a backup of the Phoenix HexHub: it has no manifest.json"
+            raise Failed(text, UNVERIFIED)
+        for table in TABLES:
+            if table not in self._members:
+                report.unverified[table] = "is missing from the backup: create the backup again"
+        users, owners, releases = map(self._rows, TABLES)
+        self.accounts: list[Account] | None = [
+            Account(str(row.get("username")), row.get("email"), not row.get("deactivated_at"))
+            for row in users
+        ]
+        self._owners: dict[str, dict[str, str]] = defaultdict(dict)
+        for row in owners:
+            level = str(row.get("level") or "full")
+            self._owners[str(row.get("package_name"))][str(row.get("username"))] = level
+        self._listed: dict[str, dict[str, dict[str, Any]]] = defaultdict(dict)
+        for row in releases:
+            self._listed[str(row.get("package_name"))][str(row.get("version"))] = row
+        # In these backups a `.tar.gz` file may be uncompressed, so the content decides.
+        self._files: dict[tuple[str, str, str], str] = {}
+        for member in filter(source.ARCHIVE_NAME.fullmatch, self._members):
+            folder, (name, version) = member.partition("/")[0], source.parse_archive_name(member)
+            if folder in ("packages", "docs"):
+                self._files[folder, name, version] = member
+                self._listed[name].setdefault(version, {})
+
+    async def names(self) -> list[str]:
+        return sorted(self._listed)
+
+    async def releases(self, name: str) -> list[SourceRelease]:
+        found = []
+        for version, row in self._listed[name].items():
+            release = SourceRelease(version, f"packages/{name}-{version}.tar")
+            if file := self._files.get(("packages", name, version)):
+                # The Phoenix HexHub serves its own packages as the repository hexpm.
+                own = (None, PUBLIC)
+                release = source.tarball_release(self._read(file), file, version, self._listed, own)
+            found.append(replace(release, retirement=_retirement(row), published_at=_date(row)))
+        return found
+
+    async def owners(self, name: str) -> dict[str, str] | None:
+        return self._owners[name] if "owners.json" in self._members else None
+
+    async def tarball(self, name: str, release: SourceRelease) -> bytes | None:
+        return self._read(release.file) if release.file in self._members else None
+
+    async def docs(self, name: str, version: str) -> bytes | None:
+        if file := self._files.get(("docs", name, version)):
+            return self._read(file)
+        if self._listed[name][version].get("has_docs"):
+            raise Unverifiable("the backup lists docs, but does not have their archive")
+        return None
+
+    async def unread_versions(self) -> list[str]:
+        return []
+
+    def _read(self, member: str) -> bytes:
+        info = self._members[member]
+        if info.size > FILE_SIZE_MAX:
+            raise Failed(f"{info.name} in the backup is too big", UNVERIFIED)
+        file = self._archive.extractfile(info)
+        return file.read() if file else b""
+
+    def _rows(self, table: str) -> list[dict[str, Any]]:
+        if table not in self._members:
+            return []
+        try:
+            rows = json.loads(self._read(table))
+        except (ValueError, RecursionError):
+            raise Failed(f"{table} in the backup is not JSON", UNVERIFIED) from None
+        if not isinstance(rows, list) or not all(isinstance(row, dict) for row in rows):
+            raise Failed(f"{table} in the backup is not a list of objects", UNVERIFIED)
+        return rows
+
+
+def _retirement(row: dict[str, Any]) -> tuple[str, str | None] | None:
+    retired = row.get("retired")
+    if not isinstance(retired, dict):
+        return ("other", None) if retired else None
+    if not retired.get("reason"):
+        return None
+    return str(retired["reason"]), str(retired.get("message") or "")
+
+
+def _date(row: dict[str, Any]) -> datetime | None:
+    try:
+        moment = datetime.fromisoformat(str(row.get("inserted_at")))
+    except ValueError:
+        return None
+    return moment if moment.tzinfo else moment.replace(tzinfo=UTC)

@@ -1,0 +1,352 @@
+"""Imports every package of a source, and then compares it with the source.
+
+A preview takes the same steps, but the hub only validates the files.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import hashlib
+from collections.abc import Awaitable
+from dataclasses import replace
+from typing import Any
+
+from hexhub.cli.imports import comparison
+from hexhub.cli.imports.comparison import Difference, Expected
+from hexhub.cli.imports.report import Report
+from hexhub.cli.imports.source import (
+    OWN,
+    OwnersHidden,
+    Source,
+    SourceRelease,
+    SourceUnavailable,
+    Unverifiable,
+)
+from hexhub.cli.imports.target import NOT_FOUND, HubPackage, Target
+from hexhub.cli.node import Failed
+from hexhub.cli.progress import Progress
+from hexhub.domain.publishing.releases import MESSAGE_LENGTH_MAX, MESSAGE_LENGTH_MIN, REASONS
+from hexhub.errors import Malformed
+from hexhub.formats.version import Version
+
+CONCURRENCY = 4
+FAILURES_MAX = 5
+"""After this many consecutive packages, the source counts as unavailable."""
+INTERRUPTED = "what was left"
+PREVIEW_COUNTS = {
+    "dependencies": "dependencies would be repaired",
+    "owner/remove": "owner would be removed",
+}
+LIMITED = (
+    "a hub before 0.4.0 cannot report dependency repositories, retirement reasons, owners or "
+    "docs checksums: upgrade it, and run this again"
+)
+
+
+class Pipeline:
+    """One run. A rejected item does not stop the others."""
+
+    def __init__(
+        self, source: Source, target: Target, report: Report, *, user: str, dry_run: bool
+    ) -> None:
+        self._source, self._target, self._report = source, target, report
+        self._user, self._dry_run = user, dry_run
+        self._usernames: set[str] = set()
+        self._previewed_users: set[str] = set()
+        self._roles: dict[str, str] | None = None
+        self._done = self._failures = 0
+
+    async def run(self) -> None:
+        """Fill the report. Raises Failed if the hub is unavailable or refuses the caller."""
+        names = await self._source.names()
+        self._usernames = await self._target.usernames()
+        try:
+            self._roles = await self._target.roles()
+        except Failed as error:
+            if error.exit_code != NOT_FOUND:
+                raise
+            self._report.skipped[self._target.repository] = (
+                f"there is no organization {self._target.repository}: "
+                "create it with `hexhub org create`"
+            )
+            return
+        await self._import_accounts()
+        await self._import_packages(names)
+        if self._failures >= FAILURES_MAX:
+            return
+        try:
+            for item in await self._source.unread_versions():
+                self._report.differences[item] = (
+                    "the source's index has a newer state of this release: run this again"
+                )
+        except (Malformed, SourceUnavailable) as error:
+            self._report.unverified["versions"] = str(error)
+
+    async def _import_accounts(self) -> None:
+        counts = self._report.counts
+        for account in self._source.accounts or ():
+            if account.name in self._usernames:
+                counts["users there"] += 1
+            elif not account.active:
+                counts["users left out"] += 1
+            elif self._dry_run:
+                counts["users would be imported"] += 1
+                self._previewed_users.add(account.name)
+            else:
+                request = self._target.create_user(account.name, account.email)
+                if await self._attempt(f"user {account.name}", request):
+                    counts["users imported"] += 1
+                    self._usernames.add(account.name)
+        self._usernames |= self._previewed_users
+
+    async def _import_packages(self, names: list[str]) -> None:
+        waiting, bar, skipped = iter(names), Progress("packages"), self._report.skipped
+
+        async def work() -> None:
+            for name in waiting:
+                if self._failures >= FAILURES_MAX:
+                    return
+                try:
+                    await self._import_package(name)
+                    if self._failures < FAILURES_MAX:
+                        self._failures = 0
+                except Malformed as error:
+                    skipped[name] = str(error)
+                except SourceUnavailable as error:
+                    self._failures += 1
+                    skipped[name] = str(error)
+                    skipped[INTERRUPTED] = f"{error}; run this again to continue"
+                self._done += 1
+                bar.show(self._done, len(names))
+
+        tasks = [asyncio.create_task(work()) for _ in range(CONCURRENCY)]
+        try:
+            await asyncio.gather(*tasks)
+        finally:
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+            bar.end()
+        Progress.reached = ""
+
+    async def _import_package(self, name: str) -> None:
+        found = sorted(await self._source.releases(name), key=_version_order)
+        if not found:
+            return
+        releases = {each.version: self._localize(name, each) for each in found}
+        expected = Expected(name, releases, await self._read_owners(name))
+        hub = await self._target.read(name)
+        if hub.limited:
+            self._report.unverified["hub"] = LIMITED
+        if hub.changes.moved_to and not hub.releases:
+            text = f"was moved to {hub.changes.moved_to} on the hub, which an import does not undo"
+            self._report.differences[name] = text
+            return
+        present = [await self._import_release(expected, each, hub) for each in releases.values()]
+        if expected.owners is not None and any(present):
+            if not self._dry_run and not hub.releases:
+                hub = await self._target.read(name)  # the publisher may have become an owner
+            await self._import_owners(expected, hub)
+        if not self._dry_run:
+            hub = await self._target.read(name)
+        for difference in comparison.compare(expected, hub):
+            label = difference.label(expected)
+            release = releases.get(difference.key)
+            reported = {label, release.file if release else label} & self._report.skipped.keys()
+            if not reported and not (self._dry_run and difference.fixable):
+                self._report.differences[label] = difference.text
+
+    def _localize(self, name: str, release: SourceRelease) -> SourceRelease:
+        """Express a release in the hub's terms, and warn if its retirement does not fit."""
+        dependencies = {
+            package: self._target.repository if repository == OWN else repository
+            for package, repository in release.dependencies.items()
+        }
+        retirement = release.retirement
+        if retirement is not None:
+            reason, original = retirement[0], retirement[1] or ""
+            message = original.replace("\0", " ")[:MESSAGE_LENGTH_MAX]
+            if len(message) < MESSAGE_LENGTH_MIN or not message.strip():
+                message = ""
+            retirement = (reason if reason in REASONS else "other", message or None)
+            if (retirement[0], message) != (reason, original):
+                self._report.warnings[f"retirement of {name} {release.version}"] = (
+                    "the reason or message was adapted to the hub's limits"
+                )
+        return replace(release, dependencies=dependencies, retirement=retirement)
+
+    async def _read_owners(self, name: str) -> dict[str, str] | None:
+        """Return the source's owners who have an account on the hub."""
+        report = self._report
+        try:
+            owners = await self._source.owners(name)
+        except (Unverifiable, Malformed) as error:
+            report.unverified[f"owners of {name}"] = str(error)
+            if isinstance(error, OwnersHidden):
+                report.counts["packages whose owners are not visible (give a key)"] += 1
+            return None
+        if owners is None:
+            return None
+        for username in owners.keys() - self._usernames:
+            label = f"owner {username} of {name}"
+            if self._source.accounts is None:
+                report.counts["owners without an account here"] += 1
+                report.warnings[label] = "has no account: create it, and run this again"
+            else:
+                report.skipped[label] = f"there is no user {username}"
+        return {user: level for user, level in owners.items() if user in self._usernames}
+
+    async def _import_release(
+        self, expected: Expected, release: SourceRelease, hub: HubPackage
+    ) -> bool:
+        """Import a release and its parts. Returns whether the hub has it, or would have it."""
+        name, version, counts = expected.name, release.version, self._report.counts
+        found = hub.releases.get(version)
+        if comparison.is_same_release(release, found):
+            counts["release there"] += 1
+        elif found is None and version in hub.changes.reverted:
+            return False
+        elif found is not None and (release.outer or found.inner):
+            self._report.skipped[release.file] = "version: already exists with different content"
+            return False
+        elif not await self._upload_tarball(expected, release, limited=hub.limited):
+            return False
+        parts = {each.part: each for each in comparison.compare_release(release, None, hub)}
+        if "dependencies" in parts and found is not None:
+            body = {"outer": found.outer, "dependencies": _format_dependencies(release)}
+            await self._write(expected, parts["dependencies"], {"version": version, **body})
+        if "retirement" in parts and release.retirement is not None:
+            reason, message = release.retirement
+            fields = {"version": version, "reason": reason, "message": message}
+            await self._write(expected, parts["retirement"], fields)
+        try:
+            await self._import_docs(expected, release, hub)
+        except (Unverifiable, Malformed) as error:
+            self._report.unverified[f"docs of {name} {version}"] = str(error)
+        return True
+
+    async def _upload_tarball(
+        self, expected: Expected, release: SourceRelease, *, limited: bool
+    ) -> bool:
+        try:
+            body = await self._source.tarball(expected.name, release)
+            if body is None:
+                raise Malformed("the source lists it, but does not have its tarball")
+            if release.outer not in (None, hashlib.sha256(body).hexdigest()):
+                raise Malformed("the checksum does not match the source registry")
+        except Malformed as error:
+            self._report.skipped[release.file] = str(error)
+            return False
+        query = {
+            "package": expected.name,
+            "version": release.version,
+            "outer": release.outer,
+            "inner": release.inner,
+            "published_at": release.published_at.isoformat() if release.published_at else None,
+            "user": self._select_publisher(expected),
+        }
+        if limited:
+            own = self._target.repository
+            private = (name for name, source in release.dependencies.items() if source == own)
+            query["private_dependencies"] = " ".join(private)
+        else:
+            query["dependencies"] = _format_dependencies(release)
+        sent = {key: value for key, value in query.items() if value}
+        return await self._upload("release", release.file, body, sent)
+
+    def _select_publisher(self, expected: Expected) -> str | None:
+        """Return a full owner who may publish, or `--user`; None if a preview lacks the account."""
+        owners = (name for name, level in (expected.owners or {}).items() if level == "full")
+        roles = self._roles
+        able = (name for name in owners if roles is None or roles.get(name, "read") != "read")
+        publisher = next(able, self._user)
+        return None if roles is None and publisher in self._previewed_users else publisher
+
+    async def _import_docs(
+        self, expected: Expected, release: SourceRelease, hub: HubPackage
+    ) -> None:
+        name, version = expected.name, release.version
+        # Docs are unsigned and can be replaced, so only a download can verify them.
+        body = await self._source.docs(name, version)
+        if body is None:
+            return
+        checksum = expected.docs[version] = hashlib.sha256(body).hexdigest()
+        parts = {each.part: each for each in comparison.compare_release(release, checksum, hub)}
+        if "docs" not in parts:
+            self._report.counts["docs there"] += 1
+        elif parts["docs"].fixable:
+            query = {"package": name, "version": version}
+            await self._upload("docs", parts["docs"].label(expected), body, query)
+
+    async def _import_owners(self, expected: Expected, hub: HubPackage) -> None:
+        owners = expected.owners or {}
+        differences = list(comparison.compare_owners(owners, hub))
+        if same := len(owners.keys() - {each.key for each in differences}):
+            self._report.counts["owner there"] += same
+        for difference in differences:
+            username = difference.key
+            body: dict[str, object] = {"username": username}
+            if difference.part == "owner":
+                if difference.fixable and (problem := self._owner_problem(username, owners)):
+                    self._report.skipped[difference.label(expected)] = problem
+                    continue
+                body["level"] = owners[username]
+                body |= {"replace": True} if username in hub.owners else {}
+            await self._write(expected, difference, body)
+
+    def _owner_problem(self, username: str, owners: dict[str, str]) -> str | None:
+        if owners[username] not in ("full", "maintainer"):
+            return "level: is invalid"
+        if self._roles is not None and username not in self._roles:
+            repository = self._target.repository
+            return f"{username} is not a member of {repository}: add them, and run this again"
+        return None
+
+    async def _upload(self, kind: str, label: str, body: bytes, query: dict[str, str]) -> bool:
+        query = query | {"dry_run": "true"} if self._dry_run else query
+        response = await self._attempt(label, self._target.upload(kind, body, query))
+        if not response:
+            return False
+        self._report.counts[f"{kind} {response['state']}"] += 1
+        if response.get("clash") == "unchecked":
+            self._report.counts["names that could not be looked up at the upstream"] += 1
+        if response.get("warnings"):
+            self._report.warnings[label] = "; ".join(response["warnings"])
+        return True
+
+    async def _write(
+        self, expected: Expected, difference: Difference, fields: dict[str, Any]
+    ) -> None:
+        if not difference.fixable:
+            return
+        part, label = difference.part, difference.label(expected)
+        if self._dry_run:
+            self._report.counts[PREVIEW_COUNTS.get(part, f"{part} would be imported")] += 1
+            return
+        request = self._target.write(part, {"package": expected.name, **fields})
+        if response := await self._attempt(label, request):
+            self._report.counts[f"{part.partition('/')[0]} {response['state']}"] += 1
+            if response["state"] in ("repaired", "removed"):
+                self._report.warnings[label] = f"{response['state']}: {difference.text}"
+
+    async def _attempt(self, label: str, request: Awaitable[Any]) -> Any:
+        """Return the hub's response, or None after recording its refusal."""
+        try:
+            return await request
+        except Failed as error:
+            if error.aborts_batch:
+                raise
+            self._report.skipped[label] = str(error)
+            return None
+
+
+def _format_dependencies(release: SourceRelease) -> str:
+    return " ".join(f"{source}/{name}" for name, source in release.dependencies.items())
+
+
+def _version_order(release: SourceRelease) -> tuple[bool, Any]:
+    """Oldest first, so that the newest release provides the package's metadata."""
+    try:
+        return False, Version.parse(release.version)
+    except Malformed:
+        return True, release.version

@@ -1,0 +1,47 @@
+"""The result of an import: its output and exit code."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import dataclass, field
+
+from hexhub.cli.follow_ups import with_hub
+from hexhub.cli.node import Failed, show
+
+PARTIAL = 10
+UNVERIFIED = 7
+
+
+@dataclass
+class Report:
+    """Each dictionary has the reasons by item. Only warnings leave the exit code at 0."""
+
+    counts: Counter[str] = field(default_factory=Counter)
+    skipped: dict[str, str] = field(default_factory=dict)
+    differences: dict[str, str] = field(default_factory=dict)
+    unverified: dict[str, str] = field(default_factory=dict)
+    warnings: dict[str, str] = field(default_factory=dict)
+
+    def finish(self, *, as_json: bool, dry_run: bool) -> None:
+        """Print the report. Raises Failed with 10 unless the hub is known to match the source."""
+        problems = {
+            "skipped": self.skipped,
+            "different": self.differences,
+            "unverified": self.unverified,
+        }
+        lines = [f"{count} {what}" for what, count in sorted(self.counts.items())]
+        for label, items in ({"warning": self.warnings} | problems).items():
+            lines += [f"{label} {name}: {with_hub(why)}" for name, why in sorted(items.items())]
+        summary = ", ".join(f"{len(items)} {label}" for label, items in problems.items() if items)
+        if lines and not summary and not dry_run:
+            lines.append("The comparison with the source found no differences.")
+        value = {
+            "counts": dict(self.counts),
+            "skipped": self.skipped,
+            "differences": self.differences,
+            "unverified": self.unverified,
+            "warnings": self.warnings,
+        }
+        show(value, as_json, "\n".join(lines) or "nothing found")
+        if summary:
+            raise Failed(f"the import is incomplete: {summary}", PARTIAL)

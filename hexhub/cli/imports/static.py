@@ -1,0 +1,154 @@
+"""Reads a directory that `mix hex.registry build` wrote, or one that has only tarballs."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from contextlib import suppress
+from pathlib import Path
+
+from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
+
+from hexhub.cli.imports import registry_index, source
+from hexhub.cli.imports.report import UNVERIFIED, Report
+from hexhub.cli.imports.source import FILE_SIZE_MAX, Account, SourceRelease
+from hexhub.cli.node import Failed
+from hexhub.errors import Malformed
+from hexhub.formats import envelope, registry, signing_key, tarball
+
+REGISTRY_FILES = ("packages", "names", "versions", "public_key")
+
+
+def open_static(folder: Path, report: Report) -> source.Source:
+    """Return the source for a directory. Raises Failed."""
+    if not (folder / "tarballs").is_dir():
+        raise Failed(f"{folder} has no tarballs/: it is not a static registry", 2)
+    if any((folder / name).exists() for name in REGISTRY_FILES):
+        return StaticRegistry(folder, report)
+    report.warnings["registry"] = (
+        "the directory has only tarballs, so there are no signed checksums or retirements"
+    )
+    return TarballDirectory(folder)
+
+
+def _read(path: Path) -> bytes | None:
+    """Return a file's content, or None if it does not exist. Raises Malformed."""
+    try:
+        if path.stat().st_size > FILE_SIZE_MAX:
+            raise Malformed("too big")
+        return path.read_bytes()
+    except FileNotFoundError:
+        return None
+    except (OSError, ValueError) as error:
+        raise Malformed(f"cannot be read: {error}") from None
+
+
+class _Directory:
+    accounts: list[Account] | None = None
+
+    def __init__(self, folder: Path) -> None:
+        self._folder = folder
+        self._tarballs = {path.name: path for path in sorted(folder.glob("tarballs/*.tar"))}
+        self._docs = {path.name: path for path in folder.glob("docs/*.tar.gz")}
+
+    async def owners(self, name: str) -> dict[str, str] | None:
+        return None
+
+    async def tarball(self, name: str, release: SourceRelease) -> bytes | None:
+        path = self._tarballs.get(release.file)
+        return _read(path) if path else None
+
+    async def docs(self, name: str, version: str) -> bytes | None:
+        path = self._docs.get(f"{name}-{version}.tar.gz")
+        return _read(path) if path else None
+
+
+class TarballDirectory(_Directory):
+    """Tarballs without a registry. Their metadata identifies them."""
+
+    def __init__(self, folder: Path) -> None:
+        super().__init__(folder)
+        self._files: dict[str, list[tuple[str, str]]] = defaultdict(list)
+        for file, path in self._tarballs.items():
+            name, version = source.parse_archive_name(file)
+            with suppress(Malformed):  # reported when the file is imported
+                metadata = tarball.read_metadata(_read(path) or b"").metadata
+                name, version = str(metadata.get("name")), str(metadata.get("version"))
+            self._files[name].append((version, file))
+
+    async def names(self) -> list[str]:
+        return list(self._files)
+
+    async def releases(self, name: str) -> list[SourceRelease]:
+        found = []
+        for version, file in self._files[name]:
+            try:
+                body = _read(self._tarballs[file]) or b""
+                found.append(source.tarball_release(body, file, version, self._files, (None,)))
+            except Malformed:
+                found.append(SourceRelease(version, file))
+        return found
+
+    async def unread_versions(self) -> list[str]:
+        return []
+
+
+class StaticRegistry(_Directory):
+    """A signed registry. Without its public key, it is used and reported as unverified."""
+
+    def __init__(self, folder: Path, report: Report) -> None:
+        super().__init__(folder)
+        self._report = report
+        self._key = self._load_key()
+        self._names = {path.name for path in folder.glob("packages/*")}
+        self._releases: dict[str, list[SourceRelease]] = {}
+
+    def _load_key(self) -> RSAPublicKey | None:
+        path = self._folder / "public_key"
+        try:
+            if (pem := _read(path)) is not None:
+                return signing_key.load_public_key(pem)
+        except Malformed as error:
+            raise Failed(f"{path}: {error}", UNVERIFIED) from None
+        self._report.unverified["public_key"] = (
+            "is missing, so no signature was verified: copy it into the directory"
+        )
+        return None
+
+    def _read_signed(self, path: Path) -> bytes | None:
+        if (body := _read(path)) is None:
+            return None
+        if self._key is None:
+            return envelope.read_unverified(body, size_max=FILE_SIZE_MAX)
+        return envelope.unseal(body, self._key, size_max=FILE_SIZE_MAX)
+
+    async def names(self) -> list[str]:
+        skipped = self._report.skipped
+        try:
+            payload = self._read_signed(self._folder / "names")
+            listed = registry.decode_names(payload).packages if payload else ()
+            for name in {entry.name for entry in listed} - self._names:
+                skipped[f"packages/{name}"] = "the registry lists it, but the file is missing"
+                self._names.add(name)
+        except Malformed as error:
+            self._report.unverified["names"] = str(error)
+        for path in sorted(self._folder.glob("packages/*")):
+            try:
+                package = registry.decode_package(self._read_signed(path) or b"")
+                if package.name != path.name:
+                    raise Malformed(f"describes a different package: {package.name}")
+                self._releases[package.name] = source.registry_releases(package, self._names)
+            except Malformed as error:
+                skipped[f"packages/{path.name}"] = str(error)
+        signed = {each.file for releases in self._releases.values() for each in releases}
+        for file in self._tarballs.keys() - signed:
+            skipped[file] = "not in the registry's packages/"
+        return list(self._releases)
+
+    async def releases(self, name: str) -> list[SourceRelease]:
+        return self._releases[name]
+
+    async def unread_versions(self) -> list[str]:
+        if (payload := self._read_signed(self._folder / "versions")) is None:
+            return []
+        index = registry.decode_versions(payload)
+        return registry_index.unread_versions(index, self._releases, self._names, whole=True)

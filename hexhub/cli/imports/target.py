@@ -1,0 +1,98 @@
+"""The hub that an import writes to, through its operator routes."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+import msgspec
+
+from hexhub.cli.node import Failed, Options, quote_segment
+from hexhub.schema import PUBLIC
+
+NOT_FOUND = 3
+
+
+class HubRelease(msgspec.Struct, frozen=True):
+    """A release on the hub. A hub before 0.4.0 reports `docs` as a flag, and omits the rest."""
+
+    outer: str
+    retired: bool
+    docs: str | bool | None
+    inner: str | None = None
+    dependencies: dict[str, str] = {}
+    reason: str | None = None
+    message: str | None = None
+
+
+class HubChanges(msgspec.Struct, frozen=True):
+    """The changes that no import made; see `domain/publishing/import_history.py`."""
+
+    moved_to: str | None = None
+    reverted: frozenset[str] = frozenset()
+    published: frozenset[str] = frozenset()
+    retirements: frozenset[str] = frozenset()
+    docs: frozenset[str] = frozenset()
+    owners: frozenset[str] = frozenset()
+    transferred: bool = False
+    stand_in: str | None = None
+
+
+class HubPackage(msgspec.Struct, frozen=True):
+    """The state of a package on the hub. It has no releases if the package does not exist."""
+
+    releases: dict[str, HubRelease]
+    owners: dict[str, str] = {}
+    changes: HubChanges = HubChanges()
+    limited: bool = False
+    """Whether a hub before 0.4.0 reported it."""
+
+
+@dataclass(frozen=True)
+class Target:
+    """A repository on the hub. Its methods raise Failed."""
+
+    options: Options
+    repository: str
+
+    async def usernames(self) -> set[str]:
+        """Return the names of all accounts."""
+        return {row["username"] for row in await self._request("GET", "/users")}
+
+    async def roles(self) -> dict[str, str] | None:
+        """Return the role of each member, or None for the public repository."""
+        if self.repository == PUBLIC:
+            return None
+        rows = await self._request("GET", f"/orgs/{quote_segment(self.repository)}/members")
+        return {row["username"]: row["role"] for row in rows}
+
+    async def create_user(self, name: str, email: object) -> Any:
+        """Create an account without a password."""
+        return await self._request("POST", "/users", body={"name": name, "email": email})
+
+    async def read(self, name: str) -> HubPackage:
+        """Return the state of a package."""
+        query = {"repository": self.repository, "package": name}
+        try:
+            value = await self._request("GET", "/import/package", query=query)
+        except Failed as error:
+            if error.exit_code != NOT_FOUND:
+                raise
+            rows = await self._request("GET", "/import/releases", query=query)
+            value = {"releases": {row["version"]: row for row in rows}, "limited": True}
+        return msgspec.convert(value, HubPackage)
+
+    async def upload(self, kind: str, body: bytes, query: Mapping[str, str]) -> Any:
+        """Send a tarball or docs archive, and return the response."""
+        query = {"repository": self.repository, **query}
+        return await asyncio.to_thread(self.options.upload, f"/import/{kind}", query, body)
+
+    async def write(self, kind: str, body: Mapping[str, object]) -> Any:
+        """Send an owner, a retirement or a repair, and return the response."""
+        query = {"repository": self.repository}
+        return await self._request("POST", f"/import/{kind}", query=query, body=body)
+
+    async def _request(self, method: str, path: str, **more: Any) -> Any:
+        return await asyncio.to_thread(self.options.request, method, path, **more)
