@@ -254,7 +254,7 @@ def _unavailable(url: str, reason: str) -> SourceUnavailable:
 
 def _requested_delay_s(response: aiohttp.ClientResponse) -> float | None:
     """Return the wait from Retry-After, or from X-RateLimit-Reset, which hex.pm sends instead."""
-    now = datetime.now(UTC)
+    now = datetime.now(UTC)  # noqa: TID251
     with suppress(ValueError, OverflowError):  # prefer the server's clock
         now = parsedate_to_datetime(response.headers.get("Date", "")).astimezone(UTC)
     delay_s = outbound.retry_after_s(response, now)

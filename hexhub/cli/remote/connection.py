@@ -67,7 +67,8 @@ class Connection:
                 self._wait_for_rate_limit(response, may_retry)
 
     def _wait_for_rate_limit(self, response: Response, may_retry: bool) -> None:
-        seconds = retry_after.parse(response.headers.get("retry-after", ""), datetime.now(UTC))
+        now = datetime.now(UTC)  # noqa: TID251
+        seconds = retry_after.parse(response.headers.get("retry-after", ""), now)
         delay_s = None if seconds is None else math.ceil(seconds)
         if not may_retry or delay_s is None or delay_s > RATE_LIMIT_WAIT_MAX_S:
             reason = response.failure() if is_json(response) else "too many requests"

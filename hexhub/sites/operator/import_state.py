@@ -71,7 +71,9 @@ async def repair_dependencies(call: Call) -> StreamResponse:
         imports.repair_requirements,
         import_origin(call),
         target_repository(call),
-        *(str(body.get(field)) for field in ("package", "version", "outer")),
+        str(body.get("package")),
+        str(body.get("version")),
+        str(body.get("outer")),
         parse_dependencies(str(body.get("dependencies"))),
         call.now,
     )

@@ -92,6 +92,7 @@ async def test_imported_release_expires_and_is_restored(tmp_path):
     releases = [{"package_name": "core", "version": each} for each in versions]
     files = {f"packages/core-{each}.tar.gz": package("core", each) for each in versions}
     files["users.json"] = b'[{"username": "nils", "email": "nils@example.org"}]'
+    files["owners.json"] = b"[]"
     files |= {"manifest.json": b"{}", "releases.json": json.dumps(releases).encode()}
     archive = phoenix_backup(tmp_path / "backup.tar", files)
     async with commands.operated(tmp_path) as node:

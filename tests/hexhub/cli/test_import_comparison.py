@@ -1,0 +1,294 @@
+"""An import lists whatever differs from its source, repairs its own work and undoes no other."""
+
+import json
+from contextlib import ExitStack
+from dataclasses import dataclass
+from itertools import count
+from pathlib import Path
+
+import pytest
+import pytest_asyncio
+
+from hexhub.cli import source_client
+from hexhub.schema import Owner, Package, Release
+from tests.end_to_end.test_import import phoenix_backup
+from tests.hexhub.cli.commands import Node, operated
+from tests.hexhub.hubs import Person
+from tests.hexhub.packages import Requirement, crafted, docs, metadata, package
+from tests.support.source_registry import FINGERPRINT, Registry
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+serial = count()
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def shared(tmp_path_factory, transport):
+    async with operated(tmp_path_factory.mktemp("hub")) as node:
+        mara, *_ = [await node.hub.user(name) for name in ("mara", "nora", "olga")]
+        yield node, mara
+
+
+@dataclass
+class Scene:
+    node: Node
+    mara: Person
+    source: Registry
+    url: str
+    repository: str
+    folder: Path
+
+    async def run(self, *words, user="mara", **environ):
+        words += ("--user", user, "--repository", self.repository, "--json")
+        output = await self.node("import", *words, XDG_CACHE_HOME=str(self.folder), **environ)
+        return output.code, json.loads(output.out) if output.out else output.err
+
+    async def hub(self, *more, **options):
+        self.source.build()
+        return await self.run("hub", self.url, "--fingerprint", FINGERPRINT, *more, **options)
+
+    def write(self):
+        return self.source.build().write(self.folder / "registry")
+
+    def rows(self, table, *key):
+        with self.node.hub.hub.store.view() as view:
+            return list(view.scan(table, self.repository, *key))
+
+    def requires(self, name):
+        return self.rows(Release, name)[0].required
+
+
+@pytest_asyncio.fixture(loop_scope="module")
+async def scene(shared, tmp_path, monkeypatch):
+    monkeypatch.setattr(source_client, "WAIT_S", 0.001)
+    (node, mara), name, source = shared, f"org{next(serial)}", Registry("acme")
+    await node.hub.organization(name, mara, nora="write")
+    with ExitStack() as stack:
+        yield Scene(node, mara, source, stack.enter_context(source.serve()), name, tmp_path)
+
+
+def problems(report):
+    return {
+        key: set(report[key]) for key in ("skipped", "differences", "unverified") if report[key]
+    }
+
+
+async def test_signed_registry_determines_dependency_repositories(scene):
+    needs = {
+        "ledger": Requirement("~> 1.0"),
+        "named": Requirement("~> 1.0", repository="acme"),
+        "paid": Requirement("~> 1.0", repository="vendor"),
+        "plug": Requirement("~> 1.0", repository="hexpm"),
+    }
+    scene.source.add(package("billing", requirements=needs))
+    assert (await scene.run("static", str(scene.write())))[0] == 0
+    own = scene.repository
+    assert scene.requires("billing") == (
+        "hexpm/plug",
+        f"{own}/ledger",
+        f"{own}/named",
+        "vendor/paid",
+    )
+
+
+async def test_rerun_repairs_a_dependency_and_the_preview_does_not(scene):
+    body = package("billing", requirements={"ledger": Requirement("~> 1.0")})
+    (scene.folder / "tarballs").mkdir()
+    (scene.folder / "tarballs/billing-1.0.0.tar").write_bytes(body)
+    assert (await scene.run("static", str(scene.folder)))[0] == 0
+    scene.source.add(body)
+    code, report = await scene.hub("--dry-run")
+    assert (code, report["counts"]["dependencies would be repaired"]) == (0, 1)
+    assert scene.requires("billing") == ("hexpm/ledger",)
+    code, report = await scene.hub()
+    assert (code, report["counts"]["dependencies repaired"]) == (0, 1)
+    assert scene.requires("billing") == (f"{scene.repository}/ledger",)
+    assert scene.source.count("/tarballs/") == 0
+
+
+@pytest.mark.parametrize(
+    ("missing", "expected"),
+    [
+        ("tarballs/oak-1.0.0.tar", {"skipped": {"oak-1.0.0.tar"}}),
+        ("packages/oak", {"skipped": {"packages/oak", "oak-1.0.0.tar"}}),
+        ("public_key", {"unverified": {"public_key"}}),
+    ],
+)
+async def test_incomplete_directory_is_reported(scene, missing, expected):
+    scene.source.add(package("oak"), retired="leaks")
+    (scene.write() / missing).unlink()
+    for more in (("--dry-run",), ()):
+        code, report = await scene.run("static", str(scene.folder / "registry"), *more)
+        assert (code, problems(report)) == (10, expected)
+    assert all(each.retirement for each in scene.rows(Release))
+
+
+async def test_release_that_only_the_index_lists_is_a_difference(scene):
+    scene.source.add(package("oak"))
+    stale = scene.source.build().files["/packages/oak"]
+    scene.source.add(package("oak", "2.0.0"))
+    scene.source.build().files["/packages/oak"] = stale
+    code, report = await scene.run("hub", scene.url, "--fingerprint", FINGERPRINT)
+    assert (code, problems(report)) == (10, {"differences": {"oak 2.0.0"}})
+
+
+async def test_changes_on_the_hub_are_listed_and_not_undone(scene):
+    for version in ("1.0.0", "2.0.0"):
+        owners = {"mara": "full", "nora": "maintainer"}
+        scene.source.add(package("oak", version), retired="leaks", docs=docs(), owners=owners)
+    scene.source.add(package("pine"))
+    assert (await scene.hub())[0] == 0
+    api = f"/api/repos/{scene.repository}/packages"
+    for path in ("releases/1.0.0/retire", "releases/1.0.0/docs", "releases/2.0.0", "owners/nora"):
+        assert (await scene.mara.delete(f"{api}/oak/{path}")).status == 204
+    assert (await scene.mara.delete(f"{api}/pine/releases/1.0.0")).status == 204
+    await scene.mara.publish(package("oak", "3.0.0"), repository=scene.repository)
+    before = [scene.rows(table) for table in (Package, Release, Owner)]
+    expected = {"retirement of oak 1.0.0", "docs of oak 1.0.0", "owner nora of oak"}
+    expected |= {"oak-2.0.0.tar", "oak-3.0.0.tar", "pine-1.0.0.tar"}
+    for more in (("--dry-run",), ()):
+        code, report = await scene.hub(*more)
+        assert (code, problems(report)) == (10, {"differences": expected})
+    assert [scene.rows(table) for table in (Package, Release, Owner)] == before
+
+
+async def test_moved_package_is_not_imported_again(scene):
+    scene.source.add(package("roamer"))
+    assert (await scene.hub())[0] == 0
+    await scene.node.hub.organization("elsewhere", scene.mara)
+    moved = await scene.node("package", "move", f"{scene.repository}/roamer", "elsewhere")
+    assert moved.code == 0, moved
+    code, report = await scene.hub()
+    assert (code, problems(report), scene.rows(Package)) == (10, {"differences": {"roamer"}}, [])
+
+
+async def test_changes_in_the_source_are_followed(scene):
+    scene.source.add(package("oak"), retired="leaks", docs=docs(), owners={"nora": "maintainer"})
+    assert (await scene.hub())[0] == 0
+    scene.source.add(package("oak"), retired="x" * 200, docs=docs("new"), owners={"nora": "full"})
+    code, report = await scene.hub()
+    imported = dict.fromkeys(("retirement imported", "docs imported", "owner imported"), 1)
+    assert (code, report["counts"]) == (0, {"release there": 1} | imported)
+    assert scene.rows(Release)[0].retirement.message == "x" * 140
+
+
+@pytest.mark.parametrize("used", [False, True])
+async def test_stand_in_owner_is_removed_unless_they_used_the_package(scene, used):
+    scene.repository, name = "hexpm", f"public{next(serial)}"
+    scene.source.add(package(name), owners={"nora": "full"})
+    assert (await scene.hub("--no-owners"))[0] == 0
+    path = f"/api/packages/{name}/releases/1.0.0"
+    assert (await scene.mara.delete(path)).status == 422
+    if used:
+        assert (await scene.mara.post(f"{path}/docs", data=docs())).status == 201
+    assert (await scene.hub())[0] == (10 if used else 0)
+    assert {each.username for each in scene.rows(Owner, name)} == {
+        "nora",
+        "mara" if used else "nora",
+    }
+
+
+async def test_legacy_metadata_is_a_warning_only_for_an_import(scene):
+    scene.repository = "hexpm"
+    links = {"Git": "git@example.org:a.git", "Home": "https://example.org"}
+    legacy = crafted(metadata("legacy", licenses=["Apache 2.0"], links=links, version="1.0.0+b1"))
+    assert (await scene.mara.publish(legacy)).status == 422
+    scene.source.add(legacy)
+    unsafe = {"plug": {"app": "../plug", "requirement": "~> 1.0", "optional": False}}
+    scene.source.add(crafted(metadata("unsafe", requirements=unsafe)))
+    scene.source.add(crafted(metadata("elixir")))
+    code, report = await scene.hub()
+    assert (code, problems(report)) == (10, {"skipped": {"unsafe-1.0.0.tar", "elixir-1.0.0.tar"}})
+    assert report["warnings"]["legacy-1.0.0+b1.tar"].count(";") == 2
+    assert scene.rows(Package, "legacy")[0].meta.links == {"Home": "https://example.org"}
+    assert (await scene.mara.get("/tarballs/legacy-1.0.0+b1.tar")).body == legacy
+    for page in ("legacy", "legacy/1.0.0+b1"):
+        assert (await scene.mara.get(f"/packages/{page}")).status == 200
+
+
+@pytest.mark.parametrize(("user", "reason"), [("nobody", "no user"), ("olga", "may not publish")])
+async def test_preview_checks_the_publisher(scene, user, reason):
+    scene.source.add(package("oak"))
+    for more in (("--dry-run",), ()):
+        code, report = await scene.hub(*more, user=user)
+        assert (code, reason in report["skipped"]["oak-1.0.0.tar"]) == (10, True)
+
+
+async def test_owner_outside_the_organization_does_not_block_the_release(scene):
+    scene.source.add(package("oak"), owners={"olga": "full", "stranger": "full"})
+    for more in (("--dry-run",), ()):
+        code, report = await scene.hub(*more)
+        assert (code, problems(report)) == (10, {"skipped": {"owner olga of oak"}})
+    assert len(scene.rows(Release)) == 1
+
+
+async def test_hidden_owners_and_docs_are_unverified_unless_excluded(scene):
+    scene.source.add(package("oak"))
+    scene.source.add(package("pine"))
+    scene.source.files["/api/packages/pine/owners"] = b"<html>"
+    scene.source.statuses = {"/api/packages/oak/owners": 401, "/docs/oak-1.0.0.tar.gz": 403}
+    code, report = await scene.hub()
+    expected = {"owners of oak", "owners of pine", "docs of oak 1.0.0"}
+    assert (code, problems(report)) == (10, {"unverified": expected})
+    assert (await scene.hub("--no-owners", "--no-docs"))[0] == 0
+
+
+async def test_rate_limit_is_awaited_and_a_resumed_run_repeats_no_api_request(scene):
+    for name in ("oak", "pine", "yew"):
+        scene.source.add(package(name), owners={"nora": "full"})
+    scene.source.limit, scene.source.statuses = 2, {"/tarballs/oak-1.0.0.tar": 500}
+    code, report = await scene.hub()
+    assert (code, report["counts"]["release imported"]) == (10, 2)
+    assert scene.source.limited
+    scene.source.limit, scene.source.statuses = None, {}
+    scene.source.requests.clear()
+    assert (await scene.hub())[0] == 0
+    assert (scene.source.count("/api/"), scene.source.count("/tarballs/")) == (0, 1)
+    assert (await scene.hub())[0] == 0
+    assert scene.source.count("/api/") == 3
+
+
+async def test_netrc_is_ignored_and_an_empty_ca_file_is_refused(scene):
+    scene.source.add(package("oak"))
+    scene.source.secret = "key"
+    for name, text in (
+        ("key", "key"),
+        ("netrc", "machine 127.0.0.1 login a password b"),
+        ("ca", ""),
+    ):
+        (scene.folder / name).write_text(text)
+    key = ("--key-file", str(scene.folder / "key"))
+    assert (await scene.hub(*key, NETRC=str(scene.folder / "netrc")))[0] == 0
+    code, error = await scene.hub(*key, "--ca-file", str(scene.folder / "ca"))
+    assert (code, "cannot load the CA file" in error) == (2, True)
+
+
+async def test_phoenix_backup_is_compared_with_its_own_tables(scene):
+    rows = [
+        {"package_name": "billing", "version": each, "has_docs": True}
+        for each in ("1.0.0", "2.0.0")
+    ]
+    needs = {"ledger": Requirement("~> 1.0", repository="hexpm")}
+    files = {"manifest.json": b"{}", "users.json": b"[]", "owners.json": b"[]"} | {
+        "releases.json": json.dumps(rows).encode(),
+        "packages/billing-1.0.0.tar": package("billing", requirements=needs),
+        "packages/ledger-1.0.0.tar": package("ledger"),
+    }
+    code, report = await scene.run("phoenix", str(phoenix_backup(scene.folder / "a.tar", files)))
+    assert (code, problems(report)) == (
+        10,
+        {"skipped": {"packages/billing-2.0.0.tar"}, "unverified": {"docs of billing 1.0.0"}},
+    )
+    assert scene.requires("billing") == (f"{scene.repository}/ledger",)
+    native = phoenix_backup(scene.folder / "b.tar", {"header.json": b"{}", "manifest.json": b"{}"})
+    code, error = await scene.run("phoenix", str(native))
+    assert (code, "backup restore" in error) == (7, True)
+
+
+async def test_file_and_key_mistakes_are_named(shared, tmp_path):
+    node, empty = shared[0], tmp_path / "empty"
+    empty.touch()
+    assert (await node("audit", "verify", str(empty))).code == 5
+    assert (await node("backup", "create", "-", "--without-secrets")).code == 2
+    checked = await node("config", "check", HEXHUB_UPSTREAM_CA_FILE=str(empty))
+    assert checked.code != 0
+    assert "UPSTREAM_CA_FILE" in checked.out + checked.err

@@ -1,0 +1,128 @@
+"""A Hex server to import from, with a signed registry, an owners API, gzip and a rate limit."""
+
+import gzip
+import json
+import threading
+import time
+from collections import Counter
+from contextlib import contextmanager
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from urllib.parse import unquote
+
+from hexhub.formats import envelope, registry, registry_values as wire, signing_key, tarball
+from tests.hexhub.hubs import SIGNING_KEY
+
+KEY = signing_key.load_private_key(SIGNING_KEY.read_bytes())
+PEM, FINGERPRINT = signing_key.public_key_pem(KEY), signing_key.fingerprint(KEY.public_key())
+
+
+class Registry:
+    """Add releases, then call `build`. `files` has the content by path."""
+
+    def __init__(self, name, prefix=""):
+        self.name, self.prefix = name, prefix
+        self.releases, self.files = {}, {"/public_key": PEM}
+        self.statuses, self.requests = {}, Counter()
+        self.secret = None
+        self.limit = None
+        """The API requests that are allowed before each 429. A window lasts one second."""
+        self.limited = 0
+        self._allowed, self._blocked_until, self._lock = 0, 0, threading.Lock()
+
+    def add(self, body, *, retired=None, docs=None, owners=None):
+        read = tarball.read_metadata(body)
+        name, version = read.metadata["name"], read.metadata["version"]
+        dependencies = tuple(
+            wire.Dependency(
+                package,
+                fields["requirement"],
+                repository=None
+                if fields.get("repository") == self.name
+                else fields.get("repository"),
+            )
+            for package, fields in (read.metadata["requirements"] or {}).items()
+        )
+        self.releases.setdefault(name, {})[version] = wire.RegistryRelease(
+            version,
+            read.inner_checksum,
+            read.outer_checksum,
+            dependencies,
+            wire.Retired(wire.RetirementReason.SECURITY, retired) if retired else None,
+        )
+        self.files[f"{self.prefix}/tarballs/{name}-{version}.tar"] = body
+        if docs:
+            self.files[f"{self.prefix}/docs/{name}-{version}.tar.gz"] = docs
+        rows = [{"username": user, "level": level} for user, level in (owners or {}).items()]
+        self.files[f"/api{self.prefix}/packages/{name}/owners"] = json.dumps(rows).encode()
+
+    def build(self):
+        names = wire.Names(self.name, tuple(map(wire.NamesEntry, self.releases)))
+        entries = tuple(
+            wire.VersionsEntry(name, tuple(each)) for name, each in self.releases.items()
+        )
+        payloads = {
+            "names": registry.encode_names(names),
+            "versions": registry.encode_versions(wire.Versions(self.name, entries)),
+        }
+        for name, releases in self.releases.items():
+            package = wire.RegistryPackage(name, self.name, tuple(releases.values()))
+            payloads[f"packages/{name}"] = registry.encode_package(package)
+        for path, payload in payloads.items():
+            self.files[f"{self.prefix}/{path}"] = envelope.seal(payload, KEY)
+        return self
+
+    def write(self, folder):
+        for path, body in self.files.items():
+            if not path.startswith("/api/"):
+                (folder / path[1:]).parent.mkdir(parents=True, exist_ok=True)
+                (folder / path[1:]).write_bytes(body)
+        return folder
+
+    def count(self, part):
+        return sum(count for path, count in self.requests.items() if part in path)
+
+    def respond(self, path, authorization):
+        with self._lock:
+            self.requests[path] += 1
+            if self.limit and path.endswith("/owners"):
+                if self._allowed == self.limit:
+                    self._allowed, self._blocked_until = 0, int(time.time()) + 1
+                elif time.time() >= self._blocked_until:
+                    self._allowed += 1
+                if not self._allowed:
+                    self.limited += 1
+                    return 429, {"X-RateLimit-Reset": self._blocked_until}, b"{}"
+        if self.secret not in (None, authorization) and path != "/public_key":
+            return 401, {}, b""
+        if path in self.statuses or path not in self.files:
+            return self.statuses.get(path, 404), {}, b""
+        if path.endswith("/owners"):  # like a proxy that ignores Accept-Encoding
+            return 200, {"Content-Encoding": "gzip"}, gzip.compress(self.files[path])
+        return 200, {}, self.files[path]
+
+    @contextmanager
+    def serve(self):
+        """Yield the URL."""
+        source = self
+
+        class Handler(BaseHTTPRequestHandler):
+            def do_GET(self):
+                path = unquote(self.path.partition("?")[0])
+                status, headers, body = source.respond(path, self.headers.get("Authorization"))
+                self.send_response(status)
+                for name, value in (headers | {"Content-Length": len(body)}).items():
+                    self.send_header(name, str(value))
+                self.end_headers()
+                self.wfile.write(body)
+
+            def log_message(self, *_):
+                pass
+
+        with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
+            thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+            thread.start()
+            try:
+                yield f"http://127.0.0.1:{server.server_port}"
+            finally:
+                server.shutdown()
+                thread.join()

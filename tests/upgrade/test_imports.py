@@ -1,0 +1,59 @@
+"""Imports into a 0.3.0 hub, and the repair of what its own import got wrong."""
+
+import json
+
+import pytest
+
+from tests.hexhub.packages import Requirement, docs, package
+from tests.support.node import ROOT, RunningNode
+from tests.support.source_registry import FINGERPRINT, Registry
+from tests.upgrade import releases
+
+pytestmark = pytest.mark.release
+
+
+def test_import_into_an_old_hub_is_unverified_and_repaired_after_the_upgrade(tmp_path):
+    old = releases.check_out(releases.FOURTH, tmp_path / "old")
+    private, public = Registry("acme"), Registry("hexpm")
+    private.add(package("billing", requirements={"ledger": Requirement("~> 1.0")}))
+    private.add(package("ledger"), retired="leaks")
+    public.add(package("oak"), owners={"nora": "full"})
+    folder = str(private.build().write(tmp_path / "registry"))
+    node = RunningNode(tmp_path, {"XDG_CACHE_HOME": str(tmp_path / "cache")}, old)
+
+    def run(*words):
+        output = node.try_command(*words, "--user", "mara", "--json")
+        return output.code, json.loads(output.stdout)
+
+    try:
+        node.create_user("mara")
+        node.create_user("nora")
+        node.create_organization("acme", "mara")
+        node.command("user", "admin", "mara")
+        with public.build().serve() as url:
+            static = ("import", "static", folder, "--repository", "acme")
+            hub = ("import", "hub", url, "--fingerprint", FINGERPRINT)
+            assert (run(*static)[0], run(*hub)[0]) == (0, 0)
+
+            node.root = ROOT  # the new CLI, while the old node still runs
+            public.add(package("pine"), owners={"nora": "full"}, retired="leaks", docs=docs())
+            public.build()
+            node.environment["HEXHUB_API_KEY"] = node.create_key("mara", "admin")
+            for more in ((), ("--hub", node.url)):
+                code, report = run(*more, *hub)
+                assert (code, list(report["unverified"])) == (10, ["hub"])
+                assert (report["skipped"], report["differences"]) == ({}, {})
+
+            node.restart()
+            code, report = run(*static)
+            assert (code, report["counts"]) == (0, {"release there": 2, "dependencies repaired": 1})
+            code, report = run(*hub)
+            assert code == 0, report
+            assert report["counts"] == {
+                "release there": 2,
+                "docs there": 1,
+                "owner there": 2,
+                "owner removed": 1,
+            }
+    finally:
+        node.stop()
