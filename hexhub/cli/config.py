@@ -6,6 +6,7 @@ from dataclasses import asdict
 
 import click
 
+from hexhub import trust_store
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
 from hexhub.config import check_data_dir, check_listening, describe, reference
@@ -45,6 +46,12 @@ def config_check(options: Options, as_json: bool) -> None:
     check_data_dir(options.config)
     check_extra(options.config.storage_type, options.config.backup_dir)
     settings = options.config
+    if settings.upstream_ca_file is not None:
+        try:
+            trust_store.client_context(settings.upstream_ca_file)
+        except OSError as error:
+            advice = "set it to a file with CA certificates (PEM)"
+            raise Failed(f"HEXHUB_UPSTREAM_CA_FILE cannot be loaded ({error}): {advice}") from None
     if settings.upstream_enabled and not settings.offline and settings.upstream_key_unknown:
         from hexhub.mirror.upstream import KEY_COMMAND, KEY_UNKNOWN
 

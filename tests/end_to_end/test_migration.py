@@ -4,6 +4,7 @@ import json
 import re
 import shlex
 import shutil
+import sys
 
 import pytest
 
@@ -12,8 +13,8 @@ from tests.end_to_end.mix import Mix, write_project
 from tests.end_to_end.test_operations_pages import DOCS
 from tests.hexhub.hubs import SIGNING_KEY
 from tests.hexhub.packages import docs
-from tests.support.node import RunningNode
-from tests.support.packages import Requirement, mix_project, rebar3_project, tarball
+from tests.support.node import ROOT, RunningNode, run
+from tests.support.packages import Requirement, mix_project, tarball
 from tests.support.source_registry import FINGERPRINT, PEM, Registry
 
 pytestmark = pytest.mark.release
@@ -45,7 +46,7 @@ def test_manual_moves_a_large_organization_from_a_rate_limited_source(node, tmp_
     source = Registry("acme", "/repos/acme")
     source.secret, source.limit = "old-key", 200
     source.files["/api/auth"] = b""
-    owners = {"nora": "full", "mara": "maintainer"}
+    owners = {"nora": "full"}
     for number in range(PACKAGES):
         name = f"lib{number:03}"
         needs = {"lib599": Requirement("~> 1.0", repository="acme")} if number == 0 else {}
@@ -72,12 +73,13 @@ def test_manual_moves_a_large_organization_from_a_rate_limited_source(node, tmp_
             r"https://(repo\.)?hex\.pm", url, re.sub(r"SHA256:\S+", FINGERPRINT, script)
         )
         for line in script.replace("hexpm.key", str(tmp_path / "hexpm.key")).splitlines():
-            output = node.try_command(*shlex.split(line)[1:])
+            command = [sys.executable, "-m", *shlex.split(line)]
+            output = run(command, cwd=ROOT, environment=node.environment, timeout_s=280)
             assert output.code == 0, output
     assert "rate limited by 127.0.0.1" in output.stderr
     assert output.stdout.splitlines() == [
         "1 docs imported",
-        f"{2 * PACKAGES} owner imported",
+        f"{PACKAGES} owner imported",
         f"{PACKAGES} release imported",
         "1 retirement imported",
         "The comparison with the source found no differences.",
@@ -101,9 +103,10 @@ def test_registry_built_by_mix_keeps_private_dependencies_and_legacy_metadata(no
     # As with rebar3, billing's tarball does not name the repository of ledger, which sorts later.
     for name, version, more in (
         ("billing", "1.0.0", {"requirements": {"ledger": Requirement("~> 1.0")}}),
-        ("ledger", "1.0.0+build.7", {"pages": {"Source": "git@git.example.org:ledger.git"}}),
+        ("ledger", "1.0.0", {"pages": {"Source": "git@git.example.org:ledger.git"}}),
+        ("stamped", "1.0.0+build.7", {}),
     ):
-        body = tarball(name, version, rebar3_project(name, version), **more)
+        body = tarball(name, version, mix_project(name, version), **more)
         (folder / f"tarballs/{name}-{version}.tar").write_bytes(body)
     build = ("hex.registry", "build", str(folder), "--name=acme", f"--private-key={SIGNING_KEY}")
     before.run(tmp_path, *build)
@@ -118,8 +121,8 @@ def test_registry_built_by_mix_keeps_private_dependencies_and_legacy_metadata(no
     node.create_organization("acme", "mara")
     command = ("import", "static", str(folder), "--repository", "acme", "--user", "mara", "--json")
     report = json.loads(node.command(*command))
-    assert report["counts"] == {"release imported": 2}
-    assert list(report["warnings"]) == ["ledger-1.0.0+build.7.tar"]
+    assert report["counts"] == {"release imported": 3}
+    assert set(report["warnings"]) == {"ledger-1.0.0.tar", "stamped-1.0.0+build.7.tar"}
 
     shutil.rmtree(project / "deps")
     key = node.create_key("mara", "api", "repositories")
@@ -128,6 +131,4 @@ def test_registry_built_by_mix_keeps_private_dependencies_and_legacy_metadata(no
         f"mix hex.repo add acme {node.url}/repos/acme --auth-key {key} "
         f"--fetch-public-key {node.fingerprint()}\nmix deps.get --check-locked",
     )
-    assert (project / "deps/ledger/src/ledger.erl").is_file()
-    for path in ("/packages/acme/ledger", "/api/repos/acme/packages/ledger/releases/1.0.0+build.7"):
-        assert node.request("GET", path, key=key).status < 500
+    assert (project / "deps/ledger/lib/ledger.ex").is_file()

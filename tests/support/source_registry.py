@@ -56,13 +56,13 @@ class Registry:
         self.files[f"/api{self.prefix}/packages/{name}/owners"] = json.dumps(rows).encode()
 
     def build(self):
-        names = wire.Names(self.name, tuple(map(wire.NamesEntry, self.releases)))
+        names = tuple(map(wire.NamesEntry, self.releases))
         entries = tuple(
             wire.VersionsEntry(name, tuple(each)) for name, each in self.releases.items()
         )
         payloads = {
-            "names": registry.encode_names(names),
-            "versions": registry.encode_versions(wire.Versions(self.name, entries)),
+            "names": registry.encode_names(self.name, names),
+            "versions": registry.encode_versions(self.name, entries),
         }
         for name, releases in self.releases.items():
             package = wire.RegistryPackage(name, self.name, tuple(releases.values()))

@@ -44,6 +44,7 @@ def test_import_into_an_old_hub_is_unverified_and_repaired_after_the_upgrade(tmp
                 assert (code, list(report["unverified"])) == (10, ["hub"])
                 assert (report["skipped"], report["differences"]) == ({}, {})
 
+            node.stop()
             node.restart()
             code, report = run(*static)
             assert (code, report["counts"]) == (0, {"release there": 2, "dependencies repaired": 1})

@@ -127,7 +127,8 @@ def compare_owners(owners: Mapping[str, str] | None, hub: HubPackage) -> Iterato
     changes = hub.changes
     for name, level in sorted(owners.items(), key=lambda owner: owner[1] != "full"):
         actual = hub.owners.get(name)
-        if actual == level or (name == changes.stand_in and "full" not in owners.values()):
+        stands_in = name == changes.stand_in and actual == "full" and "full" not in owners.values()
+        if actual == level or stands_in:
             continue
         text = f"is {actual} on the hub instead of {level}" if actual else "missing on the hub"
         yield _unless_changed("owner", name, text, changes.transferred or name in changes.owners)

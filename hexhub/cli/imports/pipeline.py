@@ -144,8 +144,8 @@ class Pipeline:
             return
         present = [await self._import_release(expected, each, hub) for each in releases.values()]
         if expected.owners is not None and any(present):
-            if not self._dry_run and not hub.releases:
-                hub = await self._target.read(name)  # the publisher may have become an owner
+            if not self._dry_run and not hub.releases and self._roles is None:
+                hub = await self._target.read(name)  # a public package's publisher owns it
             await self._import_owners(expected, hub)
         if not self._dry_run:
             hub = await self._target.read(name)

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 from cluster import View
 from hexhub.domain.core import events
-from hexhub.schema import AuditRecord, Organization
+from hexhub.schema import AuditRecord, Organization, Owner
 
 USER_AGENT = "hexhub import"
 
@@ -35,6 +35,7 @@ def read(view: View, repository: str, name: str) -> Changes:
     # A deleted organization's history does not apply to a new one with the same name.
     since = events.format_timestamp(organization.created_at) if organization else ""
     changes, imported, subject = Changes(), set[str](), None
+    added: set[str] = set()
     # A reverted package has no row, so this covers every package that had the name.
     for record in view.find(AuditRecord, "package", after=(f"{name}/",)):
         if not (record.package or "").startswith(f"{name}/"):
@@ -52,7 +53,12 @@ def read(view: View, repository: str, name: str) -> Changes:
                 changes.stand_in = params.get("import", {}).get("publisher") or (
                     record.user if _is_import(record) else None
                 )
+                added.clear()
             _apply(changes, imported, record)
+            if record.action == "owner.add":
+                added.add(params["user"]["username"])
+    # Leaving an organization ends an ownership without a record in the package's log.
+    changes.owners |= {each for each in added if view.get(Owner, repository, name, each) is None}
     return changes
 
 

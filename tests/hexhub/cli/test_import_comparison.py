@@ -151,6 +151,16 @@ async def test_changes_on_the_hub_are_listed_and_not_undone(scene):
     assert [scene.rows(table) for table in (Package, Release, Owner)] == before
 
 
+async def test_ownership_that_ended_with_a_membership_is_not_restored(scene):
+    scene.source.add(package("oak"), owners={"mara": "maintainer", "nora": "maintainer"})
+    assert (await scene.hub())[0] == 0
+    for verb in ("remove", "add"):
+        assert (await scene.node("org", "member", verb, scene.repository, "nora")).code == 0
+    code, report = await scene.hub()
+    assert (code, problems(report)) == (10, {"differences": {"owner nora of oak"}})
+    assert [each.username for each in scene.rows(Owner)] == ["mara"]
+
+
 async def test_moved_package_is_not_imported_again(scene):
     scene.source.add(package("roamer"))
     assert (await scene.hub())[0] == 0
