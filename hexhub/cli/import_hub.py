@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 import click
 
 from hexhub.cli import input_files
+from hexhub.cli.follow_ups import with_hub
 from hexhub.cli.importing import dry_run, import_, repository_option, user_option
 from hexhub.cli.imports.report import UNVERIFIED, Report
 from hexhub.cli.node import Failed, Options, as_json
@@ -86,9 +87,9 @@ def hub(
         raise click.UsageError("specify the key to trust with --public-key FILE or --fingerprint")
     from hexhub.cli.imports.hub import HubSource, ImportScope
     from hexhub.cli.imports.owner_journal import OwnerJournal
-    from hexhub.cli.imports.pipeline import INTERRUPTED, Pipeline
+    from hexhub.cli.imports.pipeline import INTERRUPTED, NO_TARGET, Pipeline
     from hexhub.cli.imports.source import SourceUnavailable
-    from hexhub.cli.imports.target import Target
+    from hexhub.cli.imports.target import NOT_FOUND, Target
     from hexhub.cli.source_client import connect_source
 
     place = _source_location(url, api_url, organization, _key(key_file))
@@ -112,6 +113,8 @@ def hub(
         raise Failed(f"{place.registry_url}: {error}", UNVERIFIED) from None
     except SourceUnavailable as error:
         raise Failed(str(error), 1) from None
+    if NO_TARGET in report.skipped:
+        raise Failed(with_hub(report.skipped[NO_TARGET]), NOT_FOUND)
     if owners and journal.earlier:
         report.warnings["owners"] = (
             f"the owners of {len(journal.earlier)} packages were read by the interrupted run"

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import sys
 import time
 import zlib
 from collections.abc import AsyncIterator
@@ -245,7 +246,10 @@ class SourceClient:
             self._announced_until = time.monotonic() + delay_s
             done = f" ({Progress.reached})" if Progress.reached else ""
             host = urlsplit(url).netloc
-            click.echo(f"rate limited by {host}; retrying in {delay_s:.0f} s{done}", err=True)
+            erase_bar = "\r\x1b[K" if sys.stderr.isatty() else ""
+            click.echo(
+                f"{erase_bar}rate limited by {host}; retrying in {delay_s:.0f} s{done}", err=True
+            )
 
 
 def _unavailable(url: str, reason: str) -> SourceUnavailable:

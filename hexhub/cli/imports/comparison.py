@@ -14,6 +14,7 @@ from hexhub.cli.imports.target import HubChanges, HubPackage, HubRelease
 
 Part = Literal["release", "dependencies", "retirement", "docs", "owner", "owner/remove"]
 CHANGED = "was changed on the hub, which an import does not undo"
+NO_DOCS = ""
 PLACEHOLDER = "retired in the source registry"
 """Earlier versions stored this for a retirement without a message."""
 
@@ -27,7 +28,7 @@ class Expected:
     owners: dict[str, str] | None
     """The levels of the owners that have an account; None if owners are not compared."""
     docs: dict[str, str] = field(default_factory=dict)
-    """The checksums by version, once they are downloaded."""
+    """The checksums or NO_DOCS by version, once the source has responded."""
 
 
 @dataclass(frozen=True)
@@ -84,10 +85,16 @@ def compare_release(
         yield Difference("release", version, "has another checksum on the hub", False)
         return
     found = found or HubRelease(outer="", retired=False, docs=None)
+    if found.inner and (absent := release.dependencies.keys() - found.dependencies.keys()):
+        text = f"the registry lists {', '.join(sorted(absent))}, but the tarball does not"
+        yield Difference("dependencies", version, text, False)
     if wrong := _wrong_dependencies(release, found):
         yield _unless_changed("dependencies", version, wrong, version in changes.published)
     yield from _compare_retirement(release, found, changes)
-    if docs is not None and found.docs not in (docs, True):
+    if docs == NO_DOCS:
+        if found.docs:
+            yield Difference("docs", version, "on the hub only", False)
+    elif docs is not None and found.docs not in (docs, True):
         text = "the hub has another archive" if found.docs else "missing on the hub"
         yield _unless_changed("docs", version, text, version in changes.docs)
 
@@ -134,6 +141,6 @@ def compare_owners(owners: Mapping[str, str] | None, hub: HubPackage) -> Iterato
         yield _unless_changed("owner", name, text, changes.transferred or name in changes.owners)
     for name in sorted(hub.owners.keys() - owners.keys()):
         # `--user` stands in for as long as no full owner has an account.
-        if "full" in owners.values() or name in changes.owners:
+        if "full" in owners.values() or name in changes.owners or hub.owners[name] != "full":
             text = "is an owner on the hub only"
             yield Difference("owner/remove", name, text, name == changes.stand_in)

@@ -27,6 +27,7 @@ class HubSource:
 
     def __init__(self, client: SourceClient, scope: ImportScope, journal: OwnerJournal) -> None:
         self._client, self._scope, self._journal = client, scope, journal
+        self.has_docs = scope.docs
         self._names: set[str] = set()
         self._read: dict[str, list[SourceRelease]] = {}
 
@@ -55,7 +56,7 @@ class HubSource:
         return await self._client.tarball(name, release.version)
 
     async def docs(self, name: str, version: str) -> bytes | None:
-        return await self._client.docs(name, version) if self._scope.docs else None
+        return await self._client.docs(name, version)
 
     async def unread_versions(self) -> list[str]:
         index = await self._client.versions()

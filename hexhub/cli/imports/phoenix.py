@@ -21,6 +21,8 @@ TABLES = ("users.json", "owners.json", "releases.json")
 class PhoenixBackup:
     """The backup is unsigned, so its tarballs provide the checksums. Raises Failed."""
 
+    has_docs = True
+
     def __init__(self, archive: tarfile.TarFile, report: Report) -> None:
         self._archive = archive
         self._members = {info.name.removeprefix("./"): info for info in archive if info.isreg()}

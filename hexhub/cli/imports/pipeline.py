@@ -32,6 +32,7 @@ from hexhub.formats.version import Version
 CONCURRENCY = 4
 FAILURES_MAX = 5
 """After this many consecutive packages, the source counts as unavailable."""
+NO_TARGET = "target repository"
 INTERRUPTED = "what was left"
 PREVIEW_COUNTS = {
     "dependencies": "dependencies would be repaired",
@@ -65,9 +66,9 @@ class Pipeline:
         except Failed as error:
             if error.exit_code != NOT_FOUND:
                 raise
-            self._report.skipped[self._target.repository] = (
+            self._report.skipped[NO_TARGET] = (
                 f"there is no organization {self._target.repository}: "
-                "create it with `hexhub org create`"
+                f"create it with `hexhub org create {self._target.repository} --admin {self._user}`"
             )
             return
         await self._import_accounts()
@@ -134,6 +135,11 @@ class Pipeline:
         if not found:
             return
         releases = {each.version: self._localize(name, each) for each in found}
+        for each in found:
+            if each.outer != releases[each.version].outer:
+                self._report.skipped[each.file] = (
+                    "another file has this version, with other content"
+                )
         expected = Expected(name, releases, await self._read_owners(name))
         hub = await self._target.read(name)
         if hub.limited:
@@ -220,7 +226,8 @@ class Pipeline:
             fields = {"version": version, "reason": reason, "message": message}
             await self._write(expected, parts["retirement"], fields)
         try:
-            await self._import_docs(expected, release, hub)
+            if self._source.has_docs:
+                await self._import_docs(expected, release, hub)
         except (Unverifiable, Malformed) as error:
             self._report.unverified[f"docs of {name} {version}"] = str(error)
         return True
@@ -269,6 +276,7 @@ class Pipeline:
         # Docs are unsigned and can be replaced, so only a download can verify them.
         body = await self._source.docs(name, version)
         if body is None:
+            expected.docs[version] = comparison.NO_DOCS
             return
         checksum = expected.docs[version] = hashlib.sha256(body).hexdigest()
         parts = {each.part: each for each in comparison.compare_release(release, checksum, hub)}

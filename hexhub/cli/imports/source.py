@@ -16,7 +16,7 @@ from hexhub.formats.registry_values import RegistryPackage, RegistryRelease, Ret
 from hexhub.schema import PUBLIC
 
 FILE_SIZE_MAX = 64 << 20
-ARCHIVE_NAME = re.compile(r"(?:.*/)?([a-z][a-z0-9_]*)-(\d+\.\d+\.\d+\S*?)\.(?:tar\.gz|tar)")
+ARCHIVE_NAME = re.compile(r"(?:[^/]*+/)*+([a-z][a-z0-9_]*+)-(\d++\.\d++\.\d\S*?)\.(?:tar\.gz|tar)")
 OWN = ""
 """The repository of a dependency inside the source. The import maps it to the target."""
 
@@ -62,6 +62,8 @@ class Source(Protocol):
 
     accounts: list[Account] | None
     """The users to create, if the source has all accounts of its owners."""
+    has_docs: bool
+    """Whether docs are part of this import."""
 
     async def names(self) -> list[str]:
         """Return the packages to import."""
@@ -76,7 +78,7 @@ class Source(Protocol):
         """Return the unverified tarball, or None if it is missing."""
 
     async def docs(self, name: str, version: str) -> bytes | None:
-        """Return the docs archive, or None if there is none to import."""
+        """Return the docs archive, or None if the release has none."""
 
     async def unread_versions(self) -> list[str]:
         """Return `NAME VERSION` for each entry of the source's index that `releases` lacked."""

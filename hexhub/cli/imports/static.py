@@ -49,6 +49,7 @@ class _Directory:
         self._folder = folder
         self._tarballs = {path.name: path for path in sorted(folder.glob("tarballs/*.tar"))}
         self._docs = {path.name: path for path in folder.glob("docs/*.tar.gz")}
+        self.has_docs = bool(self._docs)
 
     async def owners(self, name: str) -> dict[str, str] | None:
         return None

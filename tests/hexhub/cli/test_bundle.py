@@ -36,3 +36,12 @@ def test_exports_of_every_format_up_to_todays_are_read(
     assert isinstance(refused, Failed)
     assert refused.exit_code == 2
     assert said in str(refused)
+
+
+@pytest.mark.parametrize(("mode", "prefix"), [("w:gz", ""), ("w", "./")])
+def test_manifest_of_a_compressed_or_repacked_export_is_read(mode, prefix, tmp_path):
+    manifest = json.dumps({"format": 99, "files": []}).encode()
+    with tarfile.open(tmp_path / "export", mode) as archive:
+        bundle._write(archive, prefix + bundle.MANIFEST, [manifest], tmp_path)
+    refused = CliRunner().invoke(hexhub, ["mirror", "import", str(tmp_path / "export")]).exception
+    assert "unsupported export format 99" in str(refused)

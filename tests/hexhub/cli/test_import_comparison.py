@@ -161,6 +161,40 @@ async def test_ownership_that_ended_with_a_membership_is_not_restored(scene):
     assert [each.username for each in scene.rows(Owner)] == ["mara"]
 
 
+async def test_docs_that_only_the_hub_has_are_listed_unless_excluded(scene):
+    scene.source.add(package("oak"))
+    assert (await scene.hub())[0] == 0
+    path = f"/api/repos/{scene.repository}/packages/oak/releases/1.0.0/docs"
+    assert (await scene.mara.post(path, data=docs())).status == 201
+    code, report = await scene.hub()
+    assert (code, problems(report)) == (10, {"differences": {"docs of oak 1.0.0"}})
+    assert (await scene.hub("--no-docs"))[0] == 0
+
+
+async def test_two_tarballs_of_one_version_are_reported(scene):
+    (scene.folder / "tarballs").mkdir()
+    for name in "ab":
+        (scene.folder / f"tarballs/{name}.tar").write_bytes(package("oak", text=name))
+    code, report = await scene.run("static", str(scene.folder))
+    assert (code, problems(report)) == (10, {"skipped": {"a.tar"}})
+
+
+async def test_missing_organization_is_named(scene):
+    scene.source.add(package("oak"))
+    scene.repository = "missing"
+    code, error = await scene.hub()
+    assert (code, "org create missing" in error) == (3, True)
+    assert (await scene.run("static", str(scene.write())))[0] == 10
+
+
+async def test_hex_api_key_is_trimmed(scene):
+    lock = scene.folder / "mix.lock"
+    lock.write_text("%{}\n")
+    key, url = f"{scene.mara.authorization}\n", scene.node.hub.url
+    output = await scene.node("check", str(lock), HEX_API_KEY=key, HEX_API_URL=url)
+    assert output.code == 0, output
+
+
 async def test_moved_package_is_not_imported_again(scene):
     scene.source.add(package("roamer"))
     assert (await scene.hub())[0] == 0
