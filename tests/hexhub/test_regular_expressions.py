@@ -28,7 +28,6 @@ REVIEWED = {
     "oauth_clients.py:_matches": "an escaped host with one wildcard label",
     "docs_entries.py:_element": "a tag name, without repetition",
     "form_errors.py:SENTENCES": "applied to the hub's own validation messages",
-    "importing.py:ARCHIVE_NAME": "file names, in the operator's CLI process",
     "keys.py:_free_name": "an escaped name and at most nine digits",
     "private_names.py:_mentions": "an escaped name",
     "projects.py:_SHORT": "the caller collapses whitespace first",
