@@ -34,6 +34,16 @@ async def import_release(site: Site) -> None:
     await site.operator("POST", f"/import/retirement{where}", release | RETIREMENT)
     owner = {"package": OLD_PACKAGE, "username": aged.member(0)}
     await site.operator("POST", f"/import/owner{where}", owner)
+    state = await site.operator("GET", f"/import/package{where}&package={OLD_PACKAGE}")
+    imported = state["releases"]["0.9.0"]
+    private = " ".join(f"{LARGE_ORG}/{name}" for name in imported["dependencies"])
+    repair = release | {"outer": imported["outer"], "dependencies": private}
+    await site.operator("POST", f"/import/dependencies{where}", repair)
+    tarball = aged.package("migrated", "1.0.0")
+    await site.operator("POST", f"/import/release?user={aged.ADMIN}", tarball)
+    await site.operator("POST", "/import/owner", owner | {"package": "migrated"})
+    stand_in = {"package": "migrated", "username": aged.ADMIN}
+    await site.operator("POST", "/import/owner/remove", stand_in)
 
 
 async def change_owners(site: Site) -> None:
