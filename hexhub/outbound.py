@@ -115,6 +115,7 @@ class Client:
         allowed: Callable[[str], bool] | None = None,
         ports: tuple[int, ...] | None = None,
         proxy_https_only: bool = False,
+        select_proxy: Callable[[str], str | None] = proxy_for,
     ) -> None:
         self._user_agent = user_agent
         self._time_s = time_s
@@ -123,6 +124,7 @@ class Client:
         self._allowed = allowed
         self._ports = ports
         self._proxy_https_only = proxy_https_only
+        self._select_proxy = select_proxy
         self._tls: ssl.SSLContext | None = None
         self._loading_tls = asyncio.Lock()
         self._proxies: LRUCache[tuple[str, str], str | None] = LRUCache(ORIGINS_MAX)
@@ -182,7 +184,7 @@ class Client:
         """Memoized, because a lookup scans the whole environment twice."""
         origin = (url.scheme, url.raw_authority)
         if origin not in self._proxies:
-            self._proxies[origin] = proxy_for(str(url))
+            self._proxies[origin] = self._select_proxy(str(url))
         return self._proxies[origin]
 
     async def get(self, url: URL | str, size_max: int, **options: Any) -> tuple[int, bytes]:

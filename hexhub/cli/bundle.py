@@ -6,13 +6,11 @@ import hashlib
 import json
 import tarfile
 import tempfile
-import zlib
 from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime
 from itertools import chain, groupby
-from lzma import LZMAError
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +28,7 @@ from hexhub.cli.mirror import (
     report_results,
 )
 from hexhub.cli.node import Failed, Options, as_json, format_table, show
+from hexhub.cli.tar_files import READ_ERRORS, open_tar
 from hexhub.cli.transfers import Upload, replacing
 
 FORMAT = 1
@@ -178,7 +177,7 @@ def mirror_import(options: Options, file: str, as_json: bool) -> None:
     recently is retained, and upstream removals are applied.
     """
     try:
-        with tarfile.open(file) as bundle:
+        with open_tar(file) as bundle:
             # A transfer may have compressed the export, or repacked it with `tar -C DIR .`.
             entries = {entry.name.removeprefix("./"): entry for entry in bundle}
             manifest = _read_manifest(
@@ -193,7 +192,7 @@ def mirror_import(options: Options, file: str, as_json: bool) -> None:
                 results.append(_import_file(options, row, data, subject in superseded))
                 if results[-1]["status"] in ("superseded", "removed"):
                     superseded |= _subjects_listed_in(row["path"])
-    except (tarfile.TarError, OSError, EOFError, zlib.error, LZMAError) as error:
+    except READ_ERRORS as error:
         raise Failed(f"{file}: not a mirror export: {error}", 2) from None
     results += [_import_removal(options, *each) for each in manifest.removals]
     if manifest.stale:

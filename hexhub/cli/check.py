@@ -11,12 +11,12 @@ import click
 import msgspec
 from aiohttp import ClientError
 
-from hexhub.cli.http_client import create_client
+from hexhub.cli.http_client import create_client, fetch
 from hexhub.cli.node import Failed, Options, as_json
 from hexhub.cli.remote.package_access import PackageAccess, select_access
 from hexhub.domain.projects.lock_findings import LEVELS
 from hexhub.formats.control_characters import for_terminal, json_for_terminal
-from hexhub.outbound import NotAllowed, TooLarge, read
+from hexhub.outbound import NotAllowed, TooLarge
 
 RESPONSE_SIZE_MAX = 32 * 1024 * 1024
 REQUEST_TIMEOUT_S = 60.0
@@ -134,15 +134,12 @@ async def _request(
     secret = access.key
     headers = {"Content-Type": "application/octet-stream"}
     headers |= {"Authorization": secret} if secret else {}
+    options = {"params": query, "data": data, "headers": headers}
     try:
-        async with client.open(
-            "POST", f"{access.url}/api/check", params=query, data=data, headers=headers
-        ) as answer:
-            return (
-                answer.status,
-                answer.headers.get("X-Check-Outcome"),
-                await read(answer, RESPONSE_SIZE_MAX),
-            )
+        status, received, body = await fetch(
+            client, "POST", access.url, "/api/check", RESPONSE_SIZE_MAX, **options
+        )
+        return status, received.get("X-Check-Outcome"), body
     finally:
         await client.close()
 

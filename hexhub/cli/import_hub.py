@@ -86,7 +86,7 @@ def hub(
     if pem_file is None and fingerprint is None:
         raise click.UsageError("specify the key to trust with --public-key FILE or --fingerprint")
     from hexhub.cli.imports.hub import HubSource, ImportScope
-    from hexhub.cli.imports.owner_journal import OwnerJournal
+    from hexhub.cli.imports.journal import Journal
     from hexhub.cli.imports.pipeline import INTERRUPTED, NO_TARGET, Pipeline
     from hexhub.cli.imports.source import SourceUnavailable
     from hexhub.cli.imports.target import NOT_FOUND, Target
@@ -94,12 +94,13 @@ def hub(
 
     place = _source_location(url, api_url, organization, _key(key_file))
     pem = None if pem_file is None else input_files.read_text(pem_file).encode()
-    report, target, journal = Report(), Target(options, repository), OwnerJournal(place.api)
+    report, target = Report(), Target(options, repository)
+    journal = Journal(f"{place.tree} {place.api}")
 
     async def run() -> None:
         async with connect_source(place, ca_file, patient=True) as client:
             await client.trust(pem, fingerprint)
-            source = HubSource(client, ImportScope(packages, docs, owners), journal)
+            source = HubSource(client, ImportScope(packages, docs, owners), journal, report)
             await Pipeline(source, target, report, user=user, dry_run=dry_run).run()
             if repository == "hexpm" and client.repository not in (None, repository):
                 report.warnings["repository"] = (
@@ -115,9 +116,10 @@ def hub(
         raise Failed(str(error), 1) from None
     if NO_TARGET in report.skipped:
         raise Failed(with_hub(report.skipped[NO_TARGET]), NOT_FOUND)
-    if owners and journal.earlier:
-        report.warnings["owners"] = (
-            f"the owners of {len(journal.earlier)} packages were read by the interrupted run"
+    if (owners and journal.owners) or (docs and journal.docs):
+        report.warnings["resumed"] = (
+            "some owners and docs were read by the interrupted run: "
+            "run this again if they have changed since"
         )
     if INTERRUPTED not in report.skipped:
         journal.delete()

@@ -3,9 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import tarfile
-import zlib
-from lzma import LZMAError
 from pathlib import Path
 
 import click
@@ -13,6 +10,7 @@ import click
 from hexhub.cli.groups import CommandGroup
 from hexhub.cli.imports.report import UNVERIFIED, Report
 from hexhub.cli.node import Failed, Options, as_json
+from hexhub.cli.tar_files import READ_ERRORS, open_tar
 
 
 @click.group("import", cls=CommandGroup)
@@ -77,10 +75,12 @@ def phoenix(
 
     report, target = Report(), Target(options, repository)
     try:
-        with tarfile.open(file) as archive:
+        with open_tar(file) as archive:
             source = PhoenixBackup(archive, report)
+            if repository == "hexpm":
+                source.warn_about_private_packages(report)
             asyncio.run(Pipeline(source, target, report, user=user, dry_run=dry_run).run())
-    except (tarfile.TarError, EOFError, OSError, zlib.error, LZMAError) as error:
+    except READ_ERRORS as error:
         raise Failed(f"{file} cannot be read: {error}", UNVERIFIED) from None
     report.finish(as_json=as_json, dry_run=dry_run)
 

@@ -17,10 +17,12 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from pathlib import Path
+from typing import TypeVar
 from urllib.parse import quote, urlsplit
 
 import aiohttp
 import click
+import msgspec
 from cryptography.hazmat.primitives.asymmetric.rsa import RSAPublicKey
 from yarl import URL
 
@@ -41,6 +43,7 @@ from hexhub.formats.registry_values import RegistryPackage, Versions
 TRIES = 4
 WAIT_S = 1.0
 WAIT_MAX_S = 30.0
+SILENT_WAIT_MAX_S = 5.0
 PATIENCE_S = 2 * 3600.0
 """The longest that one request of an import waits for a rate limit."""
 REDIRECTS = 10
@@ -52,6 +55,23 @@ PEM_SIZE_MAX = 64 << 10
 ABSENT = (403, 404, 410)
 RETRY_STATUSES = (408, 429, 500, 502, 503, 504)
 GZIP_MAGIC = b"\x1f\x8b"
+PAGES_MAX = 1000
+
+T = TypeVar("T")
+
+
+class ApiRelease(msgspec.Struct, frozen=True):
+    """A release in the source's API."""
+
+    version: str
+    has_docs: bool | None = None
+
+
+class ApiPackage(msgspec.Struct, frozen=True):
+    """A package in the source's API."""
+
+    name: str
+    releases: tuple[ApiRelease, ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,6 +124,7 @@ class SourceClient:
         self._client = client
         self._patience_s = patience_s
         self._announced_until = 0.0
+        self._without_docs: dict[str, set[str]] = {}
         self.repository = place.repository
         self.place = place
         self.key: RSAPublicKey | None = None
@@ -165,9 +186,41 @@ class SourceClient:
         status, body = await self._fetch(url, FILE_SIZE_MAX, gzipped=True)
         if status in (404, 410):
             return None
+        # A bucket returns 403 for a missing file too, so only the API can tell.
+        if status == 403 and version in await self._versions_without_docs(name):
+            return None
         if status != 200:
             raise Unverifiable(f"the source returned {status}: check the key, or use --no-docs")
         return body
+
+    async def _versions_without_docs(self, name: str) -> set[str]:
+        if name not in self._without_docs:
+            self._without_docs[name] = set()
+            with suppress(Unverifiable, SourceUnavailable):
+                package = await self._api(f"packages/{_quoted(name)}", ApiPackage)
+                lacking = {each.version for each in package.releases if each.has_docs is False}
+                self._without_docs[name] = lacking
+        return self._without_docs[name]
+
+    async def api_versions(self) -> dict[str, list[str]]:
+        """Return the versions by package that the API lists. Raises Unverifiable."""
+        found: dict[str, list[str]] = {}
+        for page in range(1, PAGES_MAX + 1):
+            rows = await self._api(f"packages?page={page}", list[ApiPackage])
+            if all(row.name in found for row in rows):
+                return found
+            found |= {row.name: [each.version for each in row.releases] for row in rows}
+        raise Unverifiable(f"the source's API lists more than {PAGES_MAX} pages")
+
+    async def _api(self, path: str, shape: type[T]) -> T:
+        url = f"{self.place.api}/{path}"
+        status, body = await self._fetch(url, JSON_SIZE_MAX, accept="application/json")
+        if status != 200:
+            raise Unverifiable(f"the source's API returned {status}")
+        try:
+            return msgspec.json.decode(body, type=shape)
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+            raise Unverifiable("the source's API returned an unexpected response") from None
 
     async def owners(self, name: str) -> dict[str, str]:
         """Return each owner's level. Raises Unverifiable."""
@@ -178,7 +231,9 @@ class SourceClient:
             raise OwnersHidden(f"the source's API returned {status}: {advice}")
         with suppress(ValueError, RecursionError, TypeError, KeyError):
             if isinstance(rows := json.loads(body), list):
-                return {str(row["username"]): str(row.get("level") or "full") for row in rows}
+                return {
+                    str(row["username"]).lower(): str(row.get("level") or "full") for row in rows
+                }
         raise Unverifiable("the response is not a list of owners: check --api, or use --no-owners")
 
     def _same(self, repository: str) -> None:
@@ -223,6 +278,10 @@ class SourceClient:
                         return status, b""
                     reason = f"HTTP {status} for {urlsplit(url).path}"
                     limited, delay_s = status == 429, _requested_delay_s(response)
+            except aiohttp.ClientConnectorCertificateError as error:
+                problem = getattr(error.certificate_error, "verify_message", error)
+                advice = "for a private certificate authority, specify its CA file"
+                raise _unavailable(url, f"invalid certificate ({problem}): {advice}") from None
             except (outbound.NotAllowed, outbound.TooManyRedirects, ValueError):
                 raise _unavailable(url, "invalid redirect or proxy URL") from None
             except (aiohttp.ClientError, TimeoutError, OSError) as error:
@@ -236,20 +295,18 @@ class SourceClient:
             )
             if failures == TRIES or waited_s > self._patience_s:
                 raise _unavailable(url, reason)
-            if limited:
-                self._announce(url, delay_s)
+            if limited or delay_s > SILENT_WAIT_MAX_S:
+                self._announce(url, "rate limited by" if limited else "no response from", delay_s)
             await asyncio.sleep(delay_s)
 
-    def _announce(self, url: str, delay_s: float) -> None:
+    def _announce(self, url: str, cause: str, delay_s: float) -> None:
         """Print one line for each wait, however many requests share it."""
         if time.monotonic() >= self._announced_until:
             self._announced_until = time.monotonic() + delay_s
             done = f" ({Progress.reached})" if Progress.reached else ""
             host = urlsplit(url).netloc
             erase_bar = "\r\x1b[K" if sys.stderr.isatty() else ""
-            click.echo(
-                f"{erase_bar}rate limited by {host}; retrying in {delay_s:.0f} s{done}", err=True
-            )
+            click.echo(f"{erase_bar}{cause} {host}; retrying in {delay_s:.0f} s{done}", err=True)
 
 
 def _unavailable(url: str, reason: str) -> SourceUnavailable:

@@ -10,8 +10,7 @@ from typing import Any
 import click
 from aiohttp import ClientError
 
-from hexhub.cli import input_files
-from hexhub.cli.http_client import create_client
+from hexhub.cli import http_client, input_files
 from hexhub.cli.node import Failed, Options, as_json, quote_segment, show
 from hexhub.cli.remote.package_access import PackageAccess, select_access
 from hexhub.errors import Malformed
@@ -92,13 +91,16 @@ async def _verify_release(
     saved: bytes | None,
 ) -> dict[str, str | None]:
     """Verify the release and return its details. Raises Malformed on any mismatch."""
-    client = create_client("verify", time_s=REQUEST_TIMEOUT_S, ca_file=access.ca_file)
+    client = http_client.create_client("verify", time_s=REQUEST_TIMEOUT_S, ca_file=access.ca_file)
     hub, secret = access.url, access.key
     headers = {"Authorization": secret} if secret else {}
     where = f"/repos/{quote_segment(organization)}" if organization else ""
 
     async def ask(path: str) -> tuple[int, bytes]:
-        return await client.get(f"{hub}{path}", RESOURCE_MAX, headers=headers)
+        status, _, body = await http_client.fetch(
+            client, "GET", hub, path, RESOURCE_MAX, headers=headers
+        )
+        return status, body
 
     try:
         status, pem = await ask("/public_key")

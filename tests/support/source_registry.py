@@ -56,6 +56,7 @@ class Registry:
         self.files[f"/api{self.prefix}/packages/{name}/owners"] = json.dumps(rows).encode()
 
     def build(self):
+        listed = []
         names = tuple(map(wire.NamesEntry, self.releases))
         entries = tuple(
             wire.VersionsEntry(name, tuple(each)) for name, each in self.releases.items()
@@ -67,6 +68,14 @@ class Registry:
         for name, releases in self.releases.items():
             package = wire.RegistryPackage(name, self.name, tuple(releases.values()))
             payloads[f"packages/{name}"] = registry.encode_package(package)
+        for name, releases in self.releases.items():
+            has_docs = {
+                each: f"{self.prefix}/docs/{name}-{each}.tar.gz" in self.files for each in releases
+            }
+            rows = [{"version": each, "has_docs": found} for each, found in has_docs.items()]
+            listed.append({"name": name, "releases": rows})
+            self.files[f"/api{self.prefix}/packages/{name}"] = json.dumps(listed[-1]).encode()
+        self.files[f"/api{self.prefix}/packages"] = json.dumps(listed).encode()
         for path, payload in payloads.items():
             self.files[f"{self.prefix}/{path}"] = envelope.seal(payload, KEY)
         return self

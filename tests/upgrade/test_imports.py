@@ -14,7 +14,7 @@ pytestmark = pytest.mark.release
 
 def test_import_into_an_old_hub_is_unverified_and_repaired_after_the_upgrade(tmp_path):
     old = releases.check_out(releases.FOURTH, tmp_path / "old")
-    private, public = Registry("acme"), Registry("hexpm")
+    private, public, changed = Registry("acme"), Registry("hexpm"), Registry("acme")
     private.add(package("billing", requirements={"ledger": Requirement("~> 1.0")}))
     private.add(package("ledger"), retired="leaks")
     public.add(package("oak"), owners={"nora": "full"})
@@ -43,6 +43,33 @@ def test_import_into_an_old_hub_is_unverified_and_repaired_after_the_upgrade(tmp
                 code, report = run(*more, *hub)
                 assert (code, list(report["unverified"])) == (10, ["hub"])
                 assert (report["skipped"], report["differences"]) == ({}, {})
+
+            for name in ("elm", "yew"):
+                owners = {"mara": "full", "nora": "maintainer"}
+                changed.add(package(name), owners=owners, retired="leaks", docs=docs())
+            with changed.build().serve() as other:
+                again = ("import", "hub", other, "--fingerprint", FINGERPRINT)
+                again += ("--repository", "acme")
+                node.command("org", "member", "add", "acme", "nora")
+                assert run(*again)[1]["counts"]["release imported"] == 2
+                key = node.create_key("mara", "api", name="changes")
+                release = "releases/1.0.0"
+                for path in (
+                    f"elm/{release}/retire",
+                    f"elm/{release}/docs",
+                    "elm/owners/nora",
+                    f"yew/{release}",
+                ):
+                    deleted = node.request("DELETE", f"/api/repos/acme/packages/{path}", key=key)
+                    assert deleted.status == 204
+                report = run(*again)[1]
+            assert report["counts"] == {"release there": 1, "owner there": 1}
+            assert set(report["differences"]) == {
+                "retirement of elm 1.0.0",
+                "docs of elm 1.0.0",
+                "owner nora of elm",
+                "yew-1.0.0.tar",
+            }
 
             node.stop()
             node.restart()

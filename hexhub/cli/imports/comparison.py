@@ -9,12 +9,12 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Literal
 
-from hexhub.cli.imports.source import SourceRelease
+from hexhub.cli.imports.source import NO_DOCS, SourceRelease
 from hexhub.cli.imports.target import HubChanges, HubPackage, HubRelease
 
 Part = Literal["release", "dependencies", "retirement", "docs", "owner", "owner/remove"]
 CHANGED = "was changed on the hub, which an import does not undo"
-NO_DOCS = ""
+LOST = "is missing or damaged in the hub's storage"
 PLACEHOLDER = "retired in the source registry"
 """Earlier versions stored this for a retirement without a message."""
 
@@ -56,13 +56,15 @@ def compare(expected: Expected, hub: HubPackage) -> Iterator[Difference]:
         yield from compare_release(release, expected.docs.get(release.version), hub)
     for version in hub.releases.keys() - expected.releases.keys():
         yield Difference("release", version, "is on the hub, but not in the source", False)
-    if hub.releases and not hub.limited:
-        yield from compare_owners(expected.owners, hub)
+    if hub.releases:
+        for each in compare_owners(expected.owners, hub):
+            if not hub.limited or (each.part == "owner" and not each.fixable):
+                yield each
 
 
 def is_same_release(release: SourceRelease, found: HubRelease | None) -> bool:
     """Whether the hub has this tarball. Old registries sign only the inner checksum."""
-    if found is None:
+    if found is None or not (release.outer or release.inner):
         return False
     return found.outer == release.outer if release.outer else found.inner == release.inner
 
@@ -84,11 +86,17 @@ def compare_release(
     elif not is_same_release(release, found):
         yield Difference("release", version, "has another checksum on the hub", False)
         return
+    elif found.outer in hub.missing_objects:
+        yield Difference("release", version, LOST, True)
     found = found or HubRelease(outer="", retired=False, docs=None)
     if found.inner and (absent := release.dependencies.keys() - found.dependencies.keys()):
         text = f"the registry lists {', '.join(sorted(absent))}, but the tarball does not"
         yield Difference("dependencies", version, text, False)
-    if wrong := _wrong_dependencies(release, found):
+    # rebar3's public dependencies look like this in a registry that mix built.
+    if wrong := _wrong_dependencies(release, found, absent=True):
+        text = f"{wrong}, which does not exist; this is not changed, because mix would fail"
+        yield Difference("dependencies", version, text, False)
+    if wrong := _wrong_dependencies(release, found, absent=False):
         yield _unless_changed("dependencies", version, wrong, version in changes.published)
     yield from _compare_retirement(release, found, changes)
     if docs == NO_DOCS:
@@ -97,17 +105,19 @@ def compare_release(
     elif docs is not None and found.docs not in (docs, True):
         text = "the hub has another archive" if found.docs else "missing on the hub"
         yield _unless_changed("docs", version, text, version in changes.docs)
+    elif docs is not None and docs in hub.missing_objects:
+        yield Difference("docs", version, LOST, True)
 
 
 def _unless_changed(part: Part, key: str, text: str, changed: bool) -> Difference:
     return Difference(part, key, f"{text}; this {CHANGED}" if changed else text, not changed)
 
 
-def _wrong_dependencies(release: SourceRelease, found: HubRelease) -> str:
+def _wrong_dependencies(release: SourceRelease, found: HubRelease, *, absent: bool) -> str:
     return ", ".join(
         f"requires {actual}/{name} instead of {release.dependencies[name]}/{name}"
         for name, actual in found.dependencies.items()
-        if release.dependencies.get(name, actual) != actual
+        if release.dependencies.get(name, actual) != actual and (name in release.absent) == absent
     )
 
 
@@ -141,6 +151,11 @@ def compare_owners(owners: Mapping[str, str] | None, hub: HubPackage) -> Iterato
         yield _unless_changed("owner", name, text, changes.transferred or name in changes.owners)
     for name in sorted(hub.owners.keys() - owners.keys()):
         # `--user` stands in for as long as no full owner has an account.
-        if "full" in owners.values() or name in changes.owners or hub.owners[name] != "full":
+        stands_in = (
+            hub.owners[name] == "full"
+            and name not in changes.owners
+            and name not in changes.imported_owners
+        )
+        if "full" in owners.values() or not stands_in:
             text = "is an owner on the hub only"
             yield Difference("owner/remove", name, text, name == changes.stand_in)

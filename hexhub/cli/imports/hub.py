@@ -2,13 +2,26 @@
 
 from __future__ import annotations
 
+import hashlib
 from dataclasses import dataclass
 
 from hexhub.cli.imports import registry_index, source
-from hexhub.cli.imports.owner_journal import OwnerJournal
-from hexhub.cli.imports.source import Account, SourceRelease
+from hexhub.cli.imports.journal import Journal
+from hexhub.cli.imports.report import Report
+from hexhub.cli.imports.source import (
+    NO_DOCS,
+    Account,
+    SourceRelease,
+    SourceUnavailable,
+    Unverifiable,
+)
 from hexhub.cli.source_client import SourceClient
 from hexhub.errors import Malformed
+
+HIDDEN = (
+    "the source's API lists this release, but its registry omits it: lift any rule that blocks "
+    "it there, and run this again"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,7 +38,11 @@ class HubSource:
 
     accounts: list[Account] | None = None
 
-    def __init__(self, client: SourceClient, scope: ImportScope, journal: OwnerJournal) -> None:
+    def __init__(
+        self, client: SourceClient, scope: ImportScope, journal: Journal, report: Report
+    ) -> None:
+        self._report = report
+        self._unselected: dict[str, bool] = {}
         self._client, self._scope, self._journal = client, scope, journal
         self.has_docs = scope.docs
         self._names: set[str] = set()
@@ -35,6 +52,13 @@ class HubSource:
         names = list(dict.fromkeys(self._scope.packages or await self._client.names()))
         self._names = set(names)
         return names
+
+    async def has_package(self, name: str) -> bool:
+        if name in self._names or not self._scope.packages:
+            return name in self._names
+        if name not in self._unselected:
+            self._unselected[name] = await self._client.package(name) is not None
+        return self._unselected[name]
 
     async def releases(self, name: str) -> list[SourceRelease]:
         package = await self._client.package(name)
@@ -46,21 +70,52 @@ class HubSource:
     async def owners(self, name: str) -> dict[str, str] | None:
         if not self._scope.owners:
             return None
-        if name in self._journal.earlier:
-            return self._journal.earlier[name]
+        if name in self._journal.owners:
+            return self._journal.owners[name]
         owners = await self._client.owners(name)
         self._journal.add(name, owners)
         return owners
 
     async def tarball(self, name: str, release: SourceRelease) -> bytes | None:
-        return await self._client.tarball(name, release.version)
+        body = await self._client.tarball(name, release.version)
+        if body is None:
+            raise Malformed("the registry lists it, but the server does not have it")
+        if release.outer not in (None, hashlib.sha256(body).hexdigest()):
+            raise Malformed("the checksum does not match the source registry")
+        return body
 
     async def docs(self, name: str, version: str) -> bytes | None:
-        return await self._client.docs(name, version)
+        body = await self._client.docs(name, version)
+        checksum = NO_DOCS if body is None else hashlib.sha256(body).hexdigest()
+        self._journal.add(f"{name} {version}", checksum)
+        return body
 
-    async def unread_versions(self) -> list[str]:
+    def known_docs(self, name: str, version: str) -> str | None:
+        return self._journal.docs.get(f"{name} {version}")
+
+    async def unread_versions(self) -> dict[str, str]:
+        hidden = await self._hidden_versions() if self._client.place.organization else {}
         index = await self._client.versions()
         if index is None:
-            return []
+            return hidden
         whole = not self._scope.packages
-        return registry_index.unread_versions(index, self._read, self._names, whole=whole)
+        return hidden | registry_index.unread_versions(index, self._read, self._names, whole=whole)
+
+    async def _hidden_versions(self) -> dict[str, str]:
+        """A HexHub omits blocked releases, as during a cooldown, from an organization's registry."""
+        try:
+            listed = await self._client.api_versions()
+        except (Unverifiable, SourceUnavailable) as error:
+            self._report.warnings["blocked releases"] = (
+                f"{error}, so a release that its registry omits would not be noticed"
+            )
+            return {}
+        hidden: dict[str, str] = {}
+        for name, versions in listed.items():
+            if name in self._read or not (name in self._names or self._scope.packages):
+                read = {each.version for each in self._read.get(name, ())}
+                hidden |= {f"{name} {each}": HIDDEN for each in versions if each not in read}
+        return hidden
+
+    def label(self, part: str, name: str, version: str) -> str:
+        return f"{name}-{version}.tar.gz" if part == "docs" else f"retirement of {name} {version}"

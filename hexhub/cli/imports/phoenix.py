@@ -37,15 +37,16 @@ class PhoenixBackup:
                 report.unverified[table] = "is missing from the backup: create the backup again"
         users, owners, releases = map(self._rows, TABLES)
         self.accounts: list[Account] | None = [
-            Account(str(row.get("username")), row.get("email"), not row.get("deactivated_at"))
+            Account(_username(row), row.get("email"), not row.get("deactivated_at"))
             for row in users
         ]
         self._owners: dict[str, dict[str, str]] = defaultdict(dict)
         for row in owners:
             level = str(row.get("level") or "full")
-            self._owners[str(row.get("package_name"))][str(row.get("username"))] = level
+            self._owners[str(row.get("package_name"))][_username(row)] = level
         self._listed: dict[str, dict[str, dict[str, Any]]] = defaultdict(dict)
-        for row in releases:
+        # A version can have several rows, of which the Phoenix HexHub serves the newest.
+        for row in sorted(releases, key=lambda each: str(each.get("updated_at") or "")):
             self._listed[str(row.get("package_name"))][str(row.get("version"))] = row
         # In these backups a `.tar.gz` file may be uncompressed, so the content decides.
         self._files: dict[tuple[str, str, str], str] = {}
@@ -55,8 +56,20 @@ class PhoenixBackup:
                 self._files[folder, name, version] = member
                 self._listed[name].setdefault(version, {})
 
+    def warn_about_private_packages(self, report: Report) -> None:
+        """Name the packages that an import into the public repository discloses."""
+        for row in self._rows("packages/metadata.json"):
+            if row.get("private"):
+                report.warnings[str(row.get("name"))] = (
+                    "is private in the backup, but the target is the public repository: "
+                    "use --repository for an organization"
+                )
+
     async def names(self) -> list[str]:
         return sorted(self._listed)
+
+    async def has_package(self, name: str) -> bool:
+        return name in self._listed
 
     async def releases(self, name: str) -> list[SourceRelease]:
         found = []
@@ -82,8 +95,16 @@ class PhoenixBackup:
             raise Unverifiable("the backup lists docs, but does not have their archive")
         return None
 
-    async def unread_versions(self) -> list[str]:
-        return []
+    def known_docs(self, name: str, version: str) -> str | None:
+        return None
+
+    async def unread_versions(self) -> dict[str, str]:
+        return {}
+
+    def label(self, part: str, name: str, version: str) -> str:
+        if part == "docs":
+            return self._files.get(("docs", name, version), f"docs/{name}-{version}.tar.gz")
+        return f"retirement of {name}"
 
     def _read(self, member: str) -> bytes:
         info = self._members[member]
@@ -102,6 +123,10 @@ class PhoenixBackup:
         if not isinstance(rows, list) or not all(isinstance(row, dict) for row in rows):
             raise Failed(f"{table} in the backup is not a list of objects", UNVERIFIED)
         return rows
+
+
+def _username(row: dict[str, Any]) -> str:
+    return str(row.get("username")).lower()  # as the hub stores it
 
 
 def _retirement(row: dict[str, Any]) -> tuple[str, str | None] | None:

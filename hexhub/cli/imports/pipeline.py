@@ -13,8 +13,11 @@ from typing import Any
 
 from hexhub.cli.imports import comparison
 from hexhub.cli.imports.comparison import Difference, Expected
+from hexhub.cli.imports.dependencies import check_dependencies
+from hexhub.cli.imports.preview import Preview
 from hexhub.cli.imports.report import Report
 from hexhub.cli.imports.source import (
+    NO_DOCS,
     OWN,
     OwnersHidden,
     Source,
@@ -53,14 +56,17 @@ class Pipeline:
         self._source, self._target, self._report = source, target, report
         self._user, self._dry_run = user, dry_run
         self._usernames: set[str] = set()
-        self._previewed_users: set[str] = set()
+        self._preview = Preview(None, ())
         self._roles: dict[str, str] | None = None
         self._done = self._failures = 0
 
     async def run(self) -> None:
         """Fill the report. Raises Failed if the hub is unavailable or refuses the caller."""
         names = await self._source.names()
-        self._usernames = await self._target.usernames()
+        accounts = await self._target.accounts()
+        self._usernames = set(accounts)
+        if self._dry_run:
+            self._preview = Preview(await self._target.quota(), accounts.values())
         try:
             self._roles = await self._target.roles()
         except Failed as error:
@@ -76,10 +82,7 @@ class Pipeline:
         if self._failures >= FAILURES_MAX:
             return
         try:
-            for item in await self._source.unread_versions():
-                self._report.differences[item] = (
-                    "the source's index has a newer state of this release: run this again"
-                )
+            self._report.differences |= await self._source.unread_versions()
         except (Malformed, SourceUnavailable) as error:
             self._report.unverified["versions"] = str(error)
 
@@ -91,14 +94,16 @@ class Pipeline:
             elif not account.active:
                 counts["users left out"] += 1
             elif self._dry_run:
-                counts["users would be imported"] += 1
-                self._previewed_users.add(account.name)
+                if problem := self._preview.add_account(account):
+                    self._report.skipped[f"user {account.name}"] = problem
+                else:
+                    counts["users would be imported"] += 1
             else:
                 request = self._target.create_user(account.name, account.email)
                 if await self._attempt(f"user {account.name}", request):
                     counts["users imported"] += 1
                     self._usernames.add(account.name)
-        self._usernames |= self._previewed_users
+        self._usernames |= self._preview.users
 
     async def _import_packages(self, names: list[str]) -> None:
         waiting, bar, skipped = iter(names), Progress("packages"), self._report.skipped
@@ -134,7 +139,8 @@ class Pipeline:
         found = sorted(await self._source.releases(name), key=_version_order)
         if not found:
             return
-        releases = {each.version: self._localize(name, each) for each in found}
+        absent = await check_dependencies(self._source, self._target, self._report, name, found)
+        releases = {each.version: self._localize(name, each, absent) for each in found}
         for each in found:
             if each.outer != releases[each.version].outer:
                 self._report.skipped[each.file] = (
@@ -155,14 +161,26 @@ class Pipeline:
             await self._import_owners(expected, hub)
         if not self._dry_run:
             hub = await self._target.read(name)
-        for difference in comparison.compare(expected, hub):
-            label = difference.label(expected)
-            release = releases.get(difference.key)
-            reported = {label, release.file if release else label} & self._report.skipped.keys()
-            if not reported and not (self._dry_run and difference.fixable):
-                self._report.differences[label] = difference.text
+        self._list_differences(expected, hub)
 
-    def _localize(self, name: str, release: SourceRelease) -> SourceRelease:
+    def _list_differences(self, expected: Expected, hub: HubPackage) -> None:
+        """Report each difference that no skipped item explains."""
+        differences = self._report.differences
+        for difference in comparison.compare(expected, hub):
+            causes = {self._skip_label(expected, difference)}
+            if release := expected.releases.get(difference.key):
+                causes.add(release.file)
+            if causes & self._report.skipped.keys() or (self._dry_run and difference.fixable):
+                continue
+            label = difference.label(expected)
+            differences[label] = "; ".join(filter(None, (differences.get(label), difference.text)))
+
+    def _skip_label(self, expected: Expected, difference: Difference) -> str:
+        if difference.part == "docs" or difference.part == "retirement":
+            return self._source.label(difference.part, expected.name, difference.key)
+        return difference.label(expected)
+
+    def _localize(self, name: str, release: SourceRelease, absent: set[str]) -> SourceRelease:
         """Express a release in the hub's terms, and warn if its retirement does not fit."""
         dependencies = {
             package: self._target.repository if repository == OWN else repository
@@ -179,7 +197,9 @@ class Pipeline:
                 self._report.warnings[f"retirement of {name} {release.version}"] = (
                     "the reason or message was adapted to the hub's limits"
                 )
-        return replace(release, dependencies=dependencies, retirement=retirement)
+        return replace(
+            release, dependencies=dependencies, retirement=retirement, absent=frozenset(absent)
+        )
 
     async def _read_owners(self, name: str) -> dict[str, str] | None:
         """Return the source's owners who have an account on the hub."""
@@ -208,18 +228,22 @@ class Pipeline:
         """Import a release and its parts. Returns whether the hub has it, or would have it."""
         name, version, counts = expected.name, release.version, self._report.counts
         found = hub.releases.get(version)
-        if comparison.is_same_release(release, found):
+        same = comparison.is_same_release(release, found)
+        if same and found and found.outer not in hub.missing_objects:
             counts["release there"] += 1
         elif found is None and version in hub.changes.reverted:
             return False
-        elif found is not None and (release.outer or found.inner):
+        elif found and not same and (release.outer or (release.inner and found.inner)):
             self._report.skipped[release.file] = "version: already exists with different content"
             return False
-        elif not await self._upload_tarball(expected, release, limited=hub.limited):
+        elif not await self._upload_tarball(expected, release, hub):
             return False
         parts = {each.part: each for each in comparison.compare_release(release, None, hub)}
         if "dependencies" in parts and found is not None:
-            body = {"outer": found.outer, "dependencies": _format_dependencies(release)}
+            body = {
+                "outer": found.outer,
+                "dependencies": _format_dependencies(release, without=release.absent),
+            }
             await self._write(expected, parts["dependencies"], {"version": version, **body})
         if "retirement" in parts and release.retirement is not None:
             reason, message = release.retirement
@@ -233,14 +257,12 @@ class Pipeline:
         return True
 
     async def _upload_tarball(
-        self, expected: Expected, release: SourceRelease, *, limited: bool
+        self, expected: Expected, release: SourceRelease, hub: HubPackage
     ) -> bool:
         try:
             body = await self._source.tarball(expected.name, release)
             if body is None:
                 raise Malformed("the source lists it, but does not have its tarball")
-            if release.outer not in (None, hashlib.sha256(body).hexdigest()):
-                raise Malformed("the checksum does not match the source registry")
         except Malformed as error:
             self._report.skipped[release.file] = str(error)
             return False
@@ -252,14 +274,20 @@ class Pipeline:
             "published_at": release.published_at.isoformat() if release.published_at else None,
             "user": self._select_publisher(expected),
         }
-        if limited:
+        if hub.limited:
             own = self._target.repository
             private = (name for name, source in release.dependencies.items() if source == own)
             query["private_dependencies"] = " ".join(private)
         else:
             query["dependencies"] = _format_dependencies(release)
         sent = {key: value for key, value in query.items() if value}
-        return await self._upload("release", release.file, body, sent)
+        response = await self._upload("release", release.file, body, sent)
+        if response and response["state"] == "would be imported":
+            on_hub = bool(hub.releases)
+            if problem := self._preview.add_release(expected.name, len(body), on_hub=on_hub):
+                self._report.skipped[release.file] = problem
+                return False
+        return self._count("release", release.file, response)
 
     def _select_publisher(self, expected: Expected) -> str | None:
         """Return a full owner who may publish, or `--user`; None if a preview lacks the account."""
@@ -267,24 +295,31 @@ class Pipeline:
         roles = self._roles
         able = (name for name in owners if roles is None or roles.get(name, "read") != "read")
         publisher = next(able, self._user)
-        return None if roles is None and publisher in self._previewed_users else publisher
+        return None if roles is None and publisher in self._preview.users else publisher
 
     async def _import_docs(
         self, expected: Expected, release: SourceRelease, hub: HubPackage
     ) -> None:
         name, version = expected.name, release.version
+        found, known = hub.releases.get(version), self._source.known_docs(name, version)
+        if found and known == (found.docs or NO_DOCS) and known not in hub.missing_objects:
+            expected.docs[version] = str(known)
+            if known:
+                self._report.counts["docs there"] += 1
+            return
         # Docs are unsigned and can be replaced, so only a download can verify them.
         body = await self._source.docs(name, version)
         if body is None:
-            expected.docs[version] = comparison.NO_DOCS
+            expected.docs[version] = NO_DOCS
             return
         checksum = expected.docs[version] = hashlib.sha256(body).hexdigest()
         parts = {each.part: each for each in comparison.compare_release(release, checksum, hub)}
         if "docs" not in parts:
             self._report.counts["docs there"] += 1
         elif parts["docs"].fixable:
+            label = self._skip_label(expected, parts["docs"])
             query = {"package": name, "version": version}
-            await self._upload("docs", parts["docs"].label(expected), body, query)
+            self._count("docs", label, await self._upload("docs", label, body, query))
 
     async def _import_owners(self, expected: Expected, hub: HubPackage) -> None:
         owners = expected.owners or {}
@@ -293,6 +328,8 @@ class Pipeline:
             self._report.counts["owner there"] += same
         for difference in differences:
             username = difference.key
+            if hub.limited and username in hub.owners:
+                continue  # That hub can only add an owner.
             body: dict[str, object] = {"username": username}
             if difference.part == "owner":
                 if difference.fixable and (problem := self._owner_problem(username, owners)):
@@ -310,9 +347,12 @@ class Pipeline:
             return f"{username} is not a member of {repository}: add them, and run this again"
         return None
 
-    async def _upload(self, kind: str, label: str, body: bytes, query: dict[str, str]) -> bool:
+    async def _upload(self, kind: str, label: str, body: bytes, query: dict[str, str]) -> Any:
         query = query | {"dry_run": "true"} if self._dry_run else query
-        response = await self._attempt(label, self._target.upload(kind, body, query))
+        return await self._attempt(label, self._target.upload(kind, body, query))
+
+    def _count(self, kind: str, label: str, response: Any) -> bool:
+        """Report the response to an upload. Returns whether the hub accepted it."""
         if not response:
             return False
         self._report.counts[f"{kind} {response['state']}"] += 1
@@ -332,7 +372,7 @@ class Pipeline:
             self._report.counts[PREVIEW_COUNTS.get(part, f"{part} would be imported")] += 1
             return
         request = self._target.write(part, {"package": expected.name, **fields})
-        if response := await self._attempt(label, request):
+        if response := await self._attempt(self._skip_label(expected, difference), request):
             self._report.counts[f"{part.partition('/')[0]} {response['state']}"] += 1
             if response["state"] in ("repaired", "removed"):
                 self._report.warnings[label] = f"{response['state']}: {difference.text}"
@@ -348,8 +388,9 @@ class Pipeline:
             return None
 
 
-def _format_dependencies(release: SourceRelease) -> str:
-    return " ".join(f"{source}/{name}" for name, source in release.dependencies.items())
+def _format_dependencies(release: SourceRelease, without: frozenset[str] = frozenset()) -> str:
+    pairs = release.dependencies.items()
+    return " ".join(f"{source}/{name}" for name, source in pairs if name not in without)
 
 
 def _version_order(release: SourceRelease) -> tuple[bool, Any]:

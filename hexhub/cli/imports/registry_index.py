@@ -7,10 +7,12 @@ from collections.abc import Collection, Mapping
 from hexhub.cli.imports.source import SourceRelease
 from hexhub.formats.registry_values import Versions
 
+NEWER = "the source's index has a newer state of this release: run this again"
+
 
 def unread_versions(
     index: Versions, read: Mapping[str, list[SourceRelease]], names: Collection[str], *, whole: bool
-) -> list[str]:
+) -> dict[str, str]:
     """Return the releases and retirements that only the index has, as after a recent publish.
 
     `names` are the import's packages. With `whole`, any other package counts too.
@@ -26,4 +28,4 @@ def unread_versions(
             for number, version in enumerate(entry.versions)
             if version not in retired or (number in flagged and not retired[version])
         ]
-    return found
+    return dict.fromkeys(found, NEWER)

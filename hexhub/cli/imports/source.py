@@ -8,7 +8,7 @@ from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Protocol
+from typing import Literal, Protocol
 
 from hexhub.errors import Malformed
 from hexhub.formats import tarball
@@ -19,6 +19,7 @@ FILE_SIZE_MAX = 64 << 20
 ARCHIVE_NAME = re.compile(r"(?:[^/]*+/)*+([a-z][a-z0-9_]*+)-(\d++\.\d++\.\d\S*?)\.(?:tar\.gz|tar)")
 OWN = ""
 """The repository of a dependency inside the source. The import maps it to the target."""
+NO_DOCS = ""
 
 
 class SourceUnavailable(Exception):
@@ -46,6 +47,10 @@ class SourceRelease:
     retirement: tuple[str, str | None] | None = None
     """The reason and the message."""
     published_at: datetime | None = None
+    undetermined: frozenset[str] = frozenset()
+    """The dependencies in a registry named hexpm that the import does not cover."""
+    absent: frozenset[str] = frozenset()
+    """The dependencies inside the source that neither the source nor the hub has."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,6 +73,9 @@ class Source(Protocol):
     async def names(self) -> list[str]:
         """Return the packages to import."""
 
+    async def has_package(self, name: str) -> bool:
+        """Return whether the source lists a package, even outside the selection."""
+
     async def releases(self, name: str) -> list[SourceRelease]:
         """Return all releases of a package."""
 
@@ -80,8 +88,14 @@ class Source(Protocol):
     async def docs(self, name: str, version: str) -> bytes | None:
         """Return the docs archive, or None if the release has none."""
 
-    async def unread_versions(self) -> list[str]:
-        """Return `NAME VERSION` for each entry of the source's index that `releases` lacked."""
+    def known_docs(self, name: str, version: str) -> str | None:
+        """Return the docs checksum or NO_DOCS, if an interrupted run has read it."""
+
+    async def unread_versions(self) -> dict[str, str]:
+        """Return a reason by `NAME VERSION` for each listed release that `releases` lacked."""
+
+    def label(self, part: Literal["docs", "retirement"], name: str, version: str) -> str:
+        """Return the key in the report's `skipped`. Scripts match it, so it never changes."""
 
 
 def registry_releases(package: RegistryPackage, hosted: Collection[str]) -> list[SourceRelease]:
@@ -97,6 +111,13 @@ def registry_releases(package: RegistryPackage, hosted: Collection[str]) -> list
             if each.retired
             else None,
             published_at=each.published_at,
+            undetermined=frozenset(
+                dependency.package
+                for dependency in each.dependencies
+                if package.repository == PUBLIC
+                and dependency.repository in (None, "", PUBLIC)
+                and dependency.package not in hosted
+            ),
         )
         for each in package.releases
     ]

@@ -27,7 +27,17 @@ def open_static(folder: Path, report: Report) -> source.Source:
     report.warnings["registry"] = (
         "the directory has only tarballs, so there are no signed checksums or retirements"
     )
+    for name in _list_files(folder, "tarballs/**/*.t*"):
+        if source.ARCHIVE_NAME.fullmatch(name) and not (
+            name.endswith(".tar") and (folder / "tarballs" / name).exists()
+        ):
+            report.skipped[name] = "is not read: store it as tarballs/NAME-VERSION.tar"
     return TarballDirectory(folder)
+
+
+def _list_files(folder: Path, pattern: str) -> dict[str, Path]:
+    """Return the matching files by name, without hidden ones such as `.DS_Store`."""
+    return {path.name: path for path in sorted(folder.glob(pattern)) if path.name[0] != "."}
 
 
 def _read(path: Path) -> bytes | None:
@@ -47,8 +57,8 @@ class _Directory:
 
     def __init__(self, folder: Path) -> None:
         self._folder = folder
-        self._tarballs = {path.name: path for path in sorted(folder.glob("tarballs/*.tar"))}
-        self._docs = {path.name: path for path in folder.glob("docs/*.tar.gz")}
+        self._tarballs = _list_files(folder, "tarballs/*.tar")
+        self._docs = _list_files(folder, "docs/*.tar.gz")
         self.has_docs = bool(self._docs)
 
     async def owners(self, name: str) -> dict[str, str] | None:
@@ -61,6 +71,12 @@ class _Directory:
     async def docs(self, name: str, version: str) -> bytes | None:
         path = self._docs.get(f"{name}-{version}.tar.gz")
         return _read(path) if path else None
+
+    def known_docs(self, name: str, version: str) -> str | None:
+        return None
+
+    def label(self, part: str, name: str, version: str) -> str:
+        return f"docs/{name}-{version}.tar.gz" if part == "docs" else f"{name}-{version}.tar"
 
 
 class TarballDirectory(_Directory):
@@ -79,6 +95,9 @@ class TarballDirectory(_Directory):
     async def names(self) -> list[str]:
         return list(self._files)
 
+    async def has_package(self, name: str) -> bool:
+        return name in self._files
+
     async def releases(self, name: str) -> list[SourceRelease]:
         found = []
         for version, file in self._files[name]:
@@ -89,8 +108,8 @@ class TarballDirectory(_Directory):
                 found.append(SourceRelease(version, file))
         return found
 
-    async def unread_versions(self) -> list[str]:
-        return []
+    async def unread_versions(self) -> dict[str, str]:
+        return {}
 
 
 class StaticRegistry(_Directory):
@@ -100,7 +119,7 @@ class StaticRegistry(_Directory):
         super().__init__(folder)
         self._report = report
         self._key = self._load_key()
-        self._names = {path.name for path in folder.glob("packages/*")}
+        self._names = set(_list_files(folder, "packages/*"))
         self._releases: dict[str, list[SourceRelease]] = {}
 
     def _load_key(self) -> RSAPublicKey | None:
@@ -132,7 +151,7 @@ class StaticRegistry(_Directory):
                 self._names.add(name)
         except Malformed as error:
             self._report.unverified["names"] = str(error)
-        for path in sorted(self._folder.glob("packages/*")):
+        for path in _list_files(self._folder, "packages/*").values():
             try:
                 package = registry.decode_package(self._read_signed(path) or b"")
                 if package.name != path.name:
@@ -145,11 +164,14 @@ class StaticRegistry(_Directory):
             skipped[file] = "not in the registry's packages/"
         return list(self._releases)
 
+    async def has_package(self, name: str) -> bool:
+        return name in self._names
+
     async def releases(self, name: str) -> list[SourceRelease]:
         return self._releases[name]
 
-    async def unread_versions(self) -> list[str]:
+    async def unread_versions(self) -> dict[str, str]:
         if (payload := self._read_signed(self._folder / "versions")) is None:
-            return []
+            return {}
         index = registry.decode_versions(payload)
         return registry_index.unread_versions(index, self._releases, self._names, whole=True)

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import asdict
 from typing import Any
 
 import msgspec
 
+from hexhub.cli.imports.old_hub import OldHubLog
 from hexhub.cli.node import Failed, Options, quote_segment
-from hexhub.schema import PUBLIC
+from hexhub.schema import PUBLIC, Quota
 
 NOT_FOUND = 3
+READ_TIMEOUT_S = 300.0
+"""Reading a package verifies each of its stored files."""
 
 
 class HubRelease(msgspec.Struct, frozen=True):
@@ -36,6 +39,7 @@ class HubChanges(msgspec.Struct, frozen=True):
     retirements: frozenset[str] = frozenset()
     docs: frozenset[str] = frozenset()
     owners: frozenset[str] = frozenset()
+    imported_owners: frozenset[str] = frozenset()
     transferred: bool = False
     stand_in: str | None = None
 
@@ -46,20 +50,29 @@ class HubPackage(msgspec.Struct, frozen=True):
     releases: dict[str, HubRelease]
     owners: dict[str, str] = {}
     changes: HubChanges = HubChanges()
+    missing_objects: frozenset[str] = frozenset()
+    """The checksums of the tarballs and docs that the storage lacks."""
     limited: bool = False
-    """Whether a hub before 0.4.0 reported it."""
+    """Whether a hub before 0.4.0 reported it. Owners and changes then predate this import."""
 
 
-@dataclass(frozen=True)
 class Target:
     """A repository on the hub. Its methods raise Failed."""
 
-    options: Options
-    repository: str
+    def __init__(self, options: Options, repository: str) -> None:
+        self.options, self.repository = options, repository
+        self._old_log: OldHubLog | None = None
+        self._reading_log = asyncio.Lock()
 
-    async def usernames(self) -> set[str]:
-        """Return the names of all accounts."""
-        return {row["username"] for row in await self._request("GET", "/users")}
+    async def accounts(self) -> dict[str, str | None]:
+        """Return the primary email address of each account."""
+        return {row["username"]: row["email"] for row in await self._request("GET", "/users")}
+
+    async def quota(self) -> Quota | None:
+        """Return the repository's quota, if it has one."""
+        rows = await self._request("GET", "/quotas")
+        own = (row for row in rows if row["repository"] == self.repository)
+        return msgspec.convert(next(own, None), Quota | None)
 
     async def roles(self) -> dict[str, str] | None:
         """Return the role of each member, or None for the public repository."""
@@ -76,12 +89,25 @@ class Target:
         """Return the state of a package."""
         query = {"repository": self.repository, "package": name}
         try:
-            value = await self._request("GET", "/import/package", query=query)
+            value = await self._request(
+                "GET", "/import/package", query=query, timeout_s=READ_TIMEOUT_S
+            )
         except Failed as error:
             if error.exit_code != NOT_FOUND:
                 raise
             rows = await self._request("GET", "/import/releases", query=query)
-            value = {"releases": {row["version"]: row for row in rows}, "limited": True}
+            async with self._reading_log:
+                if self._old_log is None:
+                    self._old_log = await asyncio.to_thread(
+                        OldHubLog, self.options, self.repository
+                    )
+            changes, owners = self._old_log.replay(name)
+            value = {
+                "releases": {row["version"]: row for row in rows},
+                "owners": owners if rows else {},
+                "changes": asdict(changes),
+                "limited": True,
+            }
         return msgspec.convert(value, HubPackage)
 
     async def upload(self, kind: str, body: bytes, query: Mapping[str, str]) -> Any:

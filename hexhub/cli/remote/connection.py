@@ -2,31 +2,32 @@
 
 from __future__ import annotations
 
-import math
 import ssl
 import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from datetime import UTC, datetime
 from itertools import count
 from urllib.parse import unquote, urlsplit
 
-import click
 import urllib3
 from urllib3.exceptions import ConnectTimeoutError, HTTPError, ProxyError
 
 from hexhub import __version__
 from hexhub.cli.failures import ConnectionFailed, Failed, NotConnected
-from hexhub.cli.http_client import tls_context
-from hexhub.cli.remote.urls import is_loopback, require_encryption
+from hexhub.cli.http_client import (
+    RATE_LIMIT_RETRIES,
+    RATE_LIMIT_WAIT_MAX_S,
+    announce_retry,
+    requested_delay_s,
+    select_proxy,
+    tls_context,
+)
+from hexhub.cli.remote.urls import require_encryption
 from hexhub.cli.transfers import Upload
 from hexhub.cli.transport import CHUNK_SIZE, EXIT_CODES, Request, Response
-from hexhub.formats import retry_after
-from hexhub.proxies import proxy_for
 
 CONNECT_TIMEOUT_S = 10.0
 RETRY_DELAYS_S = (0.2, 1.0)
-RATE_LIMIT_WAIT_MAX_S = 60
 POOL_SIZE = 16
 READ_METHODS = ("GET", "HEAD")
 HEADERS = {"User-Agent": f"HexHub/{__version__} (cli)", "Accept": "application/json"}
@@ -64,17 +65,16 @@ class Connection:
                 if response.status != 429:
                     yield response
                     return
-                self._wait_for_rate_limit(response, may_retry)
+                may_wait = attempt < RATE_LIMIT_RETRIES and is_replayable(request)
+                self._wait_for_rate_limit(response, may_wait)
 
     def _wait_for_rate_limit(self, response: Response, may_retry: bool) -> None:
-        now = datetime.now(UTC)  # noqa: TID251
-        seconds = retry_after.parse(response.headers.get("retry-after", ""), now)
-        delay_s = None if seconds is None else math.ceil(seconds)
+        delay_s = requested_delay_s(response.headers)
         if not may_retry or delay_s is None or delay_s > RATE_LIMIT_WAIT_MAX_S:
             reason = response.failure() if is_json(response) else "too many requests"
             when = f"in {delay_s} s" if delay_s else "later"
             raise Failed(f"{self.url} returned 429 ({reason}): retry {when}", 6)
-        click.echo(f"rate limited by {self.url}; retrying in {delay_s} s", err=True)
+        announce_retry(self.url, delay_s)
         time.sleep(delay_s)
 
     @contextmanager
@@ -191,9 +191,7 @@ def _root_cause(error: BaseException) -> BaseException:
 def _create_pool(url: str, ca_file: str | None) -> urllib3.PoolManager:
     parts = urlsplit(url)
     tls = tls_context(ca_file) if parts.scheme == "https" else None
-    proxy = proxy_for(url)
-    # Plain HTTP is allowed on loopback only because it does not leave this machine.
-    if not proxy or is_loopback(url):
+    if not (proxy := select_proxy(url)):
         return urllib3.PoolManager(maxsize=POOL_SIZE, ssl_context=tls)
     try:
         parsed = urllib3.util.parse_url(proxy)

@@ -89,9 +89,13 @@ def _record(tx: Transaction, origin: Origin, action: str, quota: Quota, now: dat
 
 def check(view: View, repository: str, *, size: int, new_package: bool) -> None:
     """Raise Invalid if `size` more bytes or a new package would exceed the quota."""
-    quota = view.get(Quota, repository)
-    if quota is None:
-        return
+    if (quota := view.get(Quota, repository)) is not None:
+        check_limits(quota, size=size, new_package=new_package)
+
+
+def check_limits(quota: Quota, *, size: int, new_package: bool) -> None:
+    """Like `check`, for a given quota row."""
+    repository = quota.repository
     if new_package and quota.packages is not None and quota.used_packages >= quota.packages:
         raise Invalid(
             {
@@ -112,10 +116,13 @@ def charge(tx: Transaction, repository: str, *, size: int = 0, packages: int = 0
     """Adjust the recorded usage, if the repository has a quota. Negative values free space."""
     quota = tx.get(Quota, repository)
     if quota is not None:
-        tx.put(
-            msgspec.structs.replace(
-                quota,
-                used_bytes=max(0, quota.used_bytes + size),
-                used_packages=max(0, quota.used_packages + packages),
-            )
-        )
+        tx.put(with_usage(quota, size=size, packages=packages))
+
+
+def with_usage(quota: Quota, *, size: int, packages: int) -> Quota:
+    """Return the quota row with this usage added."""
+    return msgspec.structs.replace(
+        quota,
+        used_bytes=max(0, quota.used_bytes + size),
+        used_packages=max(0, quota.used_packages + packages),
+    )

@@ -5,11 +5,13 @@ A repeated import reports those changes and does not undo them.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
+from itertools import takewhile
 
 from cluster import View
 from hexhub.domain.core import events
-from hexhub.schema import AuditRecord, Organization, Owner
+from hexhub.schema import PUBLIC, AuditRecord, Organization, Owner
 
 USER_AGENT = "hexhub import"
 
@@ -24,6 +26,8 @@ class Changes:
     retirements: set[str] = field(default_factory=set)
     docs: set[str] = field(default_factory=set)
     owners: set[str] = field(default_factory=set)
+    imported_owners: set[str] = field(default_factory=set)
+    """The users whom an import added because the source listed them."""
     transferred: bool = False
     stand_in: str | None = None
     """The user who owns the package only because an import created it, and has not used it."""
@@ -34,37 +38,51 @@ def read(view: View, repository: str, name: str) -> Changes:
     organization = view.get(Organization, repository)
     # A deleted organization's history does not apply to a new one with the same name.
     since = events.format_timestamp(organization.created_at) if organization else ""
-    changes, imported, subject = Changes(), set[str](), None
-    added: set[str] = set()
     # A reverted package has no row, so this covers every package that had the name.
-    for record in view.find(AuditRecord, "package", after=(f"{name}/",)):
-        if not (record.package or "").startswith(f"{name}/"):
-            break
-        if record.moment < since:
-            continue
-        params = record.params
-        if record.action == "package.move" and repository in (params["from"], params["to"]):
-            changes.moved_to = params["to"] if params["from"] == repository else None
-            changes.stand_in, subject = None, record.package
-        elif _repository(record) == repository:
-            if record.package != subject:
-                subject = record.package
-                changes = Changes(changes.moved_to, changes.reverted)
-                changes.stand_in = params.get("import", {}).get("publisher") or (
-                    record.user if _is_import(record) else None
-                )
-                added.clear()
-            _apply(changes, imported, record)
-            if record.action == "owner.add":
-                added.add(params["user"]["username"])
-    # Leaving an organization ends an ownership without a record in the package's log.
-    changes.owners |= {each for each in added if view.get(Owner, repository, name, each) is None}
+    following = view.find(AuditRecord, "package", after=(f"{name}/",))
+    records = takewhile(lambda each: (each.package or "").startswith(f"{name}/"), following)
+    changes, owners = replay((each for each in records if each.moment >= since), repository)
+    # Leaving an organization or the hub ends an ownership without a record in the package's log.
+    changes.owners |= {each for each in owners if view.get(Owner, repository, name, each) is None}
     return changes
 
 
-def _repository(record: AuditRecord) -> str | None:
-    package = record.params.get("package")
-    return package.get("repository") if isinstance(package, dict) else None
+def replay(records: Iterable[AuditRecord], repository: str) -> tuple[Changes, dict[str, str]]:
+    """Return the changes and the recorded owners' levels. Sort `records` by package and time."""
+    changes, imported, subject = Changes(), set[str](), None
+    owners: dict[str, str] = {}
+    for record in records:
+        if not concerns(record, repository):
+            continue
+        params = record.params
+        if record.action == "package.move":
+            changes.moved_to = params["to"] if params["from"] == repository else None
+            changes.stand_in, subject = None, record.package
+            continue
+        if record.package != subject:
+            subject = record.package
+            changes = Changes(changes.moved_to, changes.reverted)
+            changes.stand_in = params.get("import", {}).get("publisher") or (
+                record.user if _is_import(record) else None
+            )
+            owners = {changes.stand_in: "full"} if changes.stand_in and repository == PUBLIC else {}
+        _apply(changes, imported, record)
+        if record.action == "owner.add":
+            owners[params["user"]["username"]] = params["level"]
+        elif record.action == "owner.transfer":
+            owners = {params["user"]["username"]: params["level"]}
+        elif record.action == "owner.remove":
+            owners.pop(params["user"]["username"], None)
+    return changes, owners
+
+
+def concerns(record: AuditRecord, repository: str) -> bool:
+    """Whether a record is about a package in this repository, or its move to or from there."""
+    params = record.params
+    if record.action == "package.move":
+        return repository in (params["from"], params["to"])
+    package = params.get("package")
+    return isinstance(package, dict) and package.get("repository") == repository
 
 
 def _is_import(record: AuditRecord) -> bool:
@@ -80,6 +98,8 @@ def _apply(changes: Changes, imported: set[str], record: AuditRecord) -> None:
     if _is_import(record):
         if action == "release.publish":
             imported.add(version)
+        elif action == "owner.add":
+            changes.imported_owners.add(params["user"]["username"])
         return
     if record.user == changes.stand_in:
         changes.stand_in = None

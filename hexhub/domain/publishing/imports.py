@@ -126,12 +126,21 @@ def repair_requirements(
 
 
 def remove_stand_in(
-    tx: Transaction, origin: Origin, repository: str, name: str, username: str, now: datetime
+    tx: Transaction,
+    origin: Origin,
+    repository: str,
+    name: str,
+    username: str,
+    stand_in: str | None,
+    now: datetime,
 ) -> bool:
-    """Remove the owner that an import assigned for lack of a real one. Returns whether it did."""
+    """Remove the owner that an import assigned for lack of a real one. Returns whether it did.
+
+    `stand_in` is from `import_history.read`, which reads too much for a transaction.
+    """
     if tx.get(Owner, repository, name, username) is None:
         return False
-    if import_history.read(tx, repository, name).stand_in != username:
+    if stand_in != username:
         raise Invalid({"username": "was not made an owner by an import, or has used the package"})
     owners.remove(tx, origin, repository, name, username, now, tell=False)
     return True

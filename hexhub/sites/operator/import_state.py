@@ -4,17 +4,26 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import asdict
+from typing import Any
 
 from aiohttp.web import StreamResponse
 
 from cluster import Store
+from hexhub.derived import table_scans
 from hexhub.domain.publishing import import_history, imports
 from hexhub.http.call import Call
 from hexhub.http.routes import Routes
 from hexhub.schema import Owner, Package, Release
-from hexhub.sites.operator.importing import import_origin, parse_dependencies, target_repository
+from hexhub.sites.operator.importing import (
+    import_origin,
+    is_stored,
+    parse_dependencies,
+    target_repository,
+)
 from hexhub.sites.operator.pipeline import READ, WRITE, json_response, operator_pipeline
 from hexhub.sites.operator.specs import Spec
+
+LOOKUPS_AT_ONCE = 16
 
 routes = Routes(operator_pipeline)
 
@@ -22,12 +31,27 @@ routes = Routes(operator_pipeline)
 @routes.get("/import/package", allow=READ)
 @Spec(query={"repository": str | None, "package": str})
 async def show_package(call: Call) -> StreamResponse:
-    """Return the releases and owners of `package`, and the `changes` that no import made."""
+    """Return the releases and owners of `package`, and the `changes` that no import made.
+
+    `missing_objects` has the checksums of its tarballs and docs that are missing or damaged.
+    """
     store, name = call.hub.store, call.query.get("package", "")
-    return json_response(await asyncio.to_thread(_read, store, target_repository(call), name))
+    value = await asyncio.to_thread(_read, store, target_repository(call), name)
+    checksums = [
+        each[part]
+        for each in value["releases"].values()
+        for part in ("outer", "docs")
+        if each[part]
+    ]
+    missing = []
+    for start in range(0, len(checksums), LOOKUPS_AT_ONCE):
+        batch = checksums[start : start + LOOKUPS_AT_ONCE]
+        stored = await asyncio.gather(*(is_stored(call, bytes.fromhex(each)) for each in batch))
+        missing += [each for each, found in zip(batch, stored, strict=True) if not found]
+    return json_response(value | {"missing_objects": missing})
 
 
-def _read(store: Store, repository: str, name: str) -> dict[str, object]:
+def _read(store: Store, repository: str, name: str) -> dict[str, Any]:
     with store.view() as view:
         # Without a package, the remaining releases are being moved or removed.
         exists = view.get(Package, repository, name) is not None
@@ -84,12 +108,14 @@ async def repair_dependencies(call: Call) -> StreamResponse:
 @Spec(body={"package": str, "username": str}, query={"repository": str | None})
 async def remove_stand_in(call: Call) -> StreamResponse:
     """Remove an owner that an import assigned only because the real owners were unavailable."""
-    removed = await call.hub.store.transact(
+    store, key = call.hub.store, (target_repository(call), str(call.body.get("package")))
+    changes = await table_scans.read_in_thread(store, lambda view: import_history.read(view, *key))
+    removed = await store.transact(
         imports.remove_stand_in,
         import_origin(call),
-        target_repository(call),
-        str(call.body.get("package")),
+        *key,
         str(call.body.get("username")),
+        changes.stand_in,
         call.now,
     )
     return json_response({"state": "removed" if removed else "there"})

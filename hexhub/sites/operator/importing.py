@@ -10,6 +10,7 @@ from functools import partial
 
 from aiohttp.web import StreamResponse
 
+from hexhub.domain.accounts import permissions
 from hexhub.domain.catalog import owners, packages
 from hexhub.domain.core.actors import NOBODY, Actor
 from hexhub.domain.core.audit import Origin
@@ -32,6 +33,8 @@ from hexhub.sites.operator.pipeline import (
     require_unrevoked,
 )
 from hexhub.sites.operator.specs import Spec
+from hexhub.storage import Spooled
+from hexhub.storage.damage import Damaged
 
 routes = Routes(operator_pipeline)
 
@@ -70,12 +73,33 @@ def _user(call: Call, name: str) -> Actor:
 
 
 def _publisher(call: Call, repository: str, package: str) -> Actor:
-    """The publisher: an owner of the package if it has one, else the given user."""
+    """The publisher: a full owner of the package who may publish it, else the given user."""
     with call.hub.store.view() as view:
         for owner in view.scan(Owner, repository, package):
-            if owner.level == owners.FULL and view.get(User, owner.username) is not None:
-                return _user(call, owner.username)
+            if owner.level == owners.FULL and (user := view.get(User, owner.username)):
+                actor = Actor(user=user)
+                if permissions.is_owner(view, actor, repository, package, owners.MAINTAINER):
+                    return actor
     return _user(call, call.query.get("user", ""))
+
+
+async def is_stored(call: Call, checksum: bytes) -> bool:
+    """Whether the hub can serve an object. A restore without objects leaves only the rows."""
+    try:
+        await call.hub.storage.open(checksum)
+    except (NotFound, Damaged):
+        return False
+    return True
+
+
+async def _restore_object(call: Call, spooled: Spooled) -> str:
+    """Store the file of an existing release again if the storage lost it. Returns the state."""
+    if await is_stored(call, spooled.checksum):
+        return "there"
+    if parameters.dry_run(call):
+        return "would be repaired"
+    await call.hub.storage.put(spooled)
+    return "repaired"
 
 
 @routes.post("/import/release", allow=WRITE)
@@ -97,6 +121,7 @@ def _publisher(call: Call, repository: str, package: str) -> Actor:
 async def import_release(call: Call) -> StreamResponse:
     """Import a tarball. The returned `state` is "there" if the release already exists.
 
+    It is "repaired" if the release exists, but its tarball had to be stored again.
     The optional `outer`, `inner`, `package` and `version` are the source registry's values.
     `dependencies` lists `REPOSITORY/PACKAGE`, separated by spaces, and overrides the tarball.
     """
@@ -128,7 +153,7 @@ async def import_release(call: Call) -> StreamResponse:
         if found is not None:
             if found.outer_checksum != spooled.checksum:
                 raise Invalid({"version": "already exists with different content"})
-            return json_response(value | {"state": "there"})
+            return json_response(value | {"state": await _restore_object(call, spooled)})
         clash = await _clash(call, repository, candidate.name) if new else "none"
         value |= {"clash": clash, "warnings": warnings}
         published_at = _published_at(call)
@@ -241,7 +266,7 @@ async def import_docs(call: Call) -> StreamResponse:
         with hub.store.view() as view:
             found = packages.get_release(view, repository, package, version)
         if found is not None and found.docs_checksum == spooled.checksum:
-            return json_response({"state": "there"})
+            return json_response({"state": await _restore_object(call, spooled)})
         if parameters.dry_run(call):
             if found is not None:
                 with hub.store.view() as view:

@@ -133,8 +133,9 @@ routes:
   POST /import/release: {package: str, version: str, clash~: str, warnings~: [str], state: str}
   GET /import/package: {owners: {"*": str}, releases: {"*": {outer: str, inner: str,
     dependencies: {"*": str}, retired: bool, reason: str|null, message: str|null, docs: str|null}},
+    missing_objects: [str],
     changes: {moved_to: str|null, reverted: [str], published: [str], retirements: [str],
-    docs: [str], owners: [str], transferred: bool, stand_in: str|null}}
+    docs: [str], owners: [str], imported_owners: [str], transferred: bool, stand_in: str|null}}
   POST /import/dependencies: {state: str}
   POST /import/owner/remove: {state: str}
   GET /import/releases: [{version: str, outer: str, retired: bool, docs: bool}]

@@ -1,5 +1,6 @@
 """An import lists whatever differs from its source, repairs its own work and undoes no other."""
 
+import gzip
 import json
 from contextlib import ExitStack
 from dataclasses import dataclass
@@ -11,6 +12,7 @@ import pytest_asyncio
 
 from hexhub.cli import source_client
 from hexhub.schema import Owner, Package, Release
+from hexhub.storage import backends
 from tests.end_to_end.test_import import phoenix_backup
 from tests.hexhub.cli.commands import Node, operated
 from tests.hexhub.hubs import Person
@@ -96,13 +98,14 @@ async def test_rerun_repairs_a_dependency_and_the_preview_does_not(scene):
     (scene.folder / "tarballs/billing-1.0.0.tar").write_bytes(body)
     assert (await scene.run("static", str(scene.folder)))[0] == 0
     scene.source.add(body)
+    scene.source.add(package("ledger"))
     code, report = await scene.hub("--dry-run")
     assert (code, report["counts"]["dependencies would be repaired"]) == (0, 1)
     assert scene.requires("billing") == ("hexpm/ledger",)
     code, report = await scene.hub()
     assert (code, report["counts"]["dependencies repaired"]) == (0, 1)
     assert scene.requires("billing") == (f"{scene.repository}/ledger",)
-    assert scene.source.count("/tarballs/") == 0
+    assert scene.source.count("/tarballs/billing") == 0
 
 
 @pytest.mark.parametrize(
@@ -266,7 +269,7 @@ async def test_owner_outside_the_organization_does_not_block_the_release(scene):
 
 
 async def test_hidden_owners_and_docs_are_unverified_unless_excluded(scene):
-    scene.source.add(package("oak"))
+    scene.source.add(package("oak"), docs=docs())
     scene.source.add(package("pine"))
     scene.source.files["/api/packages/pine/owners"] = b"<html>"
     scene.source.statuses = {"/api/packages/oak/owners": 401, "/docs/oak-1.0.0.tar.gz": 403}
@@ -278,7 +281,7 @@ async def test_hidden_owners_and_docs_are_unverified_unless_excluded(scene):
 
 async def test_rate_limit_is_awaited_and_a_resumed_run_repeats_no_api_request(scene):
     for name in ("oak", "pine", "yew"):
-        scene.source.add(package(name), owners={"nora": "full"})
+        scene.source.add(package(name), owners={"nora": "full"}, docs=docs(name))
     scene.source.limit, scene.source.statuses = 2, {"/tarballs/oak-1.0.0.tar": 500}
     code, report = await scene.hub()
     assert (code, report["counts"]["release imported"]) == (10, 2)
@@ -286,7 +289,7 @@ async def test_rate_limit_is_awaited_and_a_resumed_run_repeats_no_api_request(sc
     scene.source.limit, scene.source.statuses = None, {}
     scene.source.requests.clear()
     assert (await scene.hub())[0] == 0
-    assert (scene.source.count("/api/"), scene.source.count("/tarballs/")) == (0, 1)
+    assert [scene.source.count(each) for each in ("/api/", "/tarballs/", "/docs/")] == [0, 1, 1]
     assert (await scene.hub())[0] == 0
     assert scene.source.count("/api/") == 3
 
@@ -326,6 +329,132 @@ async def test_phoenix_backup_is_compared_with_its_own_tables(scene):
     native = phoenix_backup(scene.folder / "b.tar", {"header.json": b"{}", "manifest.json": b"{}"})
     code, error = await scene.run("phoenix", str(native))
     assert (code, "backup restore" in error) == (7, True)
+
+
+async def test_public_dependency_is_not_repointed_to_a_package_that_does_not_exist(scene):
+    needs = dict.fromkeys(("cowboy", "ledger"), Requirement("~> 1.0"))
+    body = package("billing", requirements=needs)
+    (scene.folder / "tarballs").mkdir()
+    (scene.folder / "tarballs/billing-1.0.0.tar").write_bytes(body)
+    assert (await scene.run("static", str(scene.folder)))[0] == 0
+    scene.source.add(body)
+    scene.source.add(package("ledger"))
+    for more in (("--dry-run",), ()):
+        code, report = await scene.hub(*more)
+        assert (code, problems(report)) == (10, {"differences": {"dependencies of billing 1.0.0"}})
+        assert "dependency cowboy of billing" in report["warnings"]
+    assert scene.requires("billing") == ("hexpm/cowboy", f"{scene.repository}/ledger")
+
+
+async def test_unselected_dependency_of_a_source_named_hexpm_is_named(scene):
+    scene.source.name = "hexpm"
+    needs = dict.fromkeys(("jason", "ledger"), Requirement("~> 1.0", repository="hexpm"))
+    scene.source.add(package("billing", requirements=needs))
+    scene.source.add(package("ledger"))
+    code, report = await scene.hub("--package", "billing")
+    assert (code, set(report["warnings"])) == (0, {"dependency ledger"})
+    assert (await scene.hub("--package", "billing", "--package", "ledger"))[0] == 0
+    assert scene.requires("billing") == ("hexpm/jason", f"{scene.repository}/ledger")
+
+
+async def test_files_that_the_storage_lost_are_imported_again(scene):
+    body, archive = package("lost"), docs("lost")
+    scene.source.add(body, docs=archive)
+    assert (await scene.hub())[0] == 0
+    (release,) = scene.rows(Release)
+    for checksum in (release.outer_checksum, release.docs_checksum):
+        (await backends.backend_of(scene.node.hub.hub.storage).open(checksum)).path.unlink()
+    counts = {"release would be repaired": 1, "docs would be repaired": 1}
+    assert (await scene.hub("--dry-run"))[1]["counts"] == counts
+    scene.source.statuses = {"/tarballs/lost-1.0.0.tar": 404}
+    assert (await scene.hub("--no-docs"))[0] == 10
+    scene.source.statuses = {}
+    code, report = await scene.hub()
+    assert (code, report["counts"]) == (0, {"release repaired": 1, "docs repaired": 1})
+    reader = await scene.node.hub.key("mara", "repositories")
+    tree = f"/repos/{scene.repository}"
+    assert (await reader.get(f"{tree}/tarballs/lost-1.0.0.tar")).body == body
+    assert (await reader.get(f"{tree}/docs/lost-1.0.0.tar.gz")).body == archive
+
+
+@pytest.mark.parametrize("limit", ["packages", "bytes"])
+async def test_preview_adds_up_the_quota(scene, limit):
+    scene.source.add(package("oak"))
+    scene.source.add(package("oak", "2.0.0") if limit == "bytes" else package("yew"))
+    most = len(package("oak")) + 1 if limit == "bytes" else 1
+    assert (await scene.node("quota", "set", scene.repository, f"--{limit}", str(most))).code == 0
+    (code, preview), (_, report) = await scene.hub("--dry-run"), await scene.hub()
+    assert (code, preview["counts"]) == (10, {"release would be imported": 1})
+    assert list(preview["skipped"].values()) == list(report["skipped"].values())
+
+
+async def test_owner_whom_the_source_removed_is_a_difference(scene):
+    scene.source.add(package("oak"), owners={"nora": "full"})
+    assert (await scene.hub())[0] == 0
+    scene.source.add(package("oak"))
+    code, report = await scene.hub()
+    assert (code, problems(report)) == (10, {"differences": {"owner nora of oak"}})
+
+
+async def test_forbidden_docs_are_absent_if_the_api_confirms_it(scene):
+    scene.source.add(package("oak"))
+    scene.source.statuses = {"/docs/oak-1.0.0.tar.gz": 403}
+    assert (await scene.hub())[0] == 0
+
+
+async def test_skipped_items_keep_their_released_labels(scene):
+    scene.source.add(package("oak"), docs=b"not an archive")
+    scene.source.add(package("pine"))
+    del scene.source.files["/tarballs/pine-1.0.0.tar"]
+    report = (await scene.hub())[1]
+    assert problems(report) == {"skipped": {"oak-1.0.0.tar.gz", "pine-1.0.0.tar"}}
+    files = dict.fromkeys(("users.json", "owners.json", "releases.json"), b"[]") | {
+        "manifest.json": b"{}",
+        "packages/oak-1.0.0.tar": package("oak"),
+        "docs/oak-1.0.0.tar.gz": b"not an archive",
+    }
+    report = (await scene.run("phoenix", str(phoenix_backup(scene.folder / "a.tar", files))))[1]
+    assert problems(report) == {"skipped": {"docs/oak-1.0.0.tar.gz"}}
+
+
+async def test_hidden_files_are_ignored_and_misplaced_tarballs_are_listed(scene):
+    scene.source.add(package("oak"))
+    for name in ("packages/.DS_Store", "tarballs/._oak-1.0.0.tar"):
+        (scene.write() / name).write_bytes(b"\0")
+    assert (await scene.run("static", str(scene.write())))[0] == 0
+    (scene.folder / "tarballs/old").mkdir(parents=True)
+    for name in ("yew-1.0.0.tar.gz", "old/yew-0.1.0.tar"):
+        (scene.folder / "tarballs" / name).write_bytes(package("yew"))
+    code, report = await scene.run("static", str(scene.folder))
+    assert (code, problems(report)) == (10, {"skipped": {"yew-1.0.0.tar.gz", "yew-0.1.0.tar"}})
+
+
+async def test_compressed_phoenix_backup_is_previewed_like_the_import(scene):
+    scene.repository, name = "hexpm", f"public{next(serial)}"
+    release = {"package_name": name, "version": "1.0.0"}
+    tables = {
+        "users.json": [
+            {"username": f"Nils{name}", "email": f"{name}@example.org"},
+            {"username": "twin", "email": f"{name}@example.org"},
+            {"username": "no", "email": "no@example.org"},
+        ],
+        "owners.json": [{"package_name": name, "username": f"Nils{name}", "level": "full"}],
+        "releases.json": [
+            release | {"retired": True, "updated_at": "2024-02-01T00:00:00Z"},
+            release | {"retired": False, "updated_at": "2024-01-01T00:00:00Z"},
+        ],
+        "packages/metadata.json": [{"name": name, "private": True}],
+        "manifest.json": {},
+    }
+    files = {table: json.dumps(rows).encode() for table, rows in tables.items()}
+    path = phoenix_backup(scene.folder / "a", files | {f"packages/{name}-1.0.0.tar": package(name)})
+    path.write_bytes(gzip.compress(path.read_bytes()))
+    for more in (("--dry-run",), ()):
+        code, report = await scene.run("phoenix", str(path), *more)
+        assert (code, problems(report)) == (10, {"skipped": {"user twin", "user no"}})
+        assert "is private" in report["warnings"][name]
+    assert scene.rows(Release, name)[0].retirement
+    assert [each.username for each in scene.rows(Owner, name)] == [f"nils{name}"]
 
 
 async def test_file_and_key_mistakes_are_named(shared, tmp_path):

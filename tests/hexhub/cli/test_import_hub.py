@@ -41,6 +41,7 @@ class Two:
         pem = self.folder / "source.pem"
         pem.write_bytes(self.source.hub.keys.public_key_pem)
         arguments = ["import", "hub", self.source.url, "--public-key", str(pem), *more]
+        environ["XDG_CACHE_HOME"] = str(self.folder)
         done = await self.node(*arguments, "--user", "zoe", "--json", **environ)
         return done, json.loads(done.out) if done.out.startswith("{") else {}
 
@@ -289,3 +290,20 @@ async def test_an_unqualified_dependency_stays_private_before_it_is_imported(two
     await two(*where, *two.key_file(two.mara.authorization))
     with two.node.hub.hub.store.view() as view:
         assert view.get(Release, "moved", "outer", "1.0.0").requirements[0].repository == "moved"
+
+
+async def test_releases_that_a_rule_of_the_source_hides_are_listed(
+    two: Two, tmp_path: Path
+) -> None:
+    await two.node.hub.organization("cooled", Person(two.node.hub, "zoe", None))
+    async with operated(tmp_path) as source:
+        mara = await source.hub.user("mara")
+        await source.hub.organization("acme", mara)
+        for body in (package("oak"), package("oak", "2.0.0"), package("pine")):
+            assert (await mara.publish(body, repository="acme")).status == 201
+        for rule in (("oak", "--version", "2.0.0"), ("pine",)):
+            assert (await source("rules", "deny", *rule, "--repository", "acme")).code == 0
+        other = Two(source.hub, two.node, mara, tmp_path)
+        where = ("--organization", "acme", "--repository", "cooled", "--no-owners")
+        done, report = await other(*where, *other.key_file(mara.authorization))
+    assert (done.code, set(report["differences"])) == (10, {"oak 2.0.0", "pine 1.0.0"})

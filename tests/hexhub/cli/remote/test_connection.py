@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 
+from hexhub.cli import http_client
 from hexhub.cli.failures import Failed
 from hexhub.cli.remote import connection, hub_client, urls
 from hexhub.cli.transport import Request
@@ -174,7 +175,7 @@ def test_proxy_is_used_except_for_loopback_and_no_proxy(mock, start_mock, monkey
     proxy = start_mock().reply(200, []).reply(407, "")
     proxy_url = proxy.url.replace("//", "//me:p%40ss@")
     assert mock.reply(200, []).run(*READ, http_proxy=proxy_url).code == 0
-    monkeypatch.setattr(connection, "is_loopback", lambda url: False)
+    monkeypatch.setattr(http_client, "is_loopback", lambda url: False)
     assert mock.run(*READ, http_proxy=proxy_url, no_proxy="127.0.0.1").code == 0
     assert not proxy.requests
     assert mock.run(*READ, http_proxy=proxy_url).code == 0
@@ -186,3 +187,36 @@ def test_proxy_is_used_except_for_loopback_and_no_proxy(mock, start_mock, monkey
     assert base64.b64decode(tunnel.headers["Proxy-Authorization"].split()[1]) == b"me:p@ss"
     assert "through the proxy" in output.err
     assert "p%40ss" not in output.err
+
+
+def test_every_client_requests_identity_and_bypasses_the_proxy_for_loopback(
+    mock, start_mock, tmp_path
+):
+    proxy, lock = start_mock().reply(502, ""), tmp_path / "mix.lock"
+    lock.write_text("%{}\n")
+    mock.reply(404, {})
+    source = ("import", "hub", mock.url, "--fingerprint", "SHA256:x", "--user", "mara")
+    for count, command in enumerate((READ, ("check", str(lock)), source), 1):
+        mock.run(*command, http_proxy=proxy.url)
+        assert len(mock.requests) == count
+    assert {each.headers["Accept-Encoding"] for each in mock.requests} == {"identity"}
+    assert not proxy.requests
+
+
+@pytest.mark.parametrize(("seconds", "requests"), [("0", 3), ("900", 1)])
+def test_check_waits_for_a_short_rate_limit(mock, tmp_path, seconds, requests):
+    (tmp_path / "mix.lock").write_text("%{}\n")
+    mock.reply(429, {"message": "slow down"}, {"Retry-After": seconds})
+    output = mock.run("check", str(tmp_path / "mix.lock"))
+    assert (output.code, [each.body for each in mock.requests]) == (1, [b"%{}\n"] * requests)
+
+
+def test_import_names_an_untrusted_certificate(start_mock, tmp_path):
+    certificate, key = certificates.write(tmp_path, "localhost")
+    tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    tls.load_cert_chain(certificate, key)
+    mock = start_mock(tls).reply(404, {})
+    command = ("import", "hub", mock.url, "--fingerprint", "SHA256:x", "--user", "mara")
+    output = mock.run(*command)
+    assert (output.code, "invalid certificate" in output.err) == (1, True)
+    assert "no /public_key" in mock.run(*command, "--ca-file", str(certificate)).err
