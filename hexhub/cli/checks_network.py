@@ -18,6 +18,7 @@ from hexhub.cli.node import Failed, Options
 from hexhub.config import Config
 from hexhub.errors import HubError
 from hexhub.formats import mail_server
+from hexhub.proxies import proxy_for
 
 DIAL_S = 3.0
 MAIL_S = 10.0
@@ -236,7 +237,8 @@ def check_upstream(config: Config) -> Iterator[Finding]:
 
 async def _fetch_upstream_time(config: Config) -> datetime | None:
     """Return the time in the upstream's Date header, if it sends one. Errors have one too."""
-    client = create_client("doctor", time_s=DIAL_S, ca_file=config.upstream_ca_file)
+    ca_file = config.upstream_ca_file
+    client = create_client("doctor", time_s=DIAL_S, ca_file=ca_file, proxy=proxy_for)
     try:
         async with client.open("HEAD", config.upstream_repo_url + "/") as response:
             text = response.headers.get("Date")

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import hashlib
+
 from hexhub import schema as s
 from tests.aged_hub.site import OLD, ORG, Site
 from tests.hexhub import grants
@@ -34,10 +36,8 @@ async def import_release(site: Site) -> None:
     await site.operator("POST", f"/import/retirement{where}", release | RETIREMENT)
     owner = {"package": OLD_PACKAGE, "username": aged.member(0)}
     await site.operator("POST", f"/import/owner{where}", owner)
-    state = await site.operator("GET", f"/import/package{where}&package={OLD_PACKAGE}")
-    imported = state["releases"]["0.9.0"]
-    private = " ".join(f"{LARGE_ORG}/{name}" for name in imported["dependencies"])
-    repair = release | {"outer": imported["outer"], "dependencies": private}
+    private = " ".join(f"{LARGE_ORG}/{name}" for name in aged.DEPENDENCIES)
+    repair = release | {"outer": hashlib.sha256(tarball).hexdigest(), "dependencies": private}
     await site.operator("POST", f"/import/dependencies{where}", repair)
     tarball = aged.package("migrated", "1.0.0")
     await site.operator("POST", f"/import/release?user={aged.ADMIN}", tarball)
