@@ -339,12 +339,15 @@ class RowReader:
     def revision(self, start: bytes, stop: bytes) -> tuple[int, int]:
         """How many rows have start <= key < stop, and the index of their last change."""
         changes = []
-        with self._txn.cursor(self._rows) as cursor:
-            if cursor.set_range(start):
-                for key, row in cursor.iternext():
-                    if key >= stop:
-                        break
-                    changes.append(row[:8])  # big-endian, so byte order is numeric order
+        try:
+            with self._txn.cursor(self._rows) as cursor:
+                if cursor.set_range(start):
+                    for key, row in cursor.iternext():
+                        if key >= stop:
+                            break
+                        changes.append(row[:8])  # big-endian, so byte order is numeric order
+        except _CORRUPT as error:
+            raise self._report(error) from None
         return len(changes), state_machine.changed_at(max(changes, default=None))
 
     def applied(self) -> int:

@@ -113,6 +113,14 @@ class View:
         bounds = _bounds(self._schema.of(record).prefix, prefix, None, False)
         return self._rows.revision(*bounds) if bounds else (0, 0)
 
+    def index_revision(self, record: type[Record], index: str, *prefix: str) -> tuple[int, int]:
+        """Like `revision`, for the rows that `find` returns. It loads none of them.
+
+        In a transaction, this ignores uncommitted writes, but adds the conflict check of `find`.
+        """
+        bounds = _bounds(self._schema.of(record).indexes[index].prefix, prefix, None, False)
+        return self._index_revision(*bounds) if bounds else (0, 0)
+
     def get(self, record: type[R], *key: str) -> R | None:
         """The row with exactly this key."""
         table = self._schema.of(record)
@@ -175,7 +183,10 @@ class View:
                 yield table.decode(state_machine.record_of(found))
 
     def _count(self, table: Table[R], start: bytes, stop: bytes) -> int:
-        return sum(1 for _ in self._rows.scan(start, stop))
+        return self._rows.revision(start, stop)[0]
+
+    def _index_revision(self, start: bytes, stop: bytes) -> tuple[int, int]:
+        return self._rows.revision(start, stop)
 
 
 class _ScannedRange:
@@ -440,6 +451,19 @@ class Transaction(View):
             self._counted = (start, stop, stored + own)
         return self._counted[2]
 
+    def _index_revision(self, start: bytes, stop: bytes) -> tuple[int, int]:
+        watched = _ScannedRange(start, stop, False)
+        watched.stop = stop
+        watched.rows, watched.newest = self._rows.revision(start, stop)
+        self._ranges.append(watched)
+        self._count_range(watched)
+        return watched.rows, watched.newest
+
+    def _count_range(self, ended: _ScannedRange) -> None:
+        if (bounds := (ended.start, ended.stop)) not in self._ended_scans:
+            self._ended_scans.add(bounds)
+            self._read_size += transaction_size.of_range(*bounds)
+
     def _watch(self, start: bytes, stop: bytes, reverse: bool) -> Iterator[tuple[bytes, bytes]]:
         watched = _ScannedRange(start, stop, reverse)
         self._ranges.append(watched)
@@ -451,9 +475,7 @@ class Transaction(View):
             watched.start, watched.stop = start, stop
         finally:
             self._open_scans.remove(watched)
-            if (bounds := (watched.start, watched.stop)) not in self._ended_scans:
-                self._ended_scans.add(bounds)
-                self._read_size += transaction_size.of_range(*bounds)
+            self._count_range(watched)
 
 
 def _merge(

@@ -70,6 +70,33 @@ async def test_an_index_lists_by_its_attributes_and_leaves_out_none(node: Node) 
         assert [b.name for b in view.find(Book, "tag")] == ["a"]
 
 
+@pytest.mark.parametrize(
+    ("change", "is_conflict"),
+    [
+        (lambda tx: tx.put(Note(shelf="a", title="3", author="ann")), True),
+        (lambda tx: tx.put(Note(shelf="a", title="1", author="ann", text="new")), True),
+        (lambda tx: tx.delete(Note(shelf="a", title="1")), True),
+        (lambda tx: tx.put(Note(shelf="a", title="3", author="bob")), False),
+    ],
+)
+async def test_index_revision_changes_and_conflicts_with_its_rows(node, change, is_conflict):
+    for title in "12":
+        await node.store.transact(put, Note(shelf="a", title=title, author="ann"))
+    loop, seen = asyncio.get_running_loop(), []
+
+    def read(tx):
+        seen.append(tx.index_revision(Note, "author", "ann"))
+        if len(seen) == 1:
+            asyncio.run_coroutine_threadsafe(node.store.transact(change), loop).result()
+        tx.put(Book(name="result"))
+
+    await node.store.transact_in_thread(read)
+    assert seen[0][0] == 2
+    assert len(seen) == len(set(seen)) == 1 + is_conflict
+    with node.store.view() as view:
+        assert view.index_revision(Note, "author", "ann") == seen[-1]
+
+
 async def test_a_transaction_reads_its_own_writes(node: Node) -> None:
     await node.store.transact(put, Note(shelf="a", title="1", author="ann"))
     await node.store.transact(put, Note(shelf="a", title="3", author="ann"))

@@ -262,7 +262,8 @@ def expire(
     if package_row is None or not _is_same(effective(tx, row.repository, package), row):
         return [], ()
     selection = _select(tx, row, package, batch.cache.get("selection"), now)
-    usage = release_usage.Usage(tx, row.repository, package, now.date())
+    usage = release_usage.Usage(tx, row.repository, package, now.date(), batch.cache.get("usage"))
+    batch.cache["usage"] = usage
     expired, taken = [], 0
     for version in batch.take(versions):
         taken += 1

@@ -14,14 +14,22 @@ RECENT_DOWNLOAD = timedelta(days=90)
 class Usage:
     """The use of one package. It reads only the lock files of the versions that it is asked for."""
 
-    def __init__(self, view: View, repository: str, package: str, today: date) -> None:
+    def __init__(
+        self, view: View, repository: str, package: str, today: date, previous: Usage | None = None
+    ) -> None:
+        """`previous` is an earlier batch's result. Its rows are reused if they are unchanged."""
         self._view = view
         self._repository = repository
         self._package = package
         self._today = today
+        used = f"{repository}/{package}"
+        self._revision: object = used, view.index_revision(ProjectRelease, "package", used)
         self._locked: dict[str, list[ProjectRelease]] = defaultdict(list)
-        for row in view.find(ProjectRelease, "package", f"{repository}/{package}"):
-            self._locked[row.version].append(row)
+        if previous is not None and previous._revision == self._revision:
+            self._locked = previous._locked
+        else:
+            for row in view.find(ProjectRelease, "package", used):
+                self._locked[row.version].append(row)
 
     def includes(self, version: str) -> bool:
         """Whether a version was downloaded recently or is in a lock file."""

@@ -124,7 +124,15 @@ async def test_a_staged_dependent_protects_the_stable_release(hub, acme):
     assert await acme.run() == {"core": ["1.2.0-dev.1", "1.0.0"]}
 
 
-@pytest.mark.parametrize("change", ["dependent", "exemption", "policy", "rule", "retire", "revert"])
+def lock_file(version):
+    sums = "0" * 64
+    entry = f'{{:hex, :core, "{version}", "{sums}", [:mix], [], "hexpm:acme", "{sums}"}}'
+    return f'%{{"core": {entry}}}'.encode()
+
+
+@pytest.mark.parametrize(
+    "change", ["dependent", "exemption", "lock", "policy", "rule", "retire", "revert"]
+)
 async def test_a_change_between_batches_protects_a_previewed_release(
     hub, acme, change, monkeypatch
 ):
@@ -142,6 +150,9 @@ async def test_a_change_between_batches_protects_a_previewed_release(
     await {
         "dependent": lambda: acme.add("web", ["1.0.0"], {"core": "~> 1.0"}),
         "exemption": lambda: rules(hub, "core", only="none"),
+        "lock": lambda: acme.admin.put(
+            "/api/orgs/acme/projects/shop/lock", data=lock_file("1.0.0")
+        ),
         "policy": lambda: rules(hub, keep=5),
         "rule": lambda: acme.deny("core == 2.0.0"),
         "retire": lambda: acme.admin.post(f"{newest}/retire", {"reason": "security"}),
@@ -213,9 +224,7 @@ async def test_a_non_members_lock_file_protects_nothing(hub, acme):
     await acme.add("core", ["1.0.0", "2.0.0"])
     otto = await hub.user("otto")
     await hub.organization("other", otto)
-    sums = "0" * 64
-    lock = f'%{{"core": {{:hex, :core, "1.0.0", "{sums}", [:mix], [], "hexpm:acme", "{sums}"}}}}'
-    sent = await otto.put("/api/orgs/other/projects/shop/lock", data=lock.encode())
+    sent = await otto.put("/api/orgs/other/projects/shop/lock", data=lock_file("1.0.0"))
     assert sent.status in (200, 201)
     assert await acme.run() == {"core": ["1.0.0"]}
 
