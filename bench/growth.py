@@ -1,10 +1,11 @@
 """CPU time and the longest event loop stall of operations on an aged hub, at two sizes.
 
-    python -m bench.growth [--only WORDS ...] [--dir DIR] [--list]
+    python -m bench.growth [--only WORDS ...] [--rounds N] [--dir DIR] [--list]
 
 At ten times the size, constant work may cost twice as much, and linear work twelve times. No stall
 may exceed 100 ms. The exit code is 1 if a row fails or exceeds a limit. CPU time is that of the
-node's main process; the sandboxes and the command line are not counted.
+node's main process; the sandboxes and the command line are not counted. One run can vary by more
+than the margin of these limits, so a cell is the median CPU time and the longest stall of all rounds.
 """
 
 from __future__ import annotations
@@ -100,6 +101,14 @@ def measure_row(row: Row, client: Client, meter: Meter) -> Result:
         return str(error.stderr).strip()
     except OSError as error:
         return str(error)
+    return combine(costs)
+
+
+def combine(results: Sequence[Result]) -> Result:
+    """The median CPU time and the longest stall, or the first failure."""
+    costs = [each for each in results if isinstance(each, Cost)]
+    if len(costs) < len(results):
+        return next(each for each in results if isinstance(each, str))
     cpu_s = statistics.median(each.cpu_s for each in costs)
     return Cost(cpu_s, max(each.stall_s for each in costs))
 
@@ -137,6 +146,15 @@ def measure_size(folder: Path, size: aged.Size, wanted: Sequence[Row]) -> dict[s
 
 def _measure_titles(folder: Path, size: aged.Size, titles: Sequence[str]) -> dict[str, Result]:
     return measure_size(folder, size, [row for row in select([]) if row.title in titles])
+
+
+def measure_round(folder: Path, titles: Sequence[str]) -> dict[str, dict[str, Result]]:
+    """Measure both sizes side by side, so that they meet the same machine conditions."""
+    with ProcessPoolExecutor(2) as pool:
+        jobs = {
+            n: pool.submit(_measure_titles, folder / n, size, titles) for n, size in SIZES.items()
+        }
+        return {name: job.result() for name, job in jobs.items()}
 
 
 def problems(row: Row, small: Result, large: Result) -> list[str]:
@@ -182,6 +200,7 @@ def select(words: Sequence[str]) -> list[Row]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", nargs="+", default=[], help="rows whose title contains this")
+    parser.add_argument("--rounds", type=int, default=3, help="each takes about four minutes")
     parser.add_argument("--dir", type=Path, help="reuse the hubs in this directory for 20 minutes")
     parser.add_argument("--list", action="store_true", help="print the titles of the rows")
     given = parser.parse_args()
@@ -192,14 +211,13 @@ def main() -> None:
     if given.list:
         print("\n".join(titles))
         return
-    with (
-        tempfile.TemporaryDirectory(prefix="hexhub-growth-") as name,
-        ProcessPoolExecutor(2) as pool,
-    ):
-        # The small hub is measured while the large one is being generated.
+    with tempfile.TemporaryDirectory(prefix="hexhub-growth-") as name:
         folder = (given.dir or Path(name)).absolute()
-        jobs = [pool.submit(_measure_titles, folder / n, size, titles) for n, size in SIZES.items()]
-        small, large = (job.result() for job in jobs)
+        rounds = [measure_round(folder, titles) for _ in range(given.rounds)]
+    small, large = (
+        {title: combine([each[size][title] for each in rounds]) for title in titles}
+        for size in SIZES
+    )
     print("Node CPU time / longest event loop stall, in milliseconds of CPU time.\n")
     print(table(rows, small, large))
     if any(problems(row, small[row.title], large[row.title]) for row in rows):

@@ -25,3 +25,8 @@ def test_titles_are_unique_and_select_rows():
     titles = [row.title for row in growth.select([])]
     assert len(set(titles)) == len(titles)
     assert [row.name for row in growth.select(["retire ALL"])] == ["Retire all"]
+
+
+def test_rounds_combine_to_the_median_time_and_longest_stall():
+    assert growth.combine([Cost(1, 3), Cost(9, 1), Cost(2, 2)]) == Cost(2, 3)
+    assert growth.combine([Cost(1, 3), "413"]) == "413"
