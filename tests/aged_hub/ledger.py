@@ -10,6 +10,7 @@ from dataclasses import dataclass, field
 from unittest.mock import patch
 
 from cluster import Transaction
+from hexhub.cli import targets
 from hexhub.http.dispatch import Dispatcher
 from hexhub.http.routes import Route
 from hexhub.metrics.page import Metrics
@@ -31,6 +32,13 @@ def name_of(route: Route) -> str:
 def required_routes() -> set[str]:
     """Every route of the route table whose method can change data."""
     return {name_of(route) for route in app.router(Metrics()).routes if route.method != "GET"}
+
+
+def required_commands() -> set[str]:
+    """The commands that need the data directory. All others change data only through routes."""
+    names = {name for name, reason in targets.LOCAL_ONLY.items() if "data directory" in reason}
+    through_routes = {"serve", "cluster init", "cluster join", "secret rotate"}
+    return {f"command {name}" for name in names - through_routes}
 
 
 @dataclass

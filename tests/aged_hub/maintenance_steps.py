@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import json
-from contextlib import AsyncExitStack
+import shutil
+from collections.abc import AsyncIterator
+from contextlib import AsyncExitStack, asynccontextmanager
 from pathlib import Path
 
 from hexhub import schema as s
@@ -31,6 +33,28 @@ async def back_up(site: Site) -> None:
     await site.form("/admin/backups/download", file)
     await site.operator("POST", "/backup", {"tables_only": True}, writes=False)
     del site.node.settings["HEXHUB_BACKUP_DIR"]
+
+
+async def restore(site: Site) -> None:
+    tables = (s.Release, s.Downloads, s.Membership, s.ProjectLock)
+    async with _other_node(site, "restored", NODE_NAME="first") as restored:
+        await restored.offline_command("backup restore", str(site.node.folder / "backups"))
+        await restored.node.start()
+        assert list(map(restored.count, tables)) == list(map(site.count, tables))
+
+
+@asynccontextmanager
+async def _other_node(site: Site, name: str, **settings: str) -> AsyncIterator[Site]:
+    """Yield a node that has not started yet, with an empty data directory."""
+    first, (port, cluster_port) = site.node, map(str, free_ports(2))
+    own = {"NODE_NAME": name, "PORT": port, "CLUSTER_PORT": cluster_port, **settings}
+    node = Node(first.folder / name, first.settings | own, first.ledger)
+    node.faults = first.faults
+    try:
+        yield Site(node, site.size, site.services, site.session)
+    finally:
+        await node.stop()
+        await asyncio.to_thread(shutil.rmtree, node.folder, ignore_errors=True)
 
 
 def _newest_file(folder: Path) -> str:
@@ -68,13 +92,9 @@ async def change_membership(site: Site) -> None:
     async with AsyncExitStack() as stack:
 
         async def start(name: str) -> Site:
-            port, cluster_port = map(str, free_ports(2))
-            own = {"NODE_NAME": name, "PORT": port, "CLUSTER_PORT": cluster_port}
-            node = Node(first.folder / name, first.settings | own, first.ledger)
-            node.faults = first.faults
-            stack.push_async_callback(node.stop)
-            await node.start()
-            return Site(node, site.size, site.services, site.session)
+            other = await stack.enter_async_context(_other_node(site, name))
+            await other.node.start()
+            return other
 
         second = await start("second")
         await reopening(second, second.operator("POST", "/cluster/join", target, writes=False))
@@ -105,6 +125,14 @@ async def change_membership(site: Site) -> None:
         await join_as_replica(third)
         await third.api("POST", "/cluster/leave")
 
+        fourth = await start("fourth")
+        await reopening(fourth, fourth.operator("POST", "/cluster/join", target, writes=False))
+        await is_member(fourth)
+        await until(lambda: len(first.hub.node.voters()) == 2, "the fourth node votes")
+    await first.stop()
+    await site.offline_command("cluster recover", "--discard-others", "fourth")
+    await first.start()
+
 
 async def migrate_storage(site: Site) -> None:
     minio = Minio(site.node.folder / "minio")
@@ -121,6 +149,8 @@ async def migrate_storage(site: Site) -> None:
         await site.node.restart(STORAGE_TYPE="s3")
         await site.operator("POST", "/storage/migration/finish", {})
         assert len(await asyncio.to_thread(minio.checksums)) > 2 * site.size.releases
+        await site.node.stop()
+        await site.offline_command("storage migrate", "--to", "local")
     finally:
         await site.node.stop()
         await asyncio.to_thread(minio.stop)

@@ -82,6 +82,7 @@ MAINTENANCE: Mapping[str, tuple[Step, ...]] = {
         maintenance_steps.maintain_tables,
         maintenance_steps.check_storage,
         maintenance_steps.back_up,
+        maintenance_steps.restore,
         maintenance_steps.change_membership,
         maintenance_steps.rotate_secrets,
         run_background_tasks,

@@ -131,6 +131,14 @@ class Site:
         ledger.covered |= wrote
         return output.out
 
+    async def offline_command(self, name: str, *arguments: str) -> None:
+        """Run a command that changes the stopped node's files without using a route."""
+        output = await asyncio.to_thread(
+            commands.run, *name.split(), *arguments, environ=self.node.settings
+        )
+        assert output.code == 0, (name, output)
+        self.node.ledger.covered.add(f"command {name}")
+
     async def csrf(self, browser: Browser) -> str:
         if (token := self._tokens.get(tuple(browser.cookies.items()))) is None:
             found = CSRF.search((await browser.open("/dashboard/mails")).text)

@@ -1,4 +1,4 @@
-"""Every route that changes data works on an aged hub, in transactions of at most half the limit.
+"""Every route and command that changes data works on an aged hub, in transactions of at most half the limit.
 
 To add a route, call it in a step. `python -m tests.aged_hub STEP` runs one step on a tiny hub.
 """
@@ -9,7 +9,7 @@ import pytest
 
 from tests import programs
 from tests.aged_hub import scenarios
-from tests.aged_hub.ledger import SIZE_MAX, Ledger, required_routes
+from tests.aged_hub.ledger import SIZE_MAX, Ledger, required_commands, required_routes
 from tests.support import aged_hub as aged
 
 MAINTENANCE_PREFIXES = (
@@ -52,7 +52,7 @@ async def test_data_routes(tmp_path, size):
 )
 async def test_maintenance_routes(tmp_path, size):
     programs.require("minio")
-    await check(tmp_path, size, scenarios.MAINTENANCE, maintenance_routes())
+    await check(tmp_path, size, scenarios.MAINTENANCE, maintenance_routes() | required_commands())
 
 
 def test_ledger_reports_a_transaction_above_half_the_limit():
