@@ -202,14 +202,14 @@ class SourceClient:
                 self._without_docs[name] = lacking
         return self._without_docs[name]
 
-    async def api_versions(self) -> dict[str, list[str]]:
-        """Return the versions by package that the API lists. Raises Unverifiable."""
-        found: dict[str, list[str]] = {}
+    async def api_releases(self) -> dict[str, tuple[ApiRelease, ...]]:
+        """Return the releases by package that the API lists. Raises Unverifiable."""
+        found: dict[str, tuple[ApiRelease, ...]] = {}
         for page in range(1, PAGES_MAX + 1):
             rows = await self._api(f"packages?page={page}", list[ApiPackage])
             if all(row.name in found for row in rows):
                 return found
-            found |= {row.name: [each.version for each in row.releases] for row in rows}
+            found |= {row.name: row.releases for row in rows}
         raise Unverifiable(f"the source's API lists more than {PAGES_MAX} pages")
 
     async def _api(self, path: str, shape: type[T]) -> T:

@@ -22,6 +22,7 @@ HIDDEN = (
     "the source's API lists this release, but its registry omits it: lift any rule that blocks "
     "it there, and run this again"
 )
+DOCS_NOT_SERVED = "the source's API lists them, but their archive is not found: check the key"
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,6 +43,7 @@ class HubSource:
         self, client: SourceClient, scope: ImportScope, journal: Journal, report: Report
     ) -> None:
         self._report = report
+        self._without_docs: set[str] = set()
         self._unselected: dict[str, bool] = {}
         self._client, self._scope, self._journal = client, scope, journal
         self.has_docs = scope.docs
@@ -88,10 +90,17 @@ class HubSource:
         body = await self._client.docs(name, version)
         checksum = NO_DOCS if body is None else hashlib.sha256(body).hexdigest()
         self._journal.add(f"{name} {version}", checksum)
+        if body is None:
+            self._without_docs.add(f"{name} {version}")
+        else:
+            self._without_docs.discard(f"{name} {version}")
         return body
 
     def known_docs(self, name: str, version: str) -> str | None:
-        return self._journal.docs.get(f"{name} {version}")
+        known = self._journal.docs.get(f"{name} {version}")
+        if known == NO_DOCS:
+            self._without_docs.add(f"{name} {version}")
+        return known
 
     async def unread_versions(self) -> dict[str, str]:
         hidden = await self._hidden_versions() if self._client.place.organization else {}
@@ -104,17 +113,22 @@ class HubSource:
     async def _hidden_versions(self) -> dict[str, str]:
         """A HexHub omits blocked releases, as during a cooldown, from an organization's registry."""
         try:
-            listed = await self._client.api_versions()
+            listed = await self._client.api_releases()
         except (Unverifiable, SourceUnavailable) as error:
             self._report.warnings["blocked releases"] = (
                 f"{error}, so a release that its registry omits would not be noticed"
             )
             return {}
         hidden: dict[str, str] = {}
-        for name, versions in listed.items():
+        for name, releases in listed.items():
             if name in self._read or not (name in self._names or self._scope.packages):
                 read = {each.version for each in self._read.get(name, ())}
-                hidden |= {f"{name} {each}": HIDDEN for each in versions if each not in read}
+                for each in releases:
+                    label = f"{name} {each.version}"
+                    if each.version not in read:
+                        hidden[label] = HIDDEN
+                    elif each.has_docs and label in self._without_docs:
+                        self._report.unverified[f"docs of {label}"] = DOCS_NOT_SERVED
         return hidden
 
     def label(self, part: str, name: str, version: str) -> str:

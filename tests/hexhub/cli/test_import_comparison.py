@@ -402,6 +402,14 @@ async def test_forbidden_docs_are_absent_if_the_api_confirms_it(scene):
     assert (await scene.hub())[0] == 0
 
 
+async def test_docs_that_only_the_api_lists_are_unverified(scene):
+    scene.source.prefix = "/repos/acme"
+    scene.source.add(package("oak"), docs=docs())
+    scene.source.statuses = {"/repos/acme/docs/oak-1.0.0.tar.gz": 404}
+    code, report = await scene.hub("--organization", "acme")
+    assert (code, problems(report)) == (10, {"unverified": {"docs of oak 1.0.0"}})
+
+
 async def test_skipped_items_keep_their_released_labels(scene):
     scene.source.add(package("oak"), docs=b"not an archive")
     scene.source.add(package("pine"))
