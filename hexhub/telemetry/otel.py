@@ -23,7 +23,8 @@ try:
     from opentelemetry.trace import SpanKind, Status, StatusCode
 except ImportError:
     raise CannotStart(
-        "HEXHUB_OTEL_ENDPOINT needs the extra otel: pip install 'hexhub[otel]'"
+        "HEXHUB_OTEL_ENDPOINT needs the extra otel: reinstall HexHub from its wheel or Git URL "
+        "with pip install 'hexhub[otel] @ SOURCE'"
     ) from None
 
 KINDS = {

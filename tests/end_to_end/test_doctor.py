@@ -155,6 +155,7 @@ def test_every_set_up_that_the_docs_show_is_a_good_one(node: RunningNode, tmp_pa
     )
     assert len(shown) == 3, shown
     node.create_user("nora")
+    node.create_organization("acme", "nora")
     key = node.create_key("nora", "repositories")
     words = {"HUB": node.url, "http://localhost:4000": node.url, "$FINGERPRINT": "FINGERPRINT"}
     words |= {"https://hub.example.com": node.url}
@@ -181,6 +182,19 @@ def test_a_key_that_works_is_told_so_and_never_shown(node: RunningNode, tmp_path
     assert output.code == 0, output
     assert "ok    HEX_API_KEY is valid" in output.stdout
     assert "ok    HEX_API_URL is this hub" in output.stdout
+    assert key not in output.text
+
+
+@needs_curl
+@pytest.mark.parametrize(("permission", "code"), [("api", 1), ("repositories", 0)])
+def test_client_script_checks_the_repository_key(node, tmp_path, permission, code):
+    name = f"org_{permission}"
+    node.create_user(f"user_{permission}")
+    node.create_organization(name, f"user_{permission}")
+    key = node.create_key(f"user_{permission}", permission)
+    output = machine(node, tmp_path, f"{name} {node.url}/repos/{name} {node.fingerprint()} {key}\n")
+    assert output.code == code, output
+    assert f"the key for {name} {'cannot' if code else 'can'} fetch packages" in output.stdout
     assert key not in output.text
 
 

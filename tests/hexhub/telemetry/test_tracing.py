@@ -123,7 +123,7 @@ def test_without_the_extra_a_node_says_what_is_missing() -> None:
         "except CannotStart as error:\n    print(error)"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert "pip install 'hexhub[otel]'" in done.stdout
+    assert "pip install 'hexhub[otel] @ SOURCE'" in done.stdout
 
 
 async def test_nothing_is_recorded_when_nobody_asked(hub: TestHub) -> None:

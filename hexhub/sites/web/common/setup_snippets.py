@@ -121,7 +121,12 @@ def tools(target: Target, gleam_entries: str | None = None) -> dict[str, list[St
         "mix": [
             step("mix-repository", "Add the repository"),
             step("mix-dependency", "Add a dependency"),
-            step("mix-publish", publish, publish_note),
+            step(
+                "mix-publish",
+                publish,
+                f"{publish_note} This also publishes documentation, which needs ex_doc in deps. "
+                "Without it, run mix hex.publish package.",
+            ),
         ],
         **({ORGANIZATION_TAB: organization} if target.private else {}),
         "rebar3": [

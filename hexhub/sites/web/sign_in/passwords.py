@@ -82,11 +82,17 @@ async def show_reset_form(call: Call) -> StreamResponse:
     """Show the password reset form."""
     if not call.hub.password_sign_in:
         return pages.redirect("/login")
-    return _reset_page(sent=False)
+    return _reset_page(call, sent=False)
 
 
-def _reset_page(*, sent: bool, wrong: str | None = None, status: int = 200) -> Response:
-    return pages.page("sign_in/password_reset.html", status=status, sent=sent, wrong=wrong)
+def _reset_page(call: Call, *, sent: bool, wrong: str | None = None, status: int = 200) -> Response:
+    return pages.page(
+        "sign_in/password_reset.html",
+        status=status,
+        sent=sent,
+        wrong=wrong,
+        sends_email=call.hub.sender.enabled,
+    )
 
 
 @reset_routes.post("/password/reset", allow=ANYONE)
@@ -95,8 +101,8 @@ async def send_reset_link(call: Call) -> StreamResponse:
     try:
         await account_emails.reset_password(call, form_text(call, "username"))
     except TooManyRequests as error:
-        return _reset_page(sent=False, wrong=str(error), status=429)
-    return _reset_page(sent=True)
+        return _reset_page(call, sent=False, wrong=str(error), status=429)
+    return _reset_page(call, sent=True)
 
 
 @reset_routes.post("/login/link", allow=ANYONE)

@@ -304,6 +304,7 @@ async def test_a_forgotten_password_is_set_by_a_link(
     stranger = Browser(hub)
     page = await stranger.send("/password/reset", "/password/reset", username="mara@example.org")
     assert page.status == 200
+    assert "Email delivery is not configured" in page.text
     link = _link(hub, "password_reset")
     opened = await stranger.get(link)
     assert (await stranger.submit(opened, "/password/new", password="short")).status == 422
